@@ -1,4 +1,5 @@
-import type { Config, RestateConfig } from '../config/config.ts';
+import type { Config } from '../config/config.ts';
+import type { RestateConfig } from '../config/config.ts';
 import { omitUndefined } from '../core/compare.ts';
 import type { LogId } from '../core/ids.ts';
 import { VirtualLog } from '../log/client/virtualLog.ts';
@@ -6,10 +7,16 @@ import type { ChainCache } from '../log/metaStore.ts';
 import type { Repository } from '../repository/repository.ts';
 import type { SnapshotCache } from '../repository/restate/bases/snapshotCache.ts';
 import type { SetBackups } from '../repository/restate/registerSets.ts';
-import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
-import { type Cluster, clientPorts } from './native/cluster.ts';
-import type { NodeControl, RestateCluster } from './restate/cluster.ts';
+import type { Clock } from '../system/ports.ts';
+import type { Prompter } from '../system/ports.ts';
+import type { Random } from '../system/ports.ts';
+import type { Reporter } from '../system/ports.ts';
+import type { Cluster } from './native/cluster.ts';
+import { clientPorts } from './native/cluster.ts';
+import type { NodeControl } from './restate/cluster.ts';
+import type { RestateCluster } from './restate/cluster.ts';
 import type { RestateDeps } from './restate/context.ts';
+import type { RestateContext } from './restate/context.ts';
 
 /** A configured cluster, with a driver for each component. No request has been sent yet. */
 export interface Connection {
@@ -24,18 +31,10 @@ export interface Connection {
 }
 
 /** A configured Restate cluster. No request has been sent yet. */
-export interface RestateConnection {
+export interface RestateConnection extends RestateContext {
   readonly engine: 'restate';
   readonly config: RestateConfig;
-  readonly cluster: RestateCluster;
-  readonly processControl: NodeControl;
   readonly prompter: Prompter;
-  /** Absent without a repository. */
-  readonly backups?: SetBackups;
-  /** The repository of Restate's own partition snapshots, if the configuration names one. */
-  readonly partitionSnapshots?: Repository;
-  readonly snapshotCache?: SnapshotCache;
-  readonly clock: Clock;
   readonly random: Random;
   readonly reporter: Reporter;
 }
@@ -58,18 +57,4 @@ export function openLog(
     append: { mayReconfigure: options.mayReconfigure ?? true },
     ...(options.cached === false ? {} : { chainCache }),
   });
-}
-
-export function restateDeps(connection: RestateConnection): RestateDeps {
-  const { config, cluster, processControl, backups, partitionSnapshots, snapshotCache } = connection;
-  const { name, fingerprint } = config.cluster;
-  const { recoveryTimeObjectiveMs } = config;
-  const optional = omitUndefined({
-    fingerprint,
-    backups,
-    partitionSnapshots,
-    snapshotCache,
-    recoveryTimeObjectiveMs,
-  });
-  return { name, cluster, processControl, ...optional };
 }

@@ -18,7 +18,7 @@ import { type ErrorCode, EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { refusal } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
 import { type Advice, adviceText } from '../core/text.ts';
-import { type AnyConnection, type RestateConnection, restateDeps } from '../engines/connection.ts';
+import { type AnyConnection, type RestateConnection } from '../engines/connection.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/metastore/admin.ts';
 import type { Cluster } from '../engines/native/cluster.ts';
 import { assertOneCluster } from '../engines/native/liveness.ts';
@@ -291,12 +291,11 @@ async function openDeps<P extends Plan>(
   const parts =
     connection.engine === 'restate'
       ? {
+          ...connection,
           connection,
           journal,
           evidence: saved.evidence,
           keep: app.registerKeep(connection.config),
-          deps: restateDeps(connection),
-          clock: connection.clock,
           connectRestateTo: app.connectRestateTo,
           openThrowAwayRestate: app.openThrowAwayRestate,
           registerStoreAdmin: () => app.openRegisterStoreAdmin(connection.config),

@@ -5,7 +5,7 @@ import { locateNode } from '../engines/restate/nodes/nodeControl.ts';
 import type { Journal } from './runs/journal.ts';
 import type { Step } from './steps.ts';
 
-type NodeStep = Step<{ readonly deps: RestateDeps; readonly journal: Journal }>;
+type NodeStep = Step<{ readonly processControl: NodeControl; readonly journal: Journal }>;
 
 /** A configured node by name, or a node with the address and the directory that a plan has found for it. */
 type StepNode = string | Pick<NodeLocation, 'name' | 'address' | 'dataDir'>;
@@ -28,7 +28,7 @@ export function nodeStep(
   return {
     name,
     describe,
-    run: ({ deps: { processControl }, journal }) =>
+    run: ({ processControl, journal }) =>
       act(processControl, findLocation(processControl, node), journal.runId),
   };
 }

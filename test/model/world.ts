@@ -115,6 +115,8 @@ export class World {
     const connection = {
       engine: 'restate',
       config: { cluster: { name: 'lab', fingerprint: truth.line.fingerprint } },
+      name: 'lab',
+      fingerprint: truth.line.fingerprint,
       cluster,
       backups: new SetBackups({ repository, clock, writtenBy: 'model' }),
       ...(this.hasSnapshots && { partitionSnapshots: this.cluster.destination }),

@@ -1,7 +1,6 @@
 import type { Options } from '../../cli/options.ts';
 import { hasConsent } from '../../core/consent.ts';
 import { toServerId } from '../../core/restate/values.ts';
-import { restateDeps } from '../../engines/connection.ts';
 import { rebuildMetastoreCommand } from '../../verbs/rebuild-metastore/command.ts';
 import type { RegistersPlan, RestateLogPlan } from '../../verbs/rebuild-metastore/restate/schema.ts';
 import { observeEnd } from '../../verbs/seal/restate/observe.ts';
@@ -26,7 +25,7 @@ export const withLostNodes: Wrapper<Sealing> = (current) => async (app, args, op
   if (connection.engine !== 'restate' || args.length !== 1 || !/^\d{1,9}$/.test(log))
     return await current(app, args, options);
   const shared = { ...app, connectAny: async () => connection };
-  const state = await observeEnd(restateDeps(connection), Number(log));
+  const state = await observeEnd(connection, Number(log));
   // As before, these commands refuse to run while the metadata store is down. They must not rebuild it
   // unasked.
   if (state.end.majority !== 'no' || state.store.state !== 'serves') {

@@ -39,16 +39,19 @@ export async function connectRestate(
   const snapshotCache = cacheStore && new SnapshotCache(cacheStore, reporter);
   const writtenBy = `vlog-dr ${context.version}`;
   const backups = repository && new BackupsWithConfig({ repository, clock, writtenBy }, config.text);
+  const { name, fingerprint } = config.cluster;
+  const { recoveryTimeObjectiveMs } = config;
   const connection: RestateConnection = {
     engine: 'restate',
     config,
+    name,
     cluster,
     processControl,
     prompter,
     clock,
     random,
     reporter,
-    ...omitUndefined({ backups, partitionSnapshots, snapshotCache }),
+    ...omitUndefined({ fingerprint, backups, partitionSnapshots, snapshotCache, recoveryTimeObjectiveMs }),
   };
   const disconnect = async () => {
     if (decodedOrUndefined(cluster.lastChains, decodeChains)?.isWithheld)

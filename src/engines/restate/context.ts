@@ -1,26 +1,26 @@
 import type { Repository } from '../../repository/repository.ts';
-import type { SnapshotCache } from '../../repository/restate/bases/snapshotCache.ts';
 import type { SetBackups } from '../../repository/restate/registerSets.ts';
 import type { Clock } from '../../system/ports.ts';
+import type { SnapshotCache } from '../../repository/restate/bases/snapshotCache.ts';
 import type { NodeControl, RestateCluster } from './cluster.ts';
 
-/** A Restate cluster, and the means to control its nodes. */
-export interface RestateDeps {
+/**
+ * A Restate cluster as the operations see it. A `RestateConnection` is one, and a temporary node needs no
+ * configuration to become one.
+ */
+export interface RestateContext {
   readonly name: string;
+  /** Absent if the configuration does not name it. */
   readonly fingerprint?: bigint;
   readonly cluster: RestateCluster;
   readonly processControl: NodeControl;
+  readonly clock: Clock;
+  /** Absent without a repository. */
   readonly backups?: SetBackups;
-  /** Restate's own snapshot repository, if the configuration names it. */
+  /** The repository of Restate's own partition snapshots, if the configuration names one. */
   readonly partitionSnapshots?: Repository;
   readonly snapshotCache?: SnapshotCache;
   readonly recoveryTimeObjectiveMs?: number;
-}
-
-/** The context of an operation that waits for the cluster. */
-export interface RestateContext {
-  readonly deps: RestateDeps;
-  readonly clock: Clock;
 }
 
 /** The cluster that the registers must belong to, according to the configuration. */

@@ -3,7 +3,7 @@ import { type Options, usageError } from '../../cli/options.ts';
 import { openWebhook } from '../../cli/webhook.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
-import { type AnyConnection, restateDeps } from '../../engines/connection.ts';
+import { type AnyConnection } from '../../engines/connection.ts';
 import { limitProbes } from '../../repository/limited.ts';
 import { assess } from './native/assess.ts';
 import { assessRestate } from './restate/assess.ts';
@@ -42,9 +42,7 @@ export const assessCommand: Command<AssessApp, 'assess'> = async (app, _, option
 };
 
 export function assessAny(connection: AnyConnection): Promise<Assessment> {
-  return connection.engine === 'restate'
-    ? assessRestate(restateDeps(connection), connection.clock)
-    : assess(connection.cluster);
+  return connection.engine === 'restate' ? assessRestate(connection) : assess(connection.cluster);
 }
 
 /**

@@ -7,7 +7,7 @@ import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
 import { folded, inflect, momentText, plural } from '../../core/text.ts';
-import { type AnyConnection, type Connection, restateDeps } from '../../engines/connection.ts';
+import { type AnyConnection, type Connection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { heldLog, mapLimit } from '../../engines/native/observePoint.ts';
 import { openPoints, requireNative, restatePoint } from '../../engines/restorePoints.ts';
@@ -236,7 +236,7 @@ async function findNewestPoint(
   if (connection.engine === 'restate') {
     const found = await restatePoint(connection, 'latest');
     const stored = await findStoredProblems(connection, found.point);
-    const { problems } = await verifyRestatePoint(restateDeps(connection), found);
+    const { problems } = await verifyRestatePoint(connection, found);
     return { point: found.point, problems: [...stored, ...problems] };
   }
   const points = openPoints(connection);

@@ -44,8 +44,9 @@ function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): Procedu
 }
 
 /** A saved plan may be applied after the nodes were restored, or after they have begun to serve calls. */
-async function assertUnchanged({ deps, plan }: Emptying): Promise<void> {
-  const now = draftEmptyNodes(await observeForEmptying(deps), new Set(plan.nodes.map(({ name }) => name)));
+async function assertUnchanged(input: Emptying): Promise<void> {
+  const { plan } = input;
+  const now = draftEmptyNodes(await observeForEmptying(input), new Set(plan.nodes.map(({ name }) => name)));
   const isStated = (node: PlannedNode): boolean =>
     plan.nodes.some(
       (reviewed) =>
@@ -65,9 +66,9 @@ async function assertUnchanged({ deps, plan }: Emptying): Promise<void> {
 const SETTLING = { forMs: 3_000, everyMs: 250 };
 const SEEDING = { forMs: 30_000, everyMs: 250 };
 
-async function assertStayEmpty({ deps, clock, plan }: Emptying): Promise<void> {
+async function assertStayEmpty({ cluster, clock, plan }: Emptying): Promise<void> {
   const listJoined = async (): Promise<NodeEvidence[]> =>
-    (await Promise.all(plan.nodes.map(({ address }) => deps.cluster.observeNode(address)))).filter(
+    (await Promise.all(plan.nodes.map(({ address }) => cluster.observeNode(address)))).filter(
       (node) => cachedNodes(node) !== undefined,
     );
   const [joined] = await pollUntil(clock, SETTLING, listJoined, ({ length }) => length > 0);
@@ -76,7 +77,7 @@ async function assertStayEmpty({ deps, clock, plan }: Emptying): Promise<void> {
   const isUnchanged = node?.fingerprint === String(cachedNodes(joined)?.fingerprint);
   // A running `standby follow` provisions empty nodes at once, and marks them as a standby shortly
   // afterwards.
-  const readStandby = () => ignorePortError(() => readState(deps.cluster));
+  const readStandby = () => ignorePortError(() => readState(cluster));
   if (!isUnchanged && (await pollUntil(clock, plan.isForStandby ? SEEDING : SETTLING, readStandby))) return;
   throw new DrError('E_NODE_CONTROL', {
     message: isUnchanged
@@ -131,14 +132,14 @@ export const emptyNodesKind: PlanKind<EmptyNodesPlan> = {
           'E_CONSENT_MISSING',
           (missing) => `Add ${missing.join(' ')}.`,
         ),
-  apply: async (plan, { deps, clock, journal }) => {
-    const setAsideAs = await runProcedure(emptyNodesSteps(plan), { plan, deps, clock, journal });
+  apply: async (plan, context) => {
+    const setAsideAs = await runProcedure(emptyNodesSteps(plan), { ...context, plan });
     const names = listed(plan.nodes.map(({ name }) => name));
     return {
       results: { setAsideAs },
       text: listOf(
         // Only a restart shows whether the operator has run the printed commands.
-        plan.startsNodes || deps.processControl.controlledBy === 'tool'
+        plan.startsNodes || context.processControl.controlledBy === 'tool'
           ? `Emptied: ${names}. The data of each node is now in its subdirectory ${setAsideAs}.`
           : `Run the commands above, which move the data of ${names} into the subdirectory ${setAsideAs}.`,
         !plan.startsNodes &&

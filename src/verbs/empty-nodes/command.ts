@@ -1,6 +1,5 @@
 import type { Command } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
-import { restateDeps } from '../../engines/connection.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { emptyNodesKind, planEmptyNodes } from './apply.ts';
 import { observeForEmptying } from './observe.ts';
@@ -12,7 +11,7 @@ export const emptyNodesCommand: Command<PlanApp, 'empty-nodes'> = async (app, _,
     throw usageError(
       '`empty-nodes` applies only to Restate. For a native cluster, `vlog-dr guide` prepares the restore.',
     );
-  const observed = await observeForEmptying(restateDeps(connection));
+  const observed = await observeForEmptying(connection);
   const named = options.list('setAside');
   const unknown = named.find((name) => observed.remains.nodes.every((node) => node.name !== name));
   if (unknown !== undefined) throw usageError(`--set-aside names ${unknown}, but there is no such node.`);

@@ -1,15 +1,18 @@
-import { ignorePortError, refusal } from '../../core/errors.ts';
+import { ignorePortError } from '../../core/errors.ts';
+import { refusal } from '../../core/errors.ts';
 import type { StoreKind } from '../../core/restate/evidence.ts';
 import type { Remains } from '../../core/restate/remains.ts';
 import { hasReached } from '../../core/restate/standby.ts';
 import type { NodeControl } from '../../engines/restate/cluster.ts';
 import type { RestateDeps } from '../../engines/restate/context.ts';
 import { identAt } from '../../engines/restate/nodes/nodeControl.ts';
-import { type BackedUp, readBackedUp } from '../../engines/restate/observe/backedUp.ts';
+import type { BackedUp } from '../../engines/restate/observe/backedUp.ts';
+import { readBackedUp } from '../../engines/restate/observe/backedUp.ts';
 import { detectStoreKind } from '../../engines/restate/observe/observe.ts';
 import { observeRemains } from '../../engines/restate/observe/remains.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
 import { readPromotion } from '../../repository/restate/bases/promotions.ts';
+import type { RestateContext } from '../../engines/restate/context.ts';
 
 export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locations'> {
   readonly backedUp: Pick<BackedUp, 'fingerprint' | 'dataUntil'>;
@@ -24,14 +27,14 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
   readonly isStandby?: boolean;
 }
 
-export async function observeForEmptying(deps: RestateDeps): Promise<EmptyingState> {
+export async function observeForEmptying(deps: RestateContext): Promise<EmptyingState> {
   const backedUp = await readBackedUp(deps);
   if (backedUp === undefined)
     throw refusal('E_CONFIG', {
       message: 'Nodes are emptied only for a restore, and no cluster to restore is known.',
       hint: 'Set `repository` and `cluster.fingerprint` in the configuration to those of the lost cluster.',
     });
-  const remains = await observeRemains({ deps, backedUp, skipsRemoteDirectories: false });
+  const remains = await observeRemains({ ...deps, backedUp, skipsRemoteDirectories: false });
   const { controlledBy, locations } = deps.processControl;
   const [observed, settings] = await Promise.all([deps.cluster.observe(), deps.cluster.settings()]);
   const baseDirs = observed.flatMap(({ address }) => {

@@ -4,7 +4,7 @@ import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal } from '../../core/errors.ts';
 import type { ClusterObservation } from '../../core/findings/clusterState.ts';
 import { MIB } from '../../core/quantities.ts';
-import { type RestateConnection, restateDeps } from '../../engines/connection.ts';
+import { type RestateConnection } from '../../engines/connection.ts';
 import { observeCluster } from '../../engines/native/clusterState.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
@@ -55,9 +55,8 @@ async function repairRestate(
 ): Promise<ExitCode> {
   options.refuse(['bandwidth'], 'does not apply to Restate, whose nodes make the copies themselves');
   const replication = replicationIn(options);
-  const deps = restateDeps(connection);
-  const copies = await examineCopies({ deps, clock: connection.clock });
-  const directories = await readDirectories(deps.processControl, copies, options.list('readmit'));
+  const copies = await examineCopies(connection);
+  const directories = await readDirectories(connection.processControl, copies, options.list('readmit'));
   const state = { ...copies, directories };
   const plan = planCopies(state, {
     replace: options.list('replace'),

@@ -4,7 +4,7 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { isFailure } from '../../core/errors.ts';
 import { durationText, momentText } from '../../core/text.ts';
-import { type Connection, type RestateConnection, restateDeps } from '../../engines/connection.ts';
+import { type Connection, type RestateConnection } from '../../engines/connection.ts';
 import { type VerifiedPoint, verifyPoint } from '../../engines/native/observePoint.ts';
 import { resumeLogs } from '../../engines/restate/backup/barrier.ts';
 import { openPoints, restatePoint } from '../../engines/restorePoints.ts';
@@ -172,7 +172,7 @@ async function verifyOfRestate(connection: RestateConnection, names: readonly st
     const { id, name, at } = point;
     const check =
       (await verifyPointData(connection, point)) ??
-      (await verifyRestatePoint(restateDeps(connection), await restatePoint(connection, wanted)));
+      (await verifyRestatePoint(connection, await restatePoint(connection, wanted)));
     points.push({ id, at, ...check, ...(name !== undefined && { name }) });
   }
   return points;

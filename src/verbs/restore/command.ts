@@ -4,7 +4,7 @@ import { replaceValue } from '../../cli/typed.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { logId } from '../../core/ids.ts';
 import { dataDeps } from '../../engines/backups.ts';
-import { type Connection, type RestateConnection, restateDeps } from '../../engines/connection.ts';
+import { type Connection, type RestateConnection } from '../../engines/connection.ts';
 import { observePoint } from '../../engines/native/observePoint.ts';
 import { toAbsoluteTime } from '../../engines/restate/moments/relativeTime.ts';
 import { openPoints, requireNative, restatePoint } from '../../engines/restorePoints.ts';
@@ -92,7 +92,7 @@ async function restoreRestateToPoint(
   const exit = await restoreFromRepository(app, connection, wanted, options);
   if (exit !== undefined) return exit;
   const found = await restatePoint(connection, wanted);
-  const observed = await observeForRestore(restateDeps(connection), found, options.texts('lost'));
+  const observed = await observeForRestore(connection, found, options.texts('lost'));
   const plan = planRestore(observed, {
     plannedAt: Math.floor(app.clock.now() / 1_000),
     acceptLoss: new Set(options.texts('acceptLoss')),

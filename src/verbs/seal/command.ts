@@ -2,7 +2,7 @@ import type { Command } from '../../cli/app.ts';
 import { acceptedLogs, type Options, theOnly, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { logletId } from '../../core/ids.ts';
-import { type RestateConnection, restateDeps } from '../../engines/connection.ts';
+import { type RestateConnection } from '../../engines/connection.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { planForLogs, requireLogNames } from '../../plans/severalLogs/flow.ts';
 import { planSeal, sealKind } from './native/apply.ts';
@@ -56,7 +56,7 @@ export async function endLog(
     'does not apply to Restate: ' +
       'use `rebuild-metastore --without-silent` to give up records that only lost nodes had',
   );
-  const state = await observeEnd(restateDeps(connection), Number(log));
+  const state = await observeEnd(connection, Number(log));
   const plan = planEndLog({ command, state, cluster: { name: connection.config.cluster.name }, request });
   return finishPlan(app, connection, { plan, kind: endLogKind }, options);
 }

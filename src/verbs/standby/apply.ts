@@ -186,12 +186,12 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
 }
 
 async function assertPlanHolds(input: Promoting, isProductionStopped: boolean): Promise<void> {
-  const { plan, deps, clock } = input;
-  const state = await requireState(deps.cluster);
+  const { plan, cluster } = input;
+  const state = await requireState(cluster);
   // An unreachable repository is not waited for again.
-  const { backups: _, ...withoutRepository } = deps;
+  const { backups: _, ...withoutRepository } = input;
   const [observation, life] = await Promise.all([
-    observeStandby({ clock, deps: plan.isRepositoryReadable ? deps : withoutRepository }, state),
+    observeStandby(plan.isRepositoryReadable ? input : withoutRepository, state),
     plan.archiveMarks && findSignsOfLife(input, plan),
   ]);
   const { outdated, replacedBy = plan.replaces } = observation.archive;
@@ -214,9 +214,10 @@ async function assertPlanHolds(input: Promoting, isProductionStopped: boolean): 
  * Returns whether the repository was written. Otherwise the new cluster's first base copies the documents
  * there.
  */
-async function recordPromotion({ plan, deps, clock, backups, reporter }: Promoting): Promise<boolean> {
+async function recordPromotion(input: Promoting): Promise<boolean> {
+  const { plan, cluster, backups, partitionSnapshots, reporter } = input;
   const { fingerprint, replaces } = plan;
-  const [{ cut }, now] = await Promise.all([requireState(deps.cluster), readClusterTime({ ...deps, clock })]);
+  const [{ cut }, now] = await Promise.all([requireState(cluster), readClusterTime(input)]);
   let successor = fingerprint;
   const record = async (repository: Repository): Promise<boolean> => {
     try {
@@ -242,7 +243,7 @@ async function recordPromotion({ plan, deps, clock, backups, reporter }: Promoti
       message: `Another standby, cluster ${successor}, was promoted first. This one has no leaders.`,
       hint: 'Use that cluster, and seed this standby again.',
     });
-  if (!isRecorded && deps.partitionSnapshots !== undefined) await record(deps.partitionSnapshots);
+  if (!isRecorded && partitionSnapshots !== undefined) await record(partitionSnapshots);
   return isRecorded;
 }
 

@@ -1,6 +1,6 @@
 import { refusal } from '../../core/errors.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
-import { type AnyConnection, type RestateConnection, restateDeps } from '../../engines/connection.ts';
+import { type AnyConnection, type RestateConnection } from '../../engines/connection.ts';
 import type { StandbyContext } from '../../engines/restate/standby/state.ts';
 import { requireRestate } from '../restore/index.ts';
 
@@ -14,11 +14,10 @@ export interface Standby extends StandbyContext, Pick<RestateConnection, 'config
 /** The fingerprint is required, because it makes every recovery command refuse the standby's nodes. */
 export function openStandby(opened: AnyConnection): Standby {
   const connection = requireRestate(opened, '`standby`');
-  const { config, clock, reporter } = connection;
+  const { config } = connection;
   const { backups } = setBackupDeps(connection);
   const configured = config.cluster.fingerprint;
-  if (configured !== undefined)
-    return { deps: restateDeps(connection), config, clock, reporter, backups, configured };
+  if (configured !== undefined) return { ...connection, backups, configured };
   throw refusal('E_CONFIG', {
     message: `${config.file} does not name the cluster that the standby follows.`,
     hint: 'Set `cluster.fingerprint` to the fingerprint of production.',

@@ -37,7 +37,7 @@ export const followCommand: Command<Cli & Files & Clusters & Endpoints & Servers
         });
   app.defer(async () => await server?.stop());
   emit({ event: 'started', repository: standby.backups.repository.url, metrics: server?.url ?? null });
-  if (standby.deps.partitionSnapshots === undefined)
+  if (standby.partitionSnapshots === undefined)
     app.reporter.warn('Without `partitionSnapshots`, the logs of the standby are never trimmed.');
   await follower.run(app.signal, trimEveryMs);
   const alarms = status.isPromoted ? [] : [...status.alarms.values()];

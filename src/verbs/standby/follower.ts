@@ -136,7 +136,7 @@ export class StandbyFollower {
    * seeded.
    */
   async #readOrSeed(): Promise<StoredState> {
-    const { cluster } = this.#standby.deps;
+    const { cluster } = this.#standby;
     const state = await attempt(() => readState(cluster));
     if (isPortError(state)) {
       const nodes = await cluster.observe();
@@ -154,7 +154,7 @@ export class StandbyFollower {
 
   async #check(): Promise<number> {
     if (this.#announced === undefined) return POLL_MS;
-    const { cluster } = this.#standby.deps;
+    const { cluster } = this.#standby;
     const state = await readState(cluster).catch((error: unknown) => {
       this.#replicator = undefined;
       throw error;
@@ -179,7 +179,7 @@ export class StandbyFollower {
 
   /** Returns false if the standby is not being fed. */
   async #trim(signal: AbortSignal): Promise<boolean> {
-    const destination = this.#standby.deps.partitionSnapshots;
+    const destination = this.#standby.partitionSnapshots;
     if (destination === undefined) return true;
     if (this.#replicator === undefined) return false;
     const snapshots = await trimStandby(this.#standby, this.#replicator.state, destination, signal);

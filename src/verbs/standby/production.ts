@@ -17,7 +17,7 @@ import type { Standby } from './context.ts';
 const ASK_AGAIN_MS = 1_000;
 
 export async function findSignsOfLife(
-  { deps, clock }: Standby,
+  standby: Standby,
   {
     source,
     fingerprint,
@@ -25,13 +25,13 @@ export async function findSignsOfLife(
   }: { source: string; fingerprint: string; archiveMarks?: ArchiveMarks },
 ): ReturnType<typeof findClusterSigns> {
   const observeNode = async (address: string): Promise<NodeEvidence> =>
-    (await waitAtMost(clock, ASK_AGAIN_MS, deps.cluster.observeNode(address))) ?? {
+    (await waitAtMost(standby.clock, ASK_AGAIN_MS, standby.cluster.observeNode(address))) ?? {
       address,
       answer: { kind: 'silent', reason: 'no answer in time' },
     };
-  const cluster = since === undefined ? deps.cluster : withMethods(deps.cluster, { observeNode });
+  const cluster = since === undefined ? standby.cluster : withMethods(standby.cluster, { observeNode });
   const search = { fingerprints: [BigInt(source)], addresses: [], targets: [], since };
-  const { signs, marks } = await findClusterSigns({ deps: { ...deps, cluster }, clock }, search);
+  const { signs, marks } = await findClusterSigns({ ...standby, cluster }, search);
   // An interrupted promotion has already linked the standby itself to production.
   return { marks, signs: signs.filter((sign) => sign.fingerprint !== fingerprint) };
 }

@@ -40,14 +40,14 @@ export const switchoverCommand: Command<PlanApp, 'standby switchover'> = async (
 };
 
 async function collectEvidence(standby: Standby): Promise<Evidence> {
-  const { deps, configured, backups, clock } = standby;
-  const observation = await observeStandby(standby, await requireState(deps.cluster));
+  const { cluster, name, partitionSnapshots, configured, backups, clock } = standby;
+  const observation = await observeStandby(standby, await requireState(cluster));
   return {
     observation,
     preview: await previewPromotion(standby, observation),
-    cluster: { id: String(configured), name: deps.name },
+    cluster: { id: String(configured), name },
     plannedAt: Math.floor(clock.now() / 1_000),
-    takesSnapshots: deps.partitionSnapshots !== undefined,
+    takesSnapshots: partitionSnapshots !== undefined,
     isSigned: backups.repository.signed !== undefined,
   };
 }

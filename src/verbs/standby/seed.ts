@@ -88,7 +88,7 @@ async function seedFrom(
   source: Source,
   tail: HistoryTail,
 ): Promise<StoredState | undefined> {
-  const { deps, reporter } = standby;
+  const { partitionSnapshots, cluster, reporter } = standby;
   const { base } = source;
   const old = decodeRegisters(base);
   const address = await checkNodes(standby, base, old);
@@ -103,12 +103,12 @@ async function seedFrom(
       'The standby assumes that no rollback discarded records in the snapshots of these logs: ' +
         `${unchecked.join(', ')}.`,
     );
-  const destination = deps.partitionSnapshots;
+  const destination = partitionSnapshots;
   if (destination !== undefined) await stageSnapshots({ source, destination, runId: base.id }, standby);
   const registers = new Map([...old.registers].filter(([key]) => key !== SCHEMA && key !== RULES));
   const fingerprint = await provisionEmpty(standby, { address, old: { ...old, registers }, plannedAt: 0 });
   await saveServices(standby, finder.services);
-  return await writeState(deps.cluster, {
+  return await writeState(cluster, {
     version: 0,
     schemaVersion: 1,
     phase: 'seeding',
@@ -123,8 +123,8 @@ async function seedFrom(
 }
 
 /** Returns the address of the node that is to provision the cluster. */
-async function checkNodes({ deps }: Standby, base: Base, old: FoundSet): Promise<string> {
-  const observed = await observeNodes(deps, old);
+async function checkNodes(standby: Standby, base: Base, old: FoundSet): Promise<string> {
+  const observed = await observeNodes(standby, old);
   const list = (...states: string[]): string =>
     observed.nodes
       .flatMap(({ state, name, address }) => (states.includes(state) ? (name ?? address) : []))
@@ -141,13 +141,13 @@ async function checkNodes({ deps }: Standby, base: Base, old: FoundSet): Promise
       subject: 'seed the standby',
       message: `start these nodes: ${list('silent', 'stopped')}`,
     });
-  const latest = await deps.partitionSnapshots?.get('0/latest.json');
+  const latest = await standby.partitionSnapshots?.get('0/latest.json');
   const isShared = latest !== undefined && String(decodeOwner(latest)) === base.cluster.fingerprint;
   const target = isShared
     ? observed
-    : await withDestination(deps, observed, { old, isCopy: false, testsWriting: true });
+    : await withDestination(standby, observed, { old, isCopy: false, testsWriting: true });
   const problems = listOf(
-    ...findObstacles(target, deps.name),
+    ...findObstacles(target, standby.name),
     (isShared || (target.destination === undefined && base.logs.some(({ snapshot }) => snapshot))) &&
       'The standby needs a snapshot destination of its own. Set it as `worker.snapshots.destination` on ' +
         'its nodes, and as `partitionSnapshots`.',
@@ -165,23 +165,23 @@ async function checkNodes({ deps }: Standby, base: Base, old: FoundSet): Promise
 
 /** Stores the records up to the first cut, and starts the partitions without leaders. */
 export async function finishSeeding(standby: Standby, state: StoredState): Promise<StoredState> {
-  const { partitions } = await readRegister(standby.deps.cluster, PARTITIONS, decodePartitionTable);
+  const { partitions } = await readRegister(standby.cluster, PARTITIONS, decodePartitionTable);
   if (partitions.length === 0) await startPartitions(standby, state);
   return await enterPhase(standby, 'following');
 }
 
 async function startPartitions(standby: Standby, state: StoredState): Promise<void> {
-  const { deps, backups, clock } = standby;
+  const { cluster, partitionSnapshots, name, backups, clock } = standby;
   const bases = new Bases(backups.repository, BigInt(state.source.fingerprint));
   const base = await readBase(bases, bases.refOf(state.source.base));
   const old = decodeRegisters(base);
-  const addresses = (await deps.cluster.observe()).map(({ address }) => address);
+  const addresses = (await cluster.observe()).map(({ address }) => address);
   const nodes = await awaitMembers(standby, addresses);
   assertCompatible(old, nodes);
-  const destination = deps.partitionSnapshots;
+  const destination = partitionSnapshots;
   await assertOwnDestination(standby, { nodes, ...(destination && { destination: destination.url }) });
   if (destination !== undefined) {
-    if ((await deps.cluster.snapshotDestinations()).every((url) => url === null))
+    if ((await cluster.snapshotDestinations()).every((url) => url === null))
       throw refusal('E_CONFIG', {
         message: 'The nodes of the standby have no snapshot destination.',
         hint:
@@ -190,10 +190,7 @@ async function startPartitions(standby: Standby, state: StoredState): Promise<vo
       });
     const fingerprint = BigInt(state.fingerprint);
     await writeUnlisted(destination, fingerprint, addresses, 'standby');
-    await publishSnapshots(
-      { source: { bases, base }, destination, runId: base.id },
-      { name: deps.name, fingerprint },
-    );
+    await publishSnapshots({ source: { bases, base }, destination, runId: base.id }, { name, fingerprint });
   }
   const plannedAt = Math.floor(clock.now() / 1_000);
   const placed = placeOnNewNodes({ old, nodes, logs: base.logs, plannedAt });

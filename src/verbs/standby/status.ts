@@ -9,7 +9,7 @@ import { statusText } from './text.ts';
 
 export const statusCommand: Command<Cli & Clusters> = async (app) => {
   const standby = openStandby(await app.connectAny());
-  const observation = await observeStandby(standby, await requireState(standby.deps.cluster));
+  const observation = await observeStandby(standby, await requireState(standby.cluster));
   const { state, now, nodes, partitions } = observation;
   const { loss, obstacles } = await previewPromotion(standby, observation);
   const isPromoted = state.phase === 'promoted';

@@ -12,7 +12,7 @@ import type { ClusterState, LogState } from '../../core/findings/clusterState.ts
 import { isUsable, runChecks } from '../../core/findings/findings.ts';
 import { describeGeneration, type Generation } from '../../core/generation.ts';
 import { type LogId, logId } from '../../core/ids.ts';
-import { openLog, restateDeps } from '../../engines/connection.ts';
+import { openLog } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { type Judged, judge } from '../../engines/native/clusterState.ts';
 import { changeChain } from '../../engines/native/currentRegister.ts';
@@ -56,7 +56,7 @@ async function verifyAll(app: Cli & Files & Clusters, options: Options<'verify'>
   const probe = options.flag('probe');
   const result =
     connection.engine === 'restate'
-      ? await verifyRestate({ deps: restateDeps(connection), clock: connection.clock, probe })
+      ? await verifyRestate({ ...connection, probe })
       : await verify(connection.cluster, { release, acceptLoss: (logs) => acceptedLogs(losses, logs) });
   app.out.result(result, () => verifyText(result), nextAfterVerify(result));
   return VERDICT_EXIT[result.verdict];

@@ -1,18 +1,21 @@
 import type { Span } from '../../core/archive.ts';
-import { ascending, sumBy } from '../../core/compare.ts';
-import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
+import { ascending } from '../../core/compare.ts';
+import { sumBy } from '../../core/compare.ts';
+import { attempt } from '../../core/errors.ts';
+import { ignorePortError } from '../../core/errors.ts';
+import { isPortError } from '../../core/errors.ts';
 import { logId as asLogId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { containsCommitQuorum } from '../../core/quorum.ts';
 import type { DigestRange } from '../../core/restate/evidence.ts';
-import { logletName, membersOf, writeSystem } from '../../core/restate/loglets.ts';
-import {
-  type ClusterNode,
-  EPOCH_PREFIX,
-  lastReplicated,
-  type Segment,
-  toServerId,
-} from '../../core/restate/values.ts';
+import { logletName } from '../../core/restate/loglets.ts';
+import { membersOf } from '../../core/restate/loglets.ts';
+import { writeSystem } from '../../core/restate/loglets.ts';
+import type { ClusterNode } from '../../core/restate/values.ts';
+import { EPOCH_PREFIX } from '../../core/restate/values.ts';
+import { lastReplicated } from '../../core/restate/values.ts';
+import type { Segment } from '../../core/restate/values.ts';
+import { toServerId } from '../../core/restate/values.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import type { RestateDeps } from '../../engines/restate/context.ts';
@@ -22,11 +25,14 @@ import { TaskPool } from '../../system/concurrency.ts';
 import type { Clock } from '../../system/ports.ts';
 import { assessRestate } from '../assess/index.ts';
 import type { Assessment } from '../assess/result.ts';
-import { decideVerdict, heaviestFirst, problemsIn, type Verification, type VerifyProblem } from './result.ts';
+import { decideVerdict } from './result.ts';
+import { heaviestFirst } from './result.ts';
+import { problemsIn } from './result.ts';
+import type { Verification } from './result.ts';
+import type { VerifyProblem } from './result.ts';
+import type { RestateContext } from '../../engines/restate/context.ts';
 
-export interface RestateVerifyRequest {
-  readonly deps: RestateDeps;
-  readonly clock: Clock;
+export interface RestateVerifyRequest extends RestateContext {
   /** Adds a new segment to every log, which is the only way to prove that this is possible. */
   readonly probe: boolean;
 }
@@ -37,9 +43,9 @@ const LOGS_AT_A_TIME = 16;
  * Runs the `assess` checks, and checks the copies of every record and the tail of every log. Changes nothing
  * unless `probe` is set.
  */
-export async function verifyRestate({ deps, clock, probe }: RestateVerifyRequest): Promise<Verification> {
-  const { cluster } = deps;
-  const assessment = await assessRestate(deps, clock);
+export async function verifyRestate(request: RestateVerifyRequest): Promise<Verification> {
+  const { cluster, probe } = request;
+  const assessment = await assessRestate(request);
   // If the metadata store is lost, which is already a finding, the nodes' caches show where the records
   // belong.
   const { set: known } = decodeSet('store', 'the store', (await readRegisters(cluster)).set);

@@ -21,11 +21,11 @@ export async function readClaim({ registers }: RestateCluster): Promise<string |
 }
 
 /** Idempotent. Throws if another restore has claimed the cluster. */
-export async function claimCluster({ deps, clock }: RestateContext, digest: string): Promise<void> {
+export async function claimCluster({ cluster, clock }: RestateContext, digest: string): Promise<void> {
   const claim = await retry(clock, RETRYING, async () => {
     const value = { version: 1, bytes: Buffer.from(digest) };
-    const { outcome } = await deps.cluster.registers.compareAndSet(CLAIM, undefined, value);
-    return outcome === 'installed' ? digest : await readClaim(deps.cluster);
+    const { outcome } = await cluster.registers.compareAndSet(CLAIM, undefined, value);
+    return outcome === 'installed' ? digest : await readClaim(cluster);
   });
   if (claim !== digest) throw new DrError('E_PLAN_OUT_OF_DATE', { message: CLAIMED_BY_ANOTHER });
 }

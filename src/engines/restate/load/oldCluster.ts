@@ -9,9 +9,12 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { steadyClock } from '../../../system/ports.ts';
-import type { RestateContext, RestateDeps } from '../context.ts';
-import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
-import { listUnlisted, readUnlisted } from '../moments/unlisted.ts';
+import type { RestateContext } from '../context.ts';
+import type { RestateDeps } from '../context.ts';
+import { decodedOrUndefined } from '../format/decode.ts';
+import { decodeNodes } from '../format/decode.ts';
+import { listUnlisted } from '../moments/unlisted.ts';
+import { readUnlisted } from '../moments/unlisted.ts';
 import { cachedNodes } from '../observe/identity.ts';
 
 /**
@@ -51,19 +54,18 @@ export async function findClusterSigns(
   context: RestateContext,
   search: Search,
 ): Promise<{ readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks }> {
-  const { deps } = context;
-  const { backups } = deps;
+  const { backups } = context;
   if (backups === undefined) return { signs: [], marks: {} };
-  const targets = await Promise.all(search.targets.map((address) => deps.cluster.observeNode(address)));
+  const targets = await Promise.all(search.targets.map((address) => context.cluster.observeNode(address)));
   const created = targets.map((node) => cachedNodes(node)?.fingerprint);
-  const related = (await listRelated(deps, backups, search.fingerprints)).filter(
+  const related = (await listRelated(context, backups, search.fingerprints)).filter(
     (one) => !created.includes(one),
   );
   const marks: Record<string, string> = {};
   const signs = await Promise.all(
     related.map(async (fingerprint): Promise<ClusterSign[]> => {
       const known = fingerprint === search.fingerprints[0] ? search.addresses : [];
-      const sign = await askNodes(deps, fingerprint, known);
+      const sign = await askNodes(context, fingerprint, known);
       if (sign?.sign === 'answers') return [sign];
       const archive = new RecordArchive(backups.repository, fingerprint);
       const watched = await watchArchive(context, archive, (await search.since)?.[String(fingerprint)]);
@@ -80,7 +82,7 @@ export async function findClusterSigns(
  * search. It never rejects: that search watches every other archive itself, and reports the failures.
  */
 export async function findQuietArchives(context: RestateContext, signal: AbortSignal): Promise<ArchiveMarks> {
-  const { backups, fingerprint: configured } = context.deps;
+  const { backups, fingerprint: configured } = context;
   if (backups === undefined || configured === undefined) return {};
   const marks: Record<string, string> = {};
   const watch = async (fingerprint: bigint): Promise<void> => {
@@ -89,7 +91,7 @@ export async function findQuietArchives(context: RestateContext, signal: AbortSi
     if (watched?.isGrowing === false) marks[String(fingerprint)] = watched.mark;
   };
   const watchOthers = async (): Promise<void> => {
-    const related = await listRelated(context.deps, backups, [configured]);
+    const related = await listRelated(context, backups, [configured]);
     await Promise.allSettled(related.filter((one) => one !== configured).map(watch));
   };
   await Promise.allSettled([watch(configured), watchOthers()]);
@@ -98,12 +100,12 @@ export async function findQuietArchives(context: RestateContext, signal: AbortSi
 
 /** Asks the nodes that the cluster's newest backup lists, and those at `others`. */
 export async function askNodes(
-  deps: RestateDeps,
+  context: RestateContext,
   fingerprint: bigint,
   others: readonly string[] = [],
 ): Promise<ClusterSign | undefined> {
-  const addresses = new Set([...((await findAddresses(deps, fingerprint)) ?? []), ...others]);
-  const observed = await Promise.all([...addresses].map((address) => deps.cluster.observeNode(address)));
+  const addresses = new Set([...((await findAddresses(context, fingerprint)) ?? []), ...others]);
+  const observed = await Promise.all([...addresses].map((address) => context.cluster.observeNode(address)));
   const answering = observed.find((node) => cachedNodes(node)?.fingerprint === fingerprint);
   const found = answering ?? observed.find(({ answer }) => answer.kind === 'silent' && answer.accessFailure);
   const sign = answering ? 'answers' : 'rejects';
@@ -111,7 +113,7 @@ export async function askNodes(
 }
 
 async function findAddresses(
-  { backups, partitionSnapshots }: RestateDeps,
+  { backups, partitionSnapshots }: RestateContext,
   fingerprint: bigint,
 ): Promise<readonly string[] | undefined> {
   for (const ref of (await backups?.list(fingerprint))?.toReversed() ?? []) {
@@ -126,7 +128,7 @@ async function findAddresses(
  * An outdated configuration names a cluster that was replaced, so origins are followed in both directions.
  */
 async function listRelated(
-  { partitionSnapshots }: RestateDeps,
+  { partitionSnapshots }: RestateContext,
   backups: SetBackups,
   roots: readonly bigint[],
 ): Promise<bigint[]> {

@@ -30,8 +30,8 @@ const EPOCHS_AT_A_TIME = 16;
 /** Any replication that the restored cluster will not have. See `announce`. */
 const PLACEHOLDER = { node: 99 };
 
-async function readNodes({ deps }: RestateContext): Promise<NodesConfiguration> {
-  const nodes = decodedOrUndefined(await deps.cluster.registers.get(NODES), decodeNodes);
+async function readNodes({ cluster }: RestateContext): Promise<NodesConfiguration> {
+  const nodes = decodedOrUndefined(await cluster.registers.get(NODES), decodeNodes);
   if (nodes !== undefined) return nodes;
   throw new PortError('unavailable', {
     subject: `restate ${NODES}`,
@@ -55,10 +55,10 @@ export async function provisionEmpty(
   context: RestateContext,
   { address, old, plannedAt, claim }: Provisioning,
 ): Promise<bigint> {
-  const { deps, clock } = context;
-  await retry(clock, RETRYING, () => deps.cluster.provision(address, PLACEHOLDER), isWorthRetrying);
+  const { cluster, clock } = context;
+  await retry(clock, RETRYING, () => cluster.provision(address, PLACEHOLDER), isWorthRetrying);
   // If something else provisions the nodes at the same moment, its partition table may not be written yet.
-  const readTable = () => retry(clock, RETRYING, () => deps.cluster.registers.get(PARTITIONS));
+  const readTable = () => retry(clock, RETRYING, () => cluster.registers.get(PARTITIONS));
   const table = await pollUntil(clock, RETRYING, readTable);
   if ((decodedOrUndefined(table, decodePartitionTable)?.partitions.length ?? 0) > 0)
     throw new DrError('E_PLAN_OUT_OF_DATE', {
@@ -100,11 +100,11 @@ function isWorthRetrying(error: unknown): boolean {
 
 /** Writes a register unless it already has that version or a later one. */
 export async function raise(
-  { deps, clock }: RestateContext,
+  { cluster, clock }: RestateContext,
   key: string,
   value: RegisterValue,
 ): Promise<void> {
-  const { registers } = deps.cluster;
+  const { registers } = cluster;
   await retry(clock, RETRYING, async () => {
     const current = await registers.get(key);
     if ((current?.version ?? 0) >= value.version) return;
@@ -119,7 +119,7 @@ export async function awaitMembers(
   addresses: readonly string[],
 ): Promise<(ClusterNode & { readonly dialled: string })[]> {
   const list = async (): Promise<(ClusterNode & { readonly dialled: string })[]> => {
-    const observed = await context.deps.cluster.observe();
+    const observed = await context.cluster.observe();
     const nodes = (await ignorePortError(() => readNodes(context)))?.nodes ?? [];
     return addresses.flatMap((dialled) => {
       const ident = identAt(observed, dialled);
@@ -196,7 +196,7 @@ export async function writePartitions(context: RestateContext, layout: Layout): 
  * is outdated, so the controller reloads it, finds nothing to change, and tells the other nodes.
  */
 async function announce(context: RestateContext, layout: Layout, keys: readonly string[]): Promise<void> {
-  const { cluster } = context.deps;
+  const { cluster } = context;
   const { logReplication: log, partitionReplication } = layout.placement;
   const partition = keys.includes(PARTITIONS) ? partitionReplication : undefined;
   const versions = await retry(context.clock, RETRYING, () => cluster.registers.versions());

@@ -23,13 +23,13 @@ export async function followReplay(
   logs: readonly ReplayedLog[],
   stalledMs: number,
 ): Promise<void> {
-  const { deps, clock } = context;
+  const { cluster, clock } = context;
   const total = sumBy(logs, ({ from, end }) => Number(end - from));
   await withProgress(context, { title: 'applying the records', total, unit: 'records' }, async (advance) => {
     let [done, idleMs, sleptMs] = [0, 0, 0];
     while (idleMs <= stalledMs) {
       const askedAt = clock.now();
-      const replicas = (await ignorePortError(() => deps.cluster.replicas())) ?? [];
+      const replicas = (await ignorePortError(() => cluster.replicas())) ?? [];
       const counts = logs.map(({ logId, from, end }) => {
         const own = replicas.filter(({ partitionId }) => partitionId === Number(logId));
         const next = Math.max(0, ...own.map(({ appliedLsn }) => Number(appliedLsn) + 1));

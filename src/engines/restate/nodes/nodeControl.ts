@@ -29,10 +29,10 @@ const JOINING = { forMs: 120_000, everyMs: 100 };
 
 /** Polls the nodes until `isDone` accepts their answers or the time is up, and returns the last answers. */
 export function pollNodes(
-  { deps, clock }: RestateContext,
+  { cluster, clock }: RestateContext,
   isDone: (nodes: readonly NodeEvidence[]) => boolean,
 ): Promise<readonly NodeEvidence[]> {
-  return pollUntil(clock, JOINING, () => deps.cluster.observe(), isDone);
+  return pollUntil(clock, JOINING, () => cluster.observe(), isDone);
 }
 
 /** The identity reported by the node at `address`; `undefined` if it did not answer. */

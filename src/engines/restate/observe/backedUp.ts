@@ -1,15 +1,19 @@
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { DrError } from '../../../core/errors.ts';
+import { isPortError } from '../../../core/errors.ts';
 import type { BackedUpEnd } from '../../../core/restate/backedUp.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { listRegisters } from '../../../repository/restate/bases/format.ts';
-import { listLineage, readOrigin } from '../../../repository/restate/bases/origins.ts';
+import { listLineage } from '../../../repository/restate/bases/origins.ts';
+import { readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { mayBeTakenDuring } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import type { SetBackups, SetOwner } from '../../../repository/restate/registerSets.ts';
+import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import type { SetOwner } from '../../../repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { RestateDeps } from '../context.ts';
 import { decodeSet } from './observeLogs.ts';
+import type { RestateContext } from '../context.ts';
 
 /**
  * A summary of one cluster's backups. It is read from a few documents, and does not verify the objects that
@@ -36,7 +40,7 @@ export async function readBackedUp({
   backups,
   name,
   fingerprint: configured,
-}: Pick<RestateDeps, 'backups' | 'name' | 'fingerprint'>): Promise<BackedUp | undefined> {
+}: Pick<RestateContext, 'backups' | 'name' | 'fingerprint'>): Promise<BackedUp | undefined> {
   if (backups === undefined) return undefined;
   if (configured !== undefined) return await summarizeBackups(backups, configured);
   const [only, ...others] = (await listCurrentClusters(backups)).filter((one) => one.name === name);

@@ -1,22 +1,36 @@
-import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
+import { attempt } from '../../../core/errors.ts';
+import { DrError } from '../../../core/errors.ts';
+import { ignorePortError } from '../../../core/errors.ts';
+import { isPortError } from '../../../core/errors.ts';
 import { compareWithBackups } from '../../../core/restate/backedUp.ts';
-import type { NodeEvidence, OfflineMarker } from '../../../core/restate/evidence.ts';
-import { makeLogletId, showsExistence } from '../../../core/restate/loglets.ts';
+import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import type { OfflineMarker } from '../../../core/restate/evidence.ts';
+import { makeLogletId } from '../../../core/restate/loglets.ts';
+import { showsExistence } from '../../../core/restate/loglets.ts';
 import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
-import type { NodeContents, OtherCluster, Remains } from '../../../core/restate/remains.ts';
+import type { NodeContents } from '../../../core/restate/remains.ts';
+import type { OtherCluster } from '../../../core/restate/remains.ts';
+import type { Remains } from '../../../core/restate/remains.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
-import { NODES, type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
+import { NODES } from '../../../core/restate/values.ts';
+import type { NodesConfiguration } from '../../../core/restate/values.ts';
+import { SCHEMA } from '../../../core/restate/values.ts';
 import { listLineage } from '../../../repository/restate/bases/origins.ts';
 import type { NodeLocation } from '../cluster.ts';
 import type { RestateDeps } from '../context.ts';
-import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import { decodedOrUndefined } from '../format/decode.ts';
+import { decodeNodes } from '../format/decode.ts';
 import type { BackedUp } from './backedUp.ts';
 import { cachedNodes } from './identity.ts';
-import { detectStoreKind, isOfAnother, observeAllNodes, observeRestate } from './observe.ts';
-import { decodeSet, logletsIn } from './observeLogs.ts';
+import { detectStoreKind } from './observe.ts';
+import { isOfAnother } from './observe.ts';
+import { observeAllNodes } from './observe.ts';
+import { observeRestate } from './observe.ts';
+import { decodeSet } from './observeLogs.ts';
+import { logletsIn } from './observeLogs.ts';
+import type { RestateContext } from '../context.ts';
 
-interface Search {
-  readonly deps: RestateDeps;
+interface Search extends RestateContext {
   readonly backedUp: BackedUp;
   /** Set by routine checks, which must not log in to the nodes' machines. */
   readonly skipsRemoteDirectories: boolean;
@@ -24,16 +38,16 @@ interface Search {
 
 /** Examines what the nodes still hold of a backed-up cluster. Changes nothing. */
 export async function observeRemains(search: Search): Promise<Remains> {
-  const { deps, backedUp } = search;
-  const nodes = await Promise.all((await observeAllNodes(deps)).map((node) => examineNode(search, node)));
+  const { backedUp } = search;
+  const nodes = await Promise.all((await observeAllNodes(search)).map((node) => examineNode(search, node)));
   const isComparable =
     nodes.some(({ holds }) => holds === 'this cluster') && nodes.every(({ other }) => other === undefined);
   return {
-    clusterName: deps.name,
+    clusterName: search.name,
     nodes,
     hadRecords: backedUp.dataUntil !== undefined || backedUp.ends.some(({ end }) => end > 1n),
     shortLogs: isComparable ? await listShortLogs(search) : [],
-    isMarkedLost: isMarkedLost(await readExternalNodes(deps), backedUp.fingerprint),
+    isMarkedLost: isMarkedLost(await readExternalNodes(search), backedUp.fingerprint),
   };
 }
 
@@ -45,23 +59,24 @@ export function isMarkedLost(configuration: NodesConfiguration | undefined, fing
   return states.includes('data-loss') && states.every((one) => one === 'data-loss' || one === 'disabled');
 }
 
-async function readExternalNodes({ cluster }: RestateDeps): Promise<NodesConfiguration | undefined> {
+async function readExternalNodes({ cluster }: RestateContext): Promise<NodesConfiguration | undefined> {
   if (detectStoreKind(cluster.registers) === 'builtin') return undefined;
   return decodedOrUndefined(await ignorePortError(() => cluster.registers.get(NODES)), decodeNodes);
 }
 
-async function listShortLogs({ deps, backedUp, skipsRemoteDirectories }: Search): Promise<readonly number[]> {
+async function listShortLogs(search: Search): Promise<readonly number[]> {
+  const { backedUp, skipsRemoteDirectories } = search;
   const { evidence } = await observeRestate(
-    { ...deps, fingerprint: backedUp.fingerprint },
+    { ...search, fingerprint: backedUp.fingerprint },
     { useRepository: true, backups: [], dataDirs: [], stated: { nodes: [] }, skipsRemoteDirectories },
   );
   return compareWithBackups(rebuildSet(evidence), evidence, backedUp.ends).shortLogs;
 }
 
 async function examineNode(search: Search, observed: NodeEvidence): Promise<NodeContents> {
-  const { deps, backedUp } = search;
+  const { backedUp } = search;
   const { address, answer } = observed;
-  const location = deps.processControl.locations.find((one) => sameAddress(one.address, address));
+  const location = search.processControl.locations.find((one) => sameAddress(one.address, address));
   const cached = cachedNodes(observed);
   const id = answer.kind === 'answered' ? answer.ident.node?.id : undefined;
   const ownName = cached?.nodes.find((node) => node.id === id)?.name;
@@ -82,7 +97,7 @@ async function examineNode(search: Search, observed: NodeEvidence): Promise<Node
     };
     return { ...head, holds: 'another cluster', other };
   }
-  const { fingerprint, nodeId, clusterName = deps.name } = marker === 'none' ? {} : (marker ?? {});
+  const { fingerprint, nodeId, clusterName = search.name } = marker === 'none' ? {} : (marker ?? {});
   if (fingerprint !== undefined && fingerprint !== backedUp.fingerprint) {
     const unexamined = { name: clusterName, mayHaveOldRecords: false };
     const other = { ...(await identifyOther(search, fingerprint, true)), ...unexamined };
@@ -94,14 +109,14 @@ async function examineNode(search: Search, observed: NodeEvidence): Promise<Node
   if (id !== undefined || metadataServer === 'MEMBER' || metadataServer === 'STANDBY')
     return { ...head, holds: 'this cluster' };
   if (!isLogServer) return { ...head, holds: 'nothing' };
-  const copies = await attempt(() => deps.cluster.copies(address, listOldLoglets(backedUp)));
+  const copies = await attempt(() => search.cluster.copies(address, listOldLoglets(backedUp)));
   if (isPortError(copies)) return { ...head, holds: 'unknown' };
   return { ...head, holds: copies.some(showsExistence) ? 'this cluster' : 'nothing' };
 }
 
 /** Returns `none` if the directory holds no node, and `undefined` if it cannot be examined. */
 async function readMarker(
-  { deps: { processControl }, skipsRemoteDirectories }: Search,
+  { processControl, skipsRemoteDirectories }: Search,
   { name, dataDir }: NodeLocation,
 ): Promise<OfflineMarker | 'none' | undefined> {
   if (dataDir === undefined || (skipsRemoteDirectories && processControl.through)) return undefined;
@@ -118,7 +133,7 @@ async function readMarker(
 }
 
 async function identifyOther(
-  { deps: { backups }, backedUp }: Search,
+  { backups, backedUp }: Search,
   fingerprint: bigint,
   mayHaveWork: boolean,
 ): Promise<Pick<OtherCluster, 'fingerprint' | 'mayHaveWork' | 'isInUse' | 'restoredAt'>> {
@@ -147,7 +162,7 @@ function listOldLoglets({ registers }: BackedUp): bigint[] {
  * chains do not name it, or if its first record was written before the old cluster's newest backup.
  */
 async function mayHaveOldRecords(
-  { deps: { cluster }, backedUp }: Search,
+  { cluster, backedUp }: Search,
   { address, answer }: NodeEvidence,
 ): Promise<boolean> {
   if (answer.kind !== 'answered') return true;

@@ -19,7 +19,7 @@ interface ReplicaWatch {
 
 /** Watches replicas until each has shown that it works, and returns those that have not by the end. */
 export async function watchReplicas(
-  { deps: { cluster }, clock }: RestateContext,
+  { cluster, clock }: RestateContext,
   { partitionIds, running, forMs = PATIENCE_MS }: ReplicaWatch,
 ): Promise<StalledReplica[]> {
   if (partitionIds.length === 0) return [];

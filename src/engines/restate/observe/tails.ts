@@ -1,11 +1,15 @@
 import { z } from 'zod';
-import { type Frozen, logIdSchema, positionSchema } from '../../../core/codec/common.ts';
-import { attempt, isPortError } from '../../../core/errors.ts';
+import type { Frozen } from '../../../core/codec/common.ts';
+import { logIdSchema } from '../../../core/codec/common.ts';
+import { positionSchema } from '../../../core/codec/common.ts';
+import { attempt } from '../../../core/errors.ts';
+import { isPortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { PartitionAnswer } from '../../../core/restate/evidence.ts';
 import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
 import { pollUntil } from '../../../system/retry.ts';
-import type { RestateContext, RestateDeps } from '../context.ts';
+import type { RestateContext } from '../context.ts';
+import type { RestateDeps } from '../context.ts';
 import { extendHalfSealed } from '../registers/extend.ts';
 
 /** Allows time for a sealed log's leader to extend it, and for a node to read the log before it can lead. */
@@ -25,7 +29,7 @@ const GOSSIP = { forMs: 10_000, everyMs: 250 };
  * still unknown.
  */
 export async function awaitHeard(
-  { deps: { cluster }, clock }: RestateContext,
+  { cluster, clock }: RestateContext,
   partitionIds: readonly number[],
 ): Promise<readonly number[]> {
   let unheard = partitionIds;
@@ -39,16 +43,17 @@ export async function awaitHeard(
 
 /** Waits until one log is writable or the time is up, and returns its tail. */
 export async function findTail(
-  { deps, clock }: RestateContext,
+  context: RestateContext,
   { logId }: { readonly logId: LogId },
   patienceMs = TAIL_MS,
 ): Promise<LogTail> {
+  const { clock } = context;
   let ourTurn = clock.now() + LEADERS_TURN_MS;
   let refused = '';
   const read = async (): Promise<{ tail: LogTail; isFinal?: boolean }> => {
     try {
-      const { state, lsn } = await deps.cluster.findTail(Number(logId));
-      const answer = state === 'open' ? await askPartition(deps, Number(logId)) : undefined;
+      const { state, lsn } = await context.cluster.findTail(Number(logId));
+      const answer = state === 'open' ? await askPartition(context, Number(logId)) : undefined;
       if (answer?.state === 'yes') return { tail: { logId, tail: lsn, writable: true }, isFinal: true };
       const why =
         answer === undefined ? { detail: `sealed at ${lsn}${refused}` } : describeOpen(logId, lsn, answer);
@@ -57,7 +62,7 @@ export async function findTail(
         return { tail: { logId, tail: lsn, writable: false, ...why }, isFinal: true };
       if (state === 'sealed' && clock.now() > ourTurn) {
         ourTurn = clock.now() + LEADERS_TURN_MS;
-        refused = await extensionRefused(deps, Number(logId));
+        refused = await extensionRefused(context, Number(logId));
       }
       return { tail: { logId, writable: false, ...why } };
     } catch (error) {
@@ -93,7 +98,7 @@ export function describeUnconfirmed(
 }
 
 /** Tries to extend the log. Returns the reason if that failed, and an empty string otherwise. */
-async function extensionRefused({ cluster }: RestateDeps, logId: number): Promise<string> {
+async function extensionRefused({ cluster }: RestateContext, logId: number): Promise<string> {
   const error = await attempt(() => extendHalfSealed(cluster, logId));
   return isPortError(error) ? `, and a new segment could not be created (${error.message})` : '';
 }
@@ -102,7 +107,7 @@ async function extensionRefused({ cluster }: RestateDeps, logId: number): Promis
  * A partition has the same id as its log. A partition without a leader is not called, because the call would
  * wait for one.
  */
-async function askPartition({ cluster }: RestateDeps, partitionId: number): Promise<PartitionAnswer> {
+async function askPartition({ cluster }: RestateContext, partitionId: number): Promise<PartitionAnswer> {
   const replicas = await cluster.replicas();
   // The query fails while any node is starting, so it is worth repeating.
   if (replicas === undefined)

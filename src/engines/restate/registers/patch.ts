@@ -10,12 +10,12 @@ import { patchChains, patchFreeze } from '../format/encode.ts';
 const RETRYING = { forMs: 60_000, everyMs: 250 };
 
 export async function patchRegister(
-  { deps, clock }: RestateContext,
+  { cluster, clock }: RestateContext,
   key: string,
   change: (bytes: Uint8Array, version: number) => Uint8Array,
   lowestVersion = 0,
 ): Promise<void> {
-  const { registers } = deps.cluster;
+  const { registers } = cluster;
   await retry(clock, RETRYING, async () => {
     const current = await registers.get(key);
     if (current !== undefined) {
@@ -31,8 +31,8 @@ export async function patchRegister(
   });
 }
 
-export async function holdLogs(cluster: RestateContext, logIds: readonly number[]): Promise<void> {
-  await patchRegister(cluster, CHAINS, (bytes, version) => {
+export async function holdLogs(context: RestateContext, logIds: readonly number[]): Promise<void> {
+  await patchRegister(context, CHAINS, (bytes, version) => {
     const chains = decodeChains(bytes);
     if (!chains.ok) throw new PortError('corrupt', { subject: `restate ${CHAINS}`, message: chains.problem });
     const held = [...chains.value.logs].filter(([logId]) => logIds.includes(logId));
@@ -45,14 +45,14 @@ export async function holdLogs(cluster: RestateContext, logIds: readonly number[
  * back at the end.
  */
 export async function freezeElections(
-  cluster: RestateContext,
+  context: RestateContext,
   frozen: readonly { readonly partitionId: number; readonly reason: string }[],
 ): Promise<void> {
   for (const { partitionId, reason } of frozen)
-    await patchRegister(cluster, `${EPOCH_PREFIX}${partitionId}`, (bytes, version) =>
+    await patchRegister(context, `${EPOCH_PREFIX}${partitionId}`, (bytes, version) =>
       patchFreeze(bytes, version, reason),
     );
-  await rereadEpochs(cluster.deps.cluster);
+  await rereadEpochs(context.cluster);
 }
 
 /** A failure only costs time, because the controller also reads the epochs by itself. */

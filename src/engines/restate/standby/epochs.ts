@@ -18,7 +18,7 @@ const PARTITIONS_AT_A_TIME = 32;
  * whether it changed a register.
  */
 export async function raiseEpochs(
-  { deps: { cluster }, clock }: RestateContext,
+  { cluster, clock }: RestateContext,
   { unfreezes }: { readonly unfreezes: boolean },
 ): Promise<boolean> {
   const [partitions, replicas] = await Promise.all([cluster.partitions(), cluster.replicas()]);

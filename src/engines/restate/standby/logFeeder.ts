@@ -1,11 +1,19 @@
 import type { Span } from '../../../core/archive.ts';
 import { largest } from '../../../core/compare.ts';
-import { attempt, DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
+import { attempt } from '../../../core/errors.ts';
+import { DrError } from '../../../core/errors.ts';
+import { ignorePortError } from '../../../core/errors.ts';
+import { isPortError } from '../../../core/errors.ts';
+import { PortError } from '../../../core/errors.ts';
 import { canExtend } from '../../../core/restate/endLog.ts';
 import type { ArchivedRecord } from '../../../core/restate/history.ts';
 import { makeLogletId } from '../../../core/restate/loglets.ts';
-import { FEEDER_GENERATION, hasOwnSegment, SEED_AGAIN } from '../../../core/restate/standby.ts';
-import { CHAINS, type Chains, type Loglet } from '../../../core/restate/values.ts';
+import { FEEDER_GENERATION } from '../../../core/restate/standby.ts';
+import { hasOwnSegment } from '../../../core/restate/standby.ts';
+import { SEED_AGAIN } from '../../../core/restate/standby.ts';
+import { CHAINS } from '../../../core/restate/values.ts';
+import type { Chains } from '../../../core/restate/values.ts';
+import type { Loglet } from '../../../core/restate/values.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import type { ClusterView } from '../archive/clusterWatch.ts';
 import type { RestateContext } from '../context.ts';
@@ -13,7 +21,8 @@ import { decodeChains } from '../format/decode.ts';
 import { patchChains } from '../format/encode.ts';
 import { splitBySize } from '../load/records.ts';
 import { patchRegister } from '../registers/patch.ts';
-import { readRegister, requireDecoded } from './state.ts';
+import { readRegister } from './state.ts';
+import { requireDecoded } from './state.ts';
 
 export type ReadRecords = (span: Span) => AsyncIterable<readonly ArchivedRecord[]>;
 
@@ -62,7 +71,7 @@ export class LogFeeder {
 
   /** A node that has missed records skips them, as it does behind Restate's own sequencer. */
   async #store(view: ClusterView, position: Position, batch: readonly ArchivedRecord[]): Promise<void> {
-    const { deps, clock } = this.#context;
+    const { cluster, clock } = this.#context;
     const { loglet, committed, ahead } = position;
     if (batch[0]?.lsn !== committed) throw this.#failure(`the archive lacks record ${committed}`);
     // A write also declares that all earlier records are committed, so none may begin beyond `committed`.
@@ -82,8 +91,7 @@ export class LogFeeder {
     const all = Promise.all(
       listHolders(view, loglet).map(async ({ id, address }) => {
         const hasBatch = (ahead.get(id) ?? 0n) > committed;
-        const outcome =
-          hasBatch || (await attempt(() => deps.cluster.records.feed(address, loglet, request)));
+        const outcome = hasBatch || (await attempt(() => cluster.records.feed(address, loglet, request)));
         if (isPortError(outcome)) reason = outcome.message;
         else stored.push(id);
         if (hasQuorum()) onQuorum();
@@ -100,7 +108,7 @@ export class LogFeeder {
    * sealed.
    */
   async #locate(view: ClusterView, end: bigint): Promise<Position | undefined> {
-    const { cluster } = this.#context.deps;
+    const { cluster } = this.#context;
     const readLast = async () => this.#findLast(await readRegister(cluster, CHAINS, decodeChains));
     let last = await readLast();
     if (last.kind === 'replicated') {
@@ -153,7 +161,7 @@ export class LogFeeder {
   }
 
   async #askHolders(view: ClusterView, loglet: Loglet): Promise<Position & { readonly isSealed: boolean }> {
-    const { cluster } = this.#context.deps;
+    const { cluster } = this.#context;
     const answers = listHolders(view, loglet).map(async ({ id, address }) => {
       const found = await ignorePortError(() => cluster.copies(address, [loglet.logletId]));
       return found?.map((copy) => ({ ...copy, id })) ?? [];

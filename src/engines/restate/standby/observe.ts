@@ -1,36 +1,39 @@
 import { largest } from '../../../core/compare.ts';
-import { causeOf, isFailure } from '../../../core/errors.ts';
+import { causeOf } from '../../../core/errors.ts';
+import { isFailure } from '../../../core/errors.ts';
 import { canExtend } from '../../../core/restate/endLog.ts';
 import { findExtent } from '../../../core/restate/history.ts';
 import type { Services } from '../../../core/restate/services.ts';
-import {
-  hasOwnSegment,
-  type StandbyCut,
-  type StandbyLoss,
-  type StandbyState,
-} from '../../../core/restate/standby.ts';
+import { hasOwnSegment } from '../../../core/restate/standby.ts';
+import type { StandbyCut } from '../../../core/restate/standby.ts';
+import type { StandbyLoss } from '../../../core/restate/standby.ts';
+import type { StandbyState } from '../../../core/restate/standby.ts';
 import type { StandbyObservation } from '../../../core/restate/standbyHealth.ts';
-import { CHAINS, lastReplicated, NODES } from '../../../core/restate/values.ts';
+import { CHAINS } from '../../../core/restate/values.ts';
+import { lastReplicated } from '../../../core/restate/values.ts';
+import { NODES } from '../../../core/restate/values.ts';
 import { listFamily } from '../../../repository/restate/bases/branches.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { readClusterTime } from '../client/clusterClock.ts';
 import type { RestateContext } from '../context.ts';
-import { decodeChains, decodeNodes } from '../format/decode.ts';
+import { decodeChains } from '../format/decode.ts';
+import { decodeNodes } from '../format/decode.ts';
 import { ServiceLedger } from '../moments/serviceLedger.ts';
 import { CutFinder } from './cutFinder.ts';
 import { openHistory } from './replicator.ts';
-import { loadServices, readRegister, type StandbyContext } from './state.ts';
+import { loadServices } from './state.ts';
+import { readRegister } from './state.ts';
+import type { StandbyContext } from './state.ts';
 
 /**
  * Reads the standby's nodes and production's archive. It changes nothing, and does not contact production.
  */
 export async function observeStandby(
-  { deps, clock }: RestateContext,
+  { cluster, backups, clock }: RestateContext,
   state: StandbyState,
 ): Promise<StandbyObservation> {
-  const { cluster, backups } = deps;
   // The time is read first, so that slow requests do not look like lag.
   const now = await readClusterTime({ cluster, clock });
   const [observed, { nodes }, chains, replicas, archive] = await Promise.all([
@@ -134,7 +137,7 @@ export async function previewPromotion(
   context: StandbyContext,
   { state, archive }: Pick<StandbyObservation, 'state' | 'archive'>,
 ): Promise<Preview> {
-  const saved = await loadServices(context.deps.cluster);
+  const saved = await loadServices(context.cluster);
   const describe = (registers: typeof saved) => new ServiceLedger(registers).findInForce(new Map()).services;
   let { cut } = state;
   const unread = { cut, loss: describeUnknownLoss(cut), services: describe(saved), obstacles: [] };

@@ -56,7 +56,7 @@ export function finishAtArchive(
           'has a leader yet.',
         hint: 'Plan again.',
       });
-    await writeState(context.deps.cluster, { ...state, phase: 'final' });
+    await writeState(context.cluster, { ...state, phase: 'final' });
     return finder ? finder.describeLoss() : describeUnknownLoss(state.cut);
   });
 }
@@ -77,7 +77,7 @@ export function finishAtEnds(context: StandbyContext, ends: Ends & { readonly at
           'The cut of the standby contradicts the ends of production’s logs. Another promotion may have run.',
       });
     if (!isFinal)
-      await writeState(context.deps.cluster, {
+      await writeState(context.cluster, {
         ...state,
         phase: 'final',
         cut: { at: ends.at, newestAt: ends.at, logs },
@@ -87,7 +87,7 @@ export function finishAtEnds(context: StandbyContext, ends: Ends & { readonly at
 
 /** Stores any missing record of the final cut, and ends each chain exactly there. */
 export function sealAtCut(context: StandbyContext): Promise<void> {
-  const { cluster } = context.deps;
+  const { cluster } = context;
   return retry(context.clock, RETRYING, async () => {
     const [state, chains] = await Promise.all([
       requireState(cluster),
@@ -115,10 +115,7 @@ export function sealAtCut(context: StandbyContext): Promise<void> {
  * them.
  */
 export async function activateServices(context: StandbyContext, plannedAt: number): Promise<void> {
-  const {
-    deps: { cluster },
-    clock,
-  } = context;
+  const { cluster, clock } = context;
   const registers = await retry(clock, RETRYING, () => loadServices(cluster));
   const state = await requireState(cluster);
   const current = await cluster.registers.get(SCHEMA);
@@ -141,10 +138,7 @@ export async function activateServices(context: StandbyContext, plannedAt: numbe
  * epoch.
  */
 export async function electLeaders(context: StandbyContext): Promise<void> {
-  const {
-    deps: { cluster },
-    clock,
-  } = context;
+  const { cluster, clock } = context;
   const { cut } = await requireState(cluster);
   const countUnapplied = async (): Promise<bigint> => {
     const replicas = (await cluster.replicas()) ?? [];

@@ -22,11 +22,14 @@ export function openHistory(
   return HistoryTail.open(new RecordArchive(backups.repository, BigInt(fingerprint)), history);
 }
 
-export function watchStandby({ deps, clock }: StandbyContext, { fingerprint }: StandbyState): ClusterWatch {
+export function watchStandby(
+  { cluster, name, clock }: StandbyContext,
+  { fingerprint }: StandbyState,
+): ClusterWatch {
   return new ClusterWatch({
-    cluster: deps.cluster,
+    cluster,
     clock,
-    expected: { name: deps.name, fingerprint: BigInt(fingerprint) },
+    expected: { name, fingerprint: BigInt(fingerprint) },
   });
 }
 
@@ -58,7 +61,7 @@ export class Replicator {
     this.#finder ??= CutFinder.fromCut(
       await this.openTail(),
       this.state.cut,
-      await loadServices(this.#context.deps.cluster),
+      await loadServices(this.#context.cluster),
     );
     return this.#finder;
   }
@@ -72,7 +75,7 @@ export class Replicator {
     // This also checks that the nodes were not emptied and seeded again by another process.
     const view = await this.#watch.poll();
     if (finder.services !== services) await saveServices(this.#context, finder.services);
-    this.state = await writeState(this.#context.deps.cluster, { ...this.state, cut });
+    this.state = await writeState(this.#context.cluster, { ...this.state, cut });
     await this.feed(
       cut.logs.filter(({ logId }) => records.has(logId)),
       records,

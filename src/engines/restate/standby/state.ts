@@ -1,14 +1,16 @@
-import { type Decoded, decodeJson } from '../../../core/codec/chain.ts';
+import type { Decoded } from '../../../core/codec/chain.ts';
+import { decodeJson } from '../../../core/codec/chain.ts';
 import { toJson } from '../../../core/codec/common.ts';
-import { PortError, refusal, UnknownVersion } from '../../../core/errors.ts';
+import { PortError } from '../../../core/errors.ts';
+import { refusal } from '../../../core/errors.ts';
+import { UnknownVersion } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
-import {
-  hasReached,
-  type Phase,
-  type StandbyState,
-  standbyStateSchema,
-} from '../../../core/restate/standby.ts';
-import { RULES, SCHEMA } from '../../../core/restate/values.ts';
+import { hasReached } from '../../../core/restate/standby.ts';
+import type { Phase } from '../../../core/restate/standby.ts';
+import type { StandbyState } from '../../../core/restate/standby.ts';
+import { standbyStateSchema } from '../../../core/restate/standby.ts';
+import { RULES } from '../../../core/restate/values.ts';
+import { SCHEMA } from '../../../core/restate/values.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
@@ -64,10 +66,10 @@ export async function writeState(
 }
 
 /** Does nothing if the standby has already reached the phase. */
-export function enterPhase({ deps, clock }: RestateContext, phase: Phase): Promise<StoredState> {
+export function enterPhase({ cluster, clock }: RestateContext, phase: Phase): Promise<StoredState> {
   return retry(clock, RETRYING, async () => {
-    const state = await requireState(deps.cluster);
-    return hasReached(state, phase) ? state : await writeState(deps.cluster, { ...state, phase });
+    const state = await requireState(cluster);
+    return hasReached(state, phase) ? state : await writeState(cluster, { ...state, phase });
   });
 }
 

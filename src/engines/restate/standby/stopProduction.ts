@@ -6,7 +6,7 @@ import { hasReached, type StandbyState } from '../../../core/restate/standby.ts'
 import { CHAINS, type Chains, EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import { setBackupDeps } from '../../backups.ts';
-import { type RestateConnection, restateDeps } from '../../connection.ts';
+import { type RestateConnection } from '../../connection.ts';
 import { archiveNow } from '../archive/archiveNow.ts';
 import { everyNodeHeard, releaseLeftBehind, resumeLogs } from '../backup/barrier.ts';
 import { readClusterTime } from '../client/clusterClock.ts';
@@ -46,7 +46,7 @@ export async function stopProduction(
     try {
       await assertNotFinal(standby);
       const ends = await pause(production);
-      await awaitArchived(standby, production, await requireState(standby.deps.cluster), ends);
+      await awaitArchived(standby, production, await requireState(standby.cluster), ends);
       await assertNotFinal(standby);
       await sealPermanently(production, ends);
     } catch (error) {
@@ -77,7 +77,7 @@ export async function stopElections(
 ): Promise<void> {
   const { cluster, clock } = production;
   const freeze = (id: number, key = `${EPOCH_PREFIX}${id}`) =>
-    patchRegister({ deps: restateDeps(production), clock }, key, (bytes, version) => {
+    patchRegister({ ...production, clock }, key, (bytes, version) => {
       const epoch = requireDecoded(key, decodeEpoch(id, bytes));
       const others = epoch.replicaSet.filter((node) => node !== epoch.leader?.id);
       const moved = others.length > 0 && {
@@ -94,8 +94,8 @@ export async function stopElections(
   await rereadEpochs(cluster);
 }
 
-async function assertNotFinal({ deps }: StandbyContext): Promise<void> {
-  if (!hasReached(await requireState(deps.cluster), 'final')) return;
+async function assertNotFinal({ cluster }: StandbyContext): Promise<void> {
+  if (!hasReached(await requireState(cluster), 'final')) return;
   throw new DrError('E_STANDBY', {
     message:
       'A failover has fixed the cut of the standby, so it cannot receive the later records of production.',

@@ -17,7 +17,7 @@ export async function trimStandby(
   destination: Repository,
   signal: AbortSignal,
 ): Promise<number> {
-  const { cluster } = context.deps;
+  const { cluster } = context;
   const { reachable } = await watchStandby(context, state).poll();
   let snapshots = 0;
   const trim = async (logId: number): Promise<void> => {

@@ -3,30 +3,45 @@ import { ignorePortError } from '../../../core/errors.ts';
 import { groupByCause } from '../../../core/findings/causes.ts';
 import { isFull } from '../../../core/findings/checks/metaStore.ts';
 import { logId as asLogId } from '../../../core/ids.ts';
-import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
-import { copiesIn, listGivenUp, mostCopies } from '../../../core/restate/endLog.ts';
+import { listVersions } from '../../../core/registerSet.ts';
+import type { RegisterSet } from '../../../core/registerSet.ts';
+import { copiesIn } from '../../../core/restate/endLog.ts';
+import { listGivenUp } from '../../../core/restate/endLog.ts';
+import { mostCopies } from '../../../core/restate/endLog.ts';
 import { nodeName } from '../../../core/restate/nodeName.ts';
 import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
-import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuildSet.ts';
+import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
+import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
 import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, type Chains, EPOCH_PREFIX, type Problem } from '../../../core/restate/values.ts';
-import { judgeAppends, listRunning } from '../../../core/restate/workingCopies.ts';
+import { CHAINS } from '../../../core/restate/values.ts';
+import type { Chains } from '../../../core/restate/values.ts';
+import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import type { Problem } from '../../../core/restate/values.ts';
+import { judgeAppends } from '../../../core/restate/workingCopies.ts';
+import { listRunning } from '../../../core/restate/workingCopies.ts';
 import type { RestateDeps } from '../../../engines/restate/context.ts';
-import { observeRestate, type RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import { observeRestate } from '../../../engines/restate/observe/observe.ts';
+import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { outdatedStore } from '../../../engines/restate/registers/cached.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { lastTestRestore, newestPoint } from '../restorable.ts';
-import type { Assessment, ReportedFinding } from '../result.ts';
+import { lastTestRestore } from '../restorable.ts';
+import { newestPoint } from '../restorable.ts';
+import type { Assessment } from '../result.ts';
+import type { ReportedFinding } from '../result.ts';
 import { assessArchive } from './archive.ts';
 import { assessBackup } from './backup.ts';
 import { awaitChange } from './changes.ts';
 import { withRepository } from './clusterLost.ts';
-import { assessCopies, type CopyInfo } from './copies.ts';
+import { assessCopies } from './copies.ts';
+import type { CopyInfo } from './copies.ts';
 import { runChecks } from './findings.ts';
 import { assessLog } from './logs.ts';
 import { assessNodes } from './servers.ts';
-import { describeStandby, findReplacement, findStandby } from './standby.ts';
+import { describeStandby } from './standby.ts';
+import { findReplacement } from './standby.ts';
+import { findStandby } from './standby.ts';
+import type { RestateContext } from '../../../engines/restate/context.ts';
 
 /**
  * How long a transient finding must last to be reported. A new leader or node seals a log and extends it a
@@ -40,14 +55,15 @@ const PATIENCE_MS = 20_000;
  * Assesses a Restate cluster read-only, even if most nodes are down. Nodes are reported by name, as operators
  * know them.
  */
-export async function assessRestate(deps: RestateDeps, clock: Clock): Promise<Assessment> {
+export async function assessRestate(deps: RestateContext): Promise<Assessment> {
+  const { clock } = deps;
   // Each finding has its own timer, because one that first appears in a late observation may be transient
   // too.
   const firstSeenAt = new Map<string, number>();
   let deadline: number | undefined;
   for (;;) {
     const began = clock.now();
-    const { assessment: seen, observation } = await assessOnce(deps, clock);
+    const { assessment: seen, observation } = await assessOnce(deps);
     const now = clock.now();
     const passing = new Map(
       seen.findings.filter((one) => mayPass(one, seen)).map((one) => [findingKey(one, seen), one]),
@@ -64,7 +80,7 @@ export async function assessRestate(deps: RestateDeps, clock: Clock): Promise<As
     const decidedAt = Math.min(deadline, Math.max(...timers));
     if (now > decidedAt) return seen;
     // The next observation takes time too, so it can start a little early and still end after the timers.
-    await awaitChange({ deps, clock }, observation, decidedAt - (now - began) / 2);
+    await awaitChange(deps, observation, decidedAt - (now - began) / 2);
   }
 }
 
@@ -79,7 +95,7 @@ function findingKey({ code, logId, servers }: ReportedFinding, { logs, metaStore
  * healthy. A no-op call appends a record. The call is not awaited, because the next observation shows its
  * result.
  */
-function callIfSealed({ cluster }: RestateDeps, { code, logId }: ReportedFinding): void {
+function callIfSealed({ cluster }: RestateContext, { code, logId }: ReportedFinding): void {
   if (code === 'LOG_STUCK_SEALED') cluster.answers(Number(logId)).catch(() => undefined);
 }
 
@@ -100,18 +116,17 @@ function mayPass({ code, servers }: ReportedFinding, { logServers }: Assessment)
 }
 
 async function assessOnce(
-  deps: RestateDeps,
-  clock: Clock,
+  deps: RestateContext,
 ): Promise<{ assessment: Assessment; observation: RestateObservation }> {
+  const { clock } = deps;
   const [observation, snapshotRepository, settings] = await Promise.all([
     observeForAssessment(deps),
     deps.cluster.snapshotRepository(),
     deps.cluster.settings(),
   ]);
   const { evidence, store } = observation;
-  const standby = await findStandby({ deps, clock }, observation.nodes);
-  if (standby !== undefined)
-    return { observation, assessment: describeStandby({ deps, clock }, observation, standby) };
+  const standby = await findStandby(deps, observation.nodes);
+  if (standby !== undefined) return { observation, assessment: describeStandby(deps, observation, standby) };
   const answering = observation.nodes.flatMap(({ address, answer }) =>
     answer.kind === 'answered' ? [address] : [],
   );
@@ -128,7 +143,7 @@ async function assessOnce(
   );
   const logs = await assessLogs(deps.cluster, observation, rebuilt, backup);
   const nodeInfo = await assessNodes(deps.cluster, observation, rebuilt, settings);
-  const copyInfo = await assessCopies({ deps, clock }, { observation, rebuilt, logs, settings });
+  const copyInfo = await assessCopies(deps, { observation, rebuilt, logs, settings });
   const state = {
     metaStore: {
       kind: store.kind === 'builtin' ? 'restate' : store.kind,
@@ -205,7 +220,7 @@ async function assessOnce(
 }
 
 /** If no node has the chains, the logs are judged with the newest backup, as a rebuild would judge them. */
-async function observeForAssessment(deps: RestateDeps): Promise<RestateObservation> {
+async function observeForAssessment(deps: RestateContext): Promise<RestateObservation> {
   const extra = { backups: [], dataDirs: [], stated: { nodes: [] }, skipsRemoteDirectories: true };
   const live = await observeRestate(deps, { ...extra, useRepository: false, limitsLogletRequests: true });
   const { sets, stored } = live.evidence;
@@ -218,7 +233,7 @@ async function observeForAssessment(deps: RestateDeps): Promise<RestateObservati
  * more.
  */
 async function outdatedIn(
-  { registers }: RestateDeps['cluster'],
+  { registers }: RestateContext['cluster'],
   { store, nodes, evidence }: RestateObservation,
 ): Promise<string | undefined> {
   const { table } = evidence.sets.find(({ source }) => source === 'store') ?? {};
@@ -247,7 +262,7 @@ const NOT_ON_LOG_SERVERS: Problem = {
 };
 
 async function assessLogs(
-  cluster: RestateDeps['cluster'],
+  cluster: RestateContext['cluster'],
   { nodes, evidence, store }: RestateObservation,
   rebuilt: RebuiltSet,
   backup: Assessment['backup'],
@@ -287,7 +302,7 @@ async function assessLogs(
  * A reachable node finds the tail over the cluster's own connections, so it sees log-servers that this
  * machine cannot reach.
  */
-async function isTailOpen(cluster: RestateDeps['cluster'], logId: number): Promise<boolean> {
+async function isTailOpen(cluster: RestateContext['cluster'], logId: number): Promise<boolean> {
   return (await ignorePortError(() => cluster.findTail(logId)))?.state === 'open';
 }
 

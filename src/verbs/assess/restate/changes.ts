@@ -13,7 +13,7 @@ const POLL_MS = 250;
  * other changes, so the caller must observe the cluster again in either case.
  */
 export async function awaitChange(
-  { deps, clock }: RestateContext,
+  { cluster, clock }: RestateContext,
   { nodes, evidence }: RestateObservation,
   until: number,
 ): Promise<void> {
@@ -27,8 +27,8 @@ export async function awaitChange(
     await clock.sleep(POLL_MS);
     if (clock.now() > until) return;
     const [idents, replicas] = await Promise.all([
-      Promise.all(reachable.map(({ address }) => ignorePortError(() => deps.cluster.identify(address)))),
-      deps.cluster.replicas(),
+      Promise.all(reachable.map(({ address }) => ignorePortError(() => cluster.identify(address)))),
+      cluster.replicas(),
     ]);
     if (summarize(idents, replicas) !== before) return;
   }

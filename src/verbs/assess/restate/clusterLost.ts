@@ -1,20 +1,26 @@
-import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
+import type { NextCommand } from '../../../core/commandLine.ts';
+import { nextCommand } from '../../../core/commandLine.ts';
 import type { FindingCode } from '../../../core/findings/finding.ts';
-import { listed, logsText } from '../../../core/logNames.ts';
-import { holdsData, judgeRemains, type LossKind, type Remains } from '../../../core/restate/remains.ts';
-import { listOf, momentText } from '../../../core/text.ts';
+import { listed } from '../../../core/logNames.ts';
+import { logsText } from '../../../core/logNames.ts';
+import { holdsData } from '../../../core/restate/remains.ts';
+import { judgeRemains } from '../../../core/restate/remains.ts';
+import type { LossKind } from '../../../core/restate/remains.ts';
+import type { Remains } from '../../../core/restate/remains.ts';
+import { listOf } from '../../../core/text.ts';
+import { momentText } from '../../../core/text.ts';
 import type { RestateDeps } from '../../../engines/restate/context.ts';
-import {
-  type BackedUp,
-  listCurrentClusters,
-  orUnreadable,
-  readBackedUp,
-  summarizeBackups,
-} from '../../../engines/restate/observe/backedUp.ts';
+import type { BackedUp } from '../../../engines/restate/observe/backedUp.ts';
+import { listCurrentClusters } from '../../../engines/restate/observe/backedUp.ts';
+import { orUnreadable } from '../../../engines/restate/observe/backedUp.ts';
+import { readBackedUp } from '../../../engines/restate/observe/backedUp.ts';
+import { summarizeBackups } from '../../../engines/restate/observe/backedUp.ts';
 import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
 import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
-import { isMarkedLost, observeRemains } from '../../../engines/restate/observe/remains.ts';
+import { isMarkedLost } from '../../../engines/restate/observe/remains.ts';
+import { observeRemains } from '../../../engines/restate/observe/remains.ts';
 import type { ReportedFinding } from '../result.ts';
+import type { RestateContext } from '../../../engines/restate/context.ts';
 
 const PLAYBOOK = 'restate-all-disks-lost';
 
@@ -42,18 +48,18 @@ interface Checked {
  * a node with a new disk looks like one that has lost only its metadata. An unreadable repository is a
  * finding of its own.
  */
-export async function withRepository(deps: RestateDeps, checked: Checked): Promise<ReportedFinding[]> {
+export async function withRepository(deps: RestateContext, checked: Checked): Promise<ReportedFinding[]> {
   const { value } = await orUnreadable(
     async () => (await findLoss(deps, checked)) ?? (await findPredecessor(deps, checked)),
   );
   return value ?? checked.findings;
 }
 
-async function findLoss(deps: RestateDeps, checked: Checked): Promise<ReportedFinding[] | undefined> {
+async function findLoss(deps: RestateContext, checked: Checked): Promise<ReportedFinding[] | undefined> {
   const { findings } = checked;
   const backedUp = mayBeLost(deps, checked) ? await readBackedUp(deps) : undefined;
   if (backedUp === undefined) return undefined;
-  const remains = await observeRemains({ deps, backedUp, skipsRemoteDirectories: true });
+  const remains = await observeRemains({ ...deps, backedUp, skipsRemoteDirectories: true });
   const kind = judgeRemains(remains);
   if (kind === undefined) return explainOtherCluster(findings, remains, backedUp);
   const occupied = remains.nodes.filter(holdsData);
@@ -96,7 +102,7 @@ async function findLoss(deps: RestateDeps, checked: Checked): Promise<ReportedFi
 }
 
 /** A cheap test that spares a cluster whose store and nodes agree from any further request. */
-function mayBeLost({ fingerprint }: RestateDeps, { observation, findings }: Checked): boolean {
+function mayBeLost({ fingerprint }: RestateContext, { observation, findings }: Checked): boolean {
   const { nodes, evidence } = observation;
   if (findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE')) return false;
   const stored = evidence.sets.find(({ source }) => source === 'store')?.nodes;
@@ -154,7 +160,7 @@ function explainOtherCluster(
  * cluster.
  */
 async function findPredecessor(
-  { backups, name }: RestateDeps,
+  { backups, name }: RestateContext,
   { findings, observation }: Checked,
 ): Promise<ReportedFinding[] | undefined> {
   const own = observation.evidence.sets.find(({ source }) => source === 'store')?.nodes?.fingerprint;

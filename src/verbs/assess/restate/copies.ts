@@ -81,7 +81,7 @@ async function countReplicas(
   const setting = newestCopy(PARTITIONS, evidence.sets)?.set.table?.replication;
   const isMember = (id: number) => nodes.some((node) => node.id === id && node.storageState !== 'disabled');
   // Restate may have moved a partition while its replicas were watched.
-  const partitions = (await context.deps.cluster.partitions()) ?? evidence.partitions ?? [];
+  const partitions = (await context.cluster.partitions()) ?? evidence.partitions ?? [];
   return partitions
     .filter(({ partitionId }) => partitionIds.includes(partitionId))
     .map(({ partitionId, currentReplicaSet: replicaSet }) => {
@@ -100,7 +100,7 @@ async function countReplicas(
 }
 
 async function checkSnapshots(
-  { deps: { partitionSnapshots: repository } }: RestateContext,
+  { partitionSnapshots: repository }: RestateContext,
   trimmed: ReadonlyMap<number, bigint>,
 ): Promise<CopyInfo['snapshots']> {
   if (repository === undefined) return { state: 'not examined' };

@@ -1,18 +1,27 @@
 import { nextCommand } from '../../../core/commandLine.ts';
-import { attempt, causeOf, isPortError } from '../../../core/errors.ts';
+import { attempt } from '../../../core/errors.ts';
+import { causeOf } from '../../../core/errors.ts';
+import { isPortError } from '../../../core/errors.ts';
 import { groupByCause } from '../../../core/findings/causes.ts';
-import { EXPLAINED, type FindingCode } from '../../../core/findings/finding.ts';
+import { EXPLAINED } from '../../../core/findings/finding.ts';
+import type { FindingCode } from '../../../core/findings/finding.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
-import { hasOwnSegment, isFed, SEED_AGAIN } from '../../../core/restate/standby.ts';
-import { judgeStandby, type StandbyAlarm } from '../../../core/restate/standbyHealth.ts';
+import { hasOwnSegment } from '../../../core/restate/standby.ts';
+import { isFed } from '../../../core/restate/standby.ts';
+import { SEED_AGAIN } from '../../../core/restate/standby.ts';
+import { judgeStandby } from '../../../core/restate/standbyHealth.ts';
+import type { StandbyAlarm } from '../../../core/restate/standbyHealth.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import { momentText } from '../../../core/text.ts';
-import type { RestateContext, RestateDeps } from '../../../engines/restate/context.ts';
+import type { RestateContext } from '../../../engines/restate/context.ts';
+import type { RestateDeps } from '../../../engines/restate/context.ts';
 import { describePromotion } from '../../../engines/restate/follow/replacement.ts';
-import { decodeChains, decodedOrUndefined } from '../../../engines/restate/format/decode.ts';
+import { decodeChains } from '../../../engines/restate/format/decode.ts';
+import { decodedOrUndefined } from '../../../engines/restate/format/decode.ts';
 import { decodeOwner } from '../../../engines/restate/format/partitionSnapshots.ts';
-import { wasSeededAsStandby, withUnlistedOrigins } from '../../../engines/restate/moments/unlisted.ts';
+import { wasSeededAsStandby } from '../../../engines/restate/moments/unlisted.ts';
+import { withUnlistedOrigins } from '../../../engines/restate/moments/unlisted.ts';
 import { orUnreadable } from '../../../engines/restate/observe/backedUp.ts';
 import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
 import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
@@ -20,7 +29,8 @@ import { observeStandby } from '../../../engines/restate/standby/observe.ts';
 import { readState } from '../../../engines/restate/standby/state.ts';
 import { readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
-import type { Assessment, ReportedFinding } from '../result.ts';
+import type { Assessment } from '../result.ts';
+import type { ReportedFinding } from '../result.ts';
 
 const CODES: Partial<Record<StandbyAlarm['kind'], FindingCode>> = {
   promotionUnfinished: 'PROMOTION_UNFINISHED',
@@ -38,7 +48,7 @@ export async function findStandby(
   context: RestateContext,
   nodes: readonly NodeEvidence[],
 ): Promise<ReportedFinding[] | undefined> {
-  const { cluster, fingerprint } = context.deps;
+  const { cluster, fingerprint } = context;
   const cached = nodes.flatMap(({ answer }) => {
     const chains =
       answer.kind === 'answered' ? decodedOrUndefined(answer.caches.get(CHAINS), decodeChains) : undefined;
@@ -47,7 +57,7 @@ export async function findStandby(
   const looksLikeStandby =
     cached.length > 0
       ? cached.flat().some(isFed) && !cached.some(hasOwnSegment)
-      : await isRestartingStandby(context.deps, nodes);
+      : await isRestartingStandby(context, nodes);
   const isOther =
     fingerprint !== undefined &&
     nodes.some((node) => (cachedNodes(node)?.fingerprint ?? fingerprint) !== fingerprint);
@@ -85,7 +95,7 @@ export async function findStandby(
  * Nodes that restart without a majority know no chains. Their snapshot destination still shows what they are.
  */
 async function isRestartingStandby(
-  { partitionSnapshots: destination, backups, fingerprint }: RestateDeps,
+  { partitionSnapshots: destination, backups, fingerprint }: RestateContext,
   nodes: readonly NodeEvidence[],
 ): Promise<boolean> {
   const hasStore = nodes.some(
@@ -104,7 +114,7 @@ async function isRestartingStandby(
 }
 
 export function describeStandby(
-  { deps, clock }: RestateContext,
+  { name, cluster, clock }: RestateContext,
   { nodes, store }: RestateObservation,
   findings: ReportedFinding[],
 ): Assessment {
@@ -113,12 +123,12 @@ export function describeStandby(
   return {
     cluster: {
       id: own?.fingerprint.toString() ?? 'unknown',
-      name: deps.name,
+      name,
       engine: 'restate',
       generation: null,
     },
     takenAt: clock.now(),
-    metaStore: { ...store.health, kind: deps.cluster.registers.description.kind, problem: null },
+    metaStore: { ...store.health, kind: cluster.registers.description.kind, problem: null },
     logServers: nodes.map(({ address, answer }) => {
       const id = answer.kind === 'answered' ? answer.ident.node?.id : undefined;
       const node = own?.nodes.find((one) => one.id === id || sameAddress(one.address, address));
@@ -139,7 +149,7 @@ export function describeStandby(
 
 /** A cluster that a standby has replaced must not be recovered either. */
 export async function findReplacement(
-  { backups, fingerprint }: RestateDeps,
+  { backups, fingerprint }: RestateContext,
   findings: readonly ReportedFinding[],
 ): Promise<ReportedFinding[] | undefined> {
   if (!backups || !fingerprint || findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE'))

@@ -70,9 +70,9 @@ export function applicationSteps(
 const QUERYING = { forMs: 20_000, everyMs: 500 };
 
 export async function checkInvocations(messaging: Messaging): Promise<ApplicationResult> {
-  const { deps, clock, plan } = messaging;
+  const { cluster, clock, plan } = messaging;
   try {
-    const pinned = await retry(clock, QUERYING, () => listPinnedToLostDeployments(deps.cluster));
+    const pinned = await retry(clock, QUERYING, () => listPinnedToLostDeployments(cluster));
     const calls = hasFillers(plan) ? await settleCalls(messaging) : { resent: 0, unanswered: [] };
     if (hasFillers(plan)) await removeProbes(messaging);
     const stuck = new Map<string, StuckInvocation>();
@@ -100,13 +100,12 @@ export async function checkInvocations(messaging: Messaging): Promise<Applicatio
 async function settleCalls(
   messaging: Messaging,
 ): Promise<{ readonly resent: number; readonly unanswered: readonly PendingCall[] }> {
-  const { deps, clock, partitions } = messaging;
-  const listPending = (): Promise<PendingCall[]> =>
-    retry(clock, QUERYING, () => listPendingCalls(deps.cluster));
+  const { cluster, clock, partitions } = messaging;
+  const listPending = (): Promise<PendingCall[]> => retry(clock, QUERYING, () => listPendingCalls(cluster));
   const pending = await listPending();
   await flush(messaging, pending, 'requests');
   const callees = pending.map(({ calleeId }) => calleeId);
-  const statuses = await retry(clock, QUERYING, () => readStatuses(deps.cluster, callees));
+  const statuses = await retry(clock, QUERYING, () => readStatuses(cluster, callees));
   const ended = pending.filter(({ calleeId }) => (statuses.get(calleeId) ?? 'completed') === 'completed');
   if (ended.length === 0) return { resent: 0, unanswered: [] };
   await flush(messaging, ended, 'responses');

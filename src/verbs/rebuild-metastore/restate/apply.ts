@@ -85,7 +85,7 @@ function inPlaceSteps(
         describe:
           `Flush the applied partition state of ${name} to disk. ` +
           'The node will be restarted, and the records that its partitions would replay may be lost.',
-        run: ({ deps }) => deps.cluster.flushPartitions(address),
+        run: ({ cluster }) => cluster.flushPartitions(address),
       }),
     ),
     ...(givesUpNodes ? inspectOrPrepare() : prepareStoreSteps(plan)),

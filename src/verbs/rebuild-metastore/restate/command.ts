@@ -5,7 +5,7 @@ import { refusal } from '../../../core/errors.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
-import { type RestateConnection, restateDeps } from '../../../engines/connection.ts';
+import { type RestateConnection } from '../../../engines/connection.ts';
 import type { EtcdRemains } from '../../../engines/metastore/survivors.ts';
 import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
 import { evidenceFrom } from '../../../plans/evidence.ts';
@@ -59,7 +59,7 @@ export async function rebuildRegisters(
   const evidence = evidenceFrom(app, options);
   const stage = app.reporter.stage('querying every node');
   const extra = { ...evidence, stated };
-  const observation = await observeForRebuild(restateDeps(connection), extra, newEtcd && remains);
+  const observation = await observeForRebuild(connection, extra, newEtcd && remains);
   const answering = observation.nodes.filter(({ answer }) => answer.kind === 'answered');
   stage.done(`${answering.length} of ${observation.nodes.length} nodes answer`);
   if (answering.length === 0)

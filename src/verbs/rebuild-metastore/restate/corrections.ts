@@ -23,8 +23,8 @@ const PATIENCE = { forMs: 60_000, everyMs: TRY_AGAIN_MS };
  * load, or `null` if they already have the right chains.
  */
 export async function correctSequencers(input: SavedInput, names: readonly string[]): Promise<number | null> {
-  const { deps, keep, keptAs, clock } = input;
-  const { registers } = deps.cluster;
+  const { cluster, keep, keptAs, clock } = input;
+  const { registers } = cluster;
   const loglets = new Set(names.map(logletNamed));
   const observed = await askSequencers(input, [...loglets]);
   const written = chainsIn((await keep.load(keptAs)).get(CHAINS));
@@ -57,14 +57,14 @@ async function askSequencers(
   input: RegistersApplyInput,
   loglets: readonly bigint[],
 ): Promise<readonly SequencerStatus[]> {
-  const { deps, clock } = input;
+  const { cluster, clock } = input;
   const nodes = input.plan.nodes.flatMap(({ id, address, state }) =>
     id === undefined || state === 'silent' ? [] : [{ id, address }],
   );
   let observed: readonly SequencerStatus[] = [];
   await pollUntil(clock, PATIENCE, async () => {
-    const asked = await findResponders(deps.cluster, nodes, loglets);
-    observed = (await deps.cluster.sequencers()) ?? [];
+    const asked = await findResponders(cluster, nodes, loglets);
+    observed = (await cluster.sequencers()) ?? [];
     const reported = new Set(observed.map(({ logletId, nodeId }) => `${logletId} ${toServerId(nodeId)}`));
     return loglets.every((logletId) => asked.every((id) => reported.has(`${logletId} ${id}`)));
   });
@@ -97,9 +97,9 @@ export async function disableLostNodes(input: SavedInput): Promise<void> {
  * read features only at start.
  */
 export async function checkFeatures(input: SavedInput): Promise<FeatureCheck> {
-  const { deps, clock, plan } = input;
+  const { cluster, clock, plan } = input;
   const guessed = plan.guessedFeatures ?? [];
-  const detect = () => detectIdempotentSharding(deps.cluster);
+  const detect = () => detectIdempotentSharding(cluster);
   const isSharded = await attempt(() => retry(clock, { forMs: 20_000, everyMs: 500 }, detect));
   if (isPortError(isSharded)) return 'unchecked';
   if (isSharded === undefined) return 'no evidence';

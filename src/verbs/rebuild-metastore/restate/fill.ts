@@ -147,7 +147,7 @@ function decodedEpoch(key: string, value: RegisterValue | undefined): PartitionE
  * After the timeout, one waiting node is enough to continue.
  */
 export async function awaitWaiting(input: RegistersApplyInput, named: RegistersPlan['nodes']): Promise<void> {
-  const started = named.map(({ name }) => locateNode(input.deps.processControl.locations, name));
+  const started = named.map(({ name }) => locateNode(input.processControl.locations, name));
   const isWaiting = (nodes: readonly NodeEvidence[], { address }: { readonly address: string }) =>
     identAt(nodes, address)?.metadataServer === 'AWAITING_PROVISIONING';
   const isAnyWaiting = (nodes: readonly NodeEvidence[]) => nodes.some((node) => isWaiting(nodes, node));

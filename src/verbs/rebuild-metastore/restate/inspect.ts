@@ -92,8 +92,7 @@ const STATE_MS = 5 * 60_000;
 const POLL_MS = 250;
 
 async function awaitState(input: SavedInput): Promise<void> {
-  const { deps, clock } = input;
-  const { cluster } = deps;
+  const { cluster, clock } = input;
   const { epochs, chains } = await loadSaved(input);
   // A worker whose state is below the trim point reports that state briefly, and then replaces it with a
   // snapshot.
@@ -113,9 +112,9 @@ async function awaitState(input: SavedInput): Promise<void> {
   });
 }
 
-async function findTrimPoints({ deps, plan }: SavedInput, chains: Chains): Promise<Map<number, bigint>> {
+async function findTrimPoints({ cluster, plan }: SavedInput, chains: Chains): Promise<Map<number, bigint>> {
   const addresses = liveNodes(plan).map(({ address }) => address);
-  const copies = await observeLoglets(deps.cluster, addresses, {
+  const copies = await observeLoglets(cluster, addresses, {
     known: listLogletIds(chains),
     isWhole: false,
   });

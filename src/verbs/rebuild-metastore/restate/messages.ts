@@ -23,7 +23,7 @@ import type { MessageCheck } from './schema.ts';
 type Partition = PartitionTable['partitions'][number];
 
 /** The partitions of the cluster under recovery, and the means to write to them. */
-export interface Messaging extends Pick<SavedInput, 'deps' | 'clock'> {
+export interface Messaging extends Pick<SavedInput, 'cluster' | 'clock'> {
   readonly plan: {
     readonly nodes: readonly { readonly id?: string; readonly address: string }[];
     readonly logs: readonly { readonly logId: LogId; readonly fillers?: { readonly count: bigint } }[];
@@ -45,7 +45,7 @@ const BATCH = 2_000n;
  * harmless.
  */
 export async function storeFillers(input: SavedInput): Promise<void> {
-  const { plan, deps } = input;
+  const { plan, cluster } = input;
   const { partitions } = await openMessaging(input);
   const { chains } = await loadSaved(input);
   const round = BigInt(plan.stated.plannedAt ?? 0) * 1_000n;
@@ -58,7 +58,7 @@ export async function storeFillers(input: SavedInput): Promise<void> {
       logletId: fillers.logletId,
       batches: () => listFillersAndProbes(round, sender, partitions, fillers.count),
       store: (address, loglet, batch) =>
-        deps.cluster.records.store(address, loglet, { ...batch, createdAt: Number(round) }),
+        cluster.records.store(address, loglet, { ...batch, createdAt: Number(round) }),
     });
   }
 }
@@ -158,12 +158,12 @@ interface ProbeRound {
  * been sent yet.
  */
 async function awaitProbes(
-  { deps, clock }: Messaging,
+  { cluster, clock }: Messaging,
   { round, sender, receivers, backlog }: ProbeRound,
 ): Promise<Partition[]> {
   const idOf = (receiver: Partition): string => probeId(round, sender, receiver);
   const ids = [...new Set([sender, ...receivers].map(idOf))];
-  const read = () => retry(clock, RETRYING, () => readStatuses(deps.cluster, ids));
+  const read = () => retry(clock, RETRYING, () => readStatuses(cluster, ids));
   const sending = { forMs: PROBE_MS + Number(backlog) * MS_PER_FILLER, everyMs: STRAGGLING.everyMs };
   let arrived = await pollUntil(clock, sending, read, (found) => found.has(idOf(sender)));
   if (!arrived.has(idOf(sender)))
@@ -178,7 +178,7 @@ async function awaitProbes(
 
 /** Also removes the probes of an earlier recovery that was interrupted. */
 export async function removeProbes(messaging: Messaging): Promise<void> {
-  const probes = await listProbes(messaging.deps.cluster);
+  const probes = await listProbes(messaging.cluster);
   for (const partition of messaging.partitions) {
     const own = probes.filter((id) => findOwner([partition], id) !== undefined);
     if (own.length > 0) await append(messaging, partition, own.map(encodeProbeRemoval));
@@ -190,12 +190,12 @@ export async function removeProbes(messaging: Messaging): Promise<void> {
  * twice.
  */
 export async function append(
-  { deps, clock, plan }: Messaging,
+  { cluster, clock, plan }: Messaging,
   partition: Partition,
   records: readonly NewRecord[],
 ): Promise<void> {
   await retry(clock, RETRYING, async () => {
-    const replicas = await deps.cluster.replicas();
+    const replicas = await cluster.replicas();
     const leader = replicas?.find(({ partitionId, leads }) => partitionId === partition.id && leads);
     const address = leader && plan.nodes.find(({ id }) => id === toServerId(leader.node.id))?.address;
     if (address === undefined)
@@ -203,6 +203,6 @@ export async function append(
         subject: `restate partition ${partition.id}`,
         message: 'it has no leader',
       });
-    await deps.cluster.records.append(address, partition.id, records);
+    await cluster.records.append(address, partition.id, records);
   });
 }

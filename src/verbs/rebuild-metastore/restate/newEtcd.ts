@@ -43,8 +43,8 @@ export function etcdSteps(
   });
   const verify = async (input: NewEtcdApply): Promise<void> => {
     await membersThatServe(input.admin, etcd.result(input));
-    await assertAllReachable(input.deps.cluster.registers);
-    await input.deps.cluster.registers.proveWritable();
+    await assertAllReachable(input.cluster.registers);
+    await input.cluster.registers.proveWritable();
   };
   const steps = [copyStep(made, copySurvivors), ...etcd.steps, { ...VERIFY_MEMBERS, run: verify }];
   const run = async (input: RegistersApplyInput): Promise<void> => {

@@ -25,7 +25,7 @@ interface NewLoglet<T> {
  * Stores the records on every surviving log-server of the loglet, and seals it. Doing so again is harmless.
  */
 export async function storeAndSeal<T>(
-  { plan, deps, clock }: SavedInput,
+  { plan, cluster, clock }: SavedInput,
   chains: Chains | undefined,
   { logId, logletId, batches, store }: NewLoglet<T>,
 ): Promise<void> {
@@ -49,7 +49,7 @@ export async function storeAndSeal<T>(
       if (isPortError(error, 'conflict')) continue;
       throw error;
     }
-    await write(() => deps.cluster.records.seal(address, loglet, firstOffset));
+    await write(() => cluster.records.seal(address, loglet, firstOffset));
   }
 }
 
@@ -61,14 +61,14 @@ const BATCH = 2_000;
  * surviving records end.
  */
 export async function storeArchived(input: SavedInput): Promise<void> {
-  const { plan, deps } = input;
+  const { plan, backups, cluster } = input;
   const { chains, nodes } = await loadSaved(input);
-  if (deps.backups === undefined || nodes === undefined)
+  if (backups === undefined || nodes === undefined)
     throw new PortError('notFound', {
       subject: 'read the record archive',
       message: 'no repository is configured',
     });
-  const archive = new RecordArchive(deps.backups.repository, nodes.fingerprint);
+  const archive = new RecordArchive(backups.repository, nodes.fingerprint);
   let reader: HistoryReader | undefined;
   for (const { logId, archived } of plan.logs) {
     if (archived === undefined) continue;
@@ -82,7 +82,7 @@ export async function storeArchived(input: SavedInput): Promise<void> {
           for (let at = 0; at < all.length; at += BATCH) yield all.slice(at, at + BATCH);
       },
       store: (address, loglet, { firstOffset, records }) =>
-        deps.cluster.records.storeEncoded(address, loglet, {
+        cluster.records.storeEncoded(address, loglet, {
           firstOffset,
           encoded: encodeStoredRecords(records),
         }),

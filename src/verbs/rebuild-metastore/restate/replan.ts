@@ -1,5 +1,9 @@
-import { hasConsent, listSubjects, missingFlags } from '../../../core/consent.ts';
-import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
+import { hasConsent } from '../../../core/consent.ts';
+import { listSubjects } from '../../../core/consent.ts';
+import { missingFlags } from '../../../core/consent.ts';
+import { DrError } from '../../../core/errors.ts';
+import type { Effect } from '../../../core/errors.ts';
+import { NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/evidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
@@ -14,11 +18,15 @@ import { releasedUnknownCode } from '../../../plans/earlierPlans.ts';
 import { withPlanId } from '../../../plans/plan.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
 import type { StepResult } from '../../../plans/steps.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Clock } from '../../../system/ports.ts';
+import type { Reporter } from '../../../system/ports.ts';
 import type { RegistersConsent } from './consent.ts';
 import { observeForRebuild } from './observe.ts';
-import { draftRegisters, planNewEtcd } from './plan.ts';
-import type { NewEtcd, RegistersPlan } from './schema.ts';
+import { draftRegisters } from './plan.ts';
+import { planNewEtcd } from './plan.ts';
+import type { NewEtcd } from './schema.ts';
+import type { RegistersPlan } from './schema.ts';
+import type { RestateContext } from '../../../engines/restate/context.ts';
 
 /**
  * Observes and plans again right before making a change, and saves the register values. Throws if the new
@@ -29,13 +37,13 @@ export async function replanAndSave(
   input: RegistersApplyInput,
   effect: Effect = NOTHING_CHANGED,
 ): Promise<SavedRebuild> {
-  const { deps, extra, plan, keep, journal, admin } = input;
+  const { extra, plan, keep, journal, admin } = input;
   const { newEtcd: planned } = plan;
   const named = (planned?.survivors ?? []).flatMap(({ origin, name }) =>
     origin === 'member' ? [] : { origin, name },
   );
   const remains = planned && admin && (await observeEtcd(admin, named));
-  const observation = await observeForRebuild(deps, extra, remains);
+  const observation = await observeForRebuild(input, extra, remains);
   const { command, stated } = plan;
   const newEtcd = remains && planned && planNewEtcd(remains, planned);
   const request = { command, stated, newEtcd, consent: readConsent(plan) };
@@ -160,13 +168,11 @@ function etcdChanges(reviewed: NewEtcd | undefined, now: NewEtcd | undefined): s
   return shape(reviewed) === shape(now) ? [] : ['the surviving etcd data or the usable hosts have changed'];
 }
 
-export interface RegistersApplyInput {
-  readonly deps: RestateDeps;
+export interface RegistersApplyInput extends RestateContext {
   readonly extra: RestateExtra;
   readonly plan: RegistersPlan;
   readonly journal: Journal;
   readonly keep: RegisterKeep;
-  readonly clock: Clock;
   /** Controls the processes of the etcd members. Needed if the plan creates a new etcd. */
   readonly admin?: RegisterStoreAdmin | undefined;
   readonly reporter?: Reporter;

@@ -183,7 +183,7 @@ export function restartSteps(
     name: `restart ${name}${suffix}`,
     describe: `Restart ${nodes.join(', ')}${nodes.length > 1 ? ', one at a time,' : ''} ${why}.`,
     ...(isNeeded && { isNeeded: () => isNeeded(name) }),
-    run: ({ deps }) => restartNode(deps.processControl, name),
+    run: ({ processControl }) => restartNode(processControl, name),
   }));
 }
 
@@ -199,17 +199,17 @@ function fillerMs({ logs }: RegistersPlan): number {
  * restarted.
  */
 async function raiseEpochs(input: SavedInput, unverified: readonly number[]): Promise<string[]> {
-  const { deps, extra, clock, plan: written } = input;
+  const { extra, clock, plan: written } = input;
   // The lost nodes have been given up by now, so the remaining nodes form an ordinary cluster.
   const { lost: _, ...rest } = extra.stated;
   // Use the current time. If versions were raised again from the time of the plan, they would run ahead of
   // the clock, and the next recovery would choose lower ones.
   const stated = { ...rest, plannedAt: Math.floor(clock.now() / 1_000) };
-  const observed = await observeRestate(deps, { ...extra, stated });
+  const observed = await observeRestate(input, { ...extra, stated });
   const observation = { ...observed, evidence: { ...observed.evidence, unverified } };
   const request = { observation, consent: readConsent(written), stated: written.stated };
   const { plan, values } = draftRegisters({ ...request, command: 'rebuild-metastore' });
   const registers = plan.registers.filter(({ key }) => key.startsWith(EPOCH_PREFIX));
-  await replaceAll(deps.cluster.registers, { registers }, values);
+  await replaceAll(input.cluster.registers, { registers }, values);
   return plan.nodes.flatMap(({ name, restart }) => (restart ? [name] : []));
 }

@@ -36,7 +36,7 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
       {
         name: 'every endpoint',
         describe: 'Check that every etcd address is reachable before anything depends on it.',
-        run: ({ deps }) => assertAllReachable(deps.cluster.registers),
+        run: ({ cluster }) => assertAllReachable(cluster.registers),
       },
     ];
   if (!isProvisioned(plan)) return [];
@@ -140,13 +140,13 @@ export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions)
 }
 
 async function fill(
-  { keep, keptAs, plan, deps, clock }: SavedInput,
+  { keep, keptAs, plan, cluster, clock }: SavedInput,
   postponed: string | undefined,
 ): Promise<void> {
   const saved = new Map([...(await keep.load(keptAs))].filter(([key]) => key !== postponed));
-  const values = isProvisioned(plan) ? await withCurrentAddresses(deps.cluster, plan, saved) : saved;
-  await replaceEpochsOfNodes(deps.cluster, { plan, values, clock });
-  await fillStore(deps.cluster.registers, { plan, values, clock });
+  const values = isProvisioned(plan) ? await withCurrentAddresses(cluster, plan, saved) : saved;
+  await replaceEpochsOfNodes(cluster, { plan, values, clock });
+  await fillStore(cluster.registers, { plan, values, clock });
 }
 
 export function describeFill(plan: Draft<RegistersPlan>): string {

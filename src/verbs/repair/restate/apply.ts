@@ -66,9 +66,7 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
           `Set the replication of logs and partitions to ${formatReplication(replication)}. ` +
           'Restate makes the copies.',
         run: (input) =>
-          keepTrying(input, () =>
-            input.deps.cluster.setReplication({ log: replication, partition: replication }),
-          ),
+          keepTrying(input, () => input.cluster.setReplication({ log: replication, partition: replication })),
       },
       drain.length > 0 && drainStep(drain),
       !skipsCopies &&
@@ -95,7 +93,7 @@ function snapshotStep(partitionId: number, advancesLog: boolean): Step<RepairInp
     name: `snapshot ${partitionId}`,
     describe: `Take a snapshot of partition ${partitionId}, from which a new replica can start.`,
     run: async (input) => {
-      const { cluster } = input.deps;
+      const { cluster } = input;
       if (advancesLog) await cluster.answers(partitionId);
       await keepTrying(input, () => cluster.snapshotPartition(partitionId));
     },

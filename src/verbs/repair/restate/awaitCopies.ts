@@ -34,8 +34,7 @@ const CHANGE_AGAIN_MS = 1_000;
  * trimmed.
  */
 export async function awaitCopies(input: RepairInput): Promise<readonly CopiesResult[]> {
-  const { plan, deps, clock } = input;
-  const { cluster } = deps;
+  const { plan, cluster, clock } = input;
   const leaving = (plan.drain ?? []).map(({ id }) => ({ id: toNodeId(id) }));
   const count = (state: CopiesState) => plan.partitions.map((id) => copiesOf(state, id, plan.replication));
   const trims = new Map<number, number>();

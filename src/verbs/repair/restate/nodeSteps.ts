@@ -56,7 +56,7 @@ export function forgetStep({ id, name }: NamedNode): Step<RepairInput> {
     describe:
       `Remove ${name} from the metadata store, ` +
       'where it would otherwise still count towards the majority.',
-    run: (input) => keepTrying(input, () => input.deps.cluster.removeFromStore(toNodeId(id))),
+    run: (input) => keepTrying(input, () => input.cluster.removeFromStore(toNodeId(id))),
   };
 }
 
@@ -90,8 +90,8 @@ export function startStep(node: NodeProcess): Step<RepairInput> {
     name: `start ${node.name}`,
     describe: `Start ${node.name}, and wait until it has joined the cluster.`,
     run: async (input) => {
-      const place = findLocation(input.deps.processControl, node);
-      await input.deps.processControl.start(place);
+      const place = findLocation(input.processControl, node);
+      await input.processControl.start(place);
       if ((await awaitNodesJoined(input, [place], () => true)).length === 0) return;
       throw new DrError('E_UNREACHABLE', {
         message:
@@ -112,7 +112,7 @@ export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
     run: async (input) => {
       if (!(await staysOutsideStore(input, node))) return;
       await stopStep(node).run(input);
-      const { processControl } = input.deps;
+      const { processControl } = input;
       await processControl.setMetadataAside(findLocation(processControl, node), input.journal.runId);
       await startStep(node).run(input);
       if (!(await staysOutsideStore(input, node))) return;
@@ -131,7 +131,7 @@ export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
  * member must not be moved aside.
  */
 async function staysOutsideStore(input: RepairInput, { address }: NodeProcess): Promise<boolean> {
-  const { cluster } = input.deps;
+  const { cluster } = input;
   if (detectStoreKind(cluster.registers) !== 'builtin') return false;
   const isOutside = async (): Promise<boolean> => {
     const { answer } = await cluster.observeNode(address);
@@ -193,7 +193,7 @@ export function readmitStep({ id, name }: { readonly id: string; readonly name: 
       'and set its storage state from data-loss to read-write.',
     run: async (input) => {
       const node = { id: toNodeId(id), name };
-      const directory = await readDirectory(input.deps.processControl, name);
+      const directory = await readDirectory(input.processControl, name);
       const objection = objectToReadmission(node, directory, BigInt(input.plan.cluster.id));
       if (objection !== undefined) throw outOfDate(objection);
       await patchRegister(input, NODES, (bytes, version) => {

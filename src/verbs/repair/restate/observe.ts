@@ -57,10 +57,9 @@ const PATIENCE = { forMs: 20_000, everyMs: 500 };
 
 /** Observes which copies the logs and partitions have, and which they should have. Changes nothing. */
 export async function observeCopies(
-  { deps, clock }: RestateContext,
+  { cluster, name, processControl, clock }: RestateContext,
   { isPatient = true } = {},
 ): Promise<CopiesState> {
-  const { cluster, name, processControl } = deps;
   const [registers, observed, [replicas, snapshots]] = await Promise.all([
     attempt(() => cluster.registers.readAll()),
     cluster.observe(),
@@ -108,7 +107,7 @@ export async function observeCopies(
  * is stalled.
  */
 export async function examineCopies(context: RestateContext): Promise<CopiesState> {
-  const { cluster, partitionSnapshots: repository } = context.deps;
+  const { cluster, partitionSnapshots: repository } = context;
   const state = await observeCopies(context);
   const [stalled, trimmed, settings] = await Promise.all([
     findStalled(context, state),

@@ -33,8 +33,8 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
         describe:
           `Set the replication of logs and partitions to ${formatReplication(extension.replication)}. ` +
           'Otherwise Restate would seal the new segment again, because it does not match the settings.',
-        run: ({ deps }) =>
-          deps.cluster.setReplication({ log: extension.replication, partition: extension.replication }),
+        run: ({ cluster }) =>
+          cluster.setReplication({ log: extension.replication, partition: extension.replication }),
       },
       !last.sealedInChain &&
         command === 'seal' &&
@@ -43,14 +43,14 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
           describe:
             `Seal loglet ${last.logletId}, which ends log ${logId} there. ` +
             'Restate continues the log in a new segment with its next record.',
-          run: ({ deps }) => deps.cluster.seal({ logId: Number(logId), reason: 'vlog-dr' }),
+          run: ({ cluster }) => cluster.seal({ logId: Number(logId), reason: 'vlog-dr' }),
         }),
       extension && {
         name: 'extend',
         describe:
           'Add a new segment after it, ' +
           `on ${extension.nodeset.join(', ')} with ${formatReplication(extension.replication)}.`,
-        run: ({ deps: { cluster }, clock }) =>
+        run: ({ cluster, clock }) =>
           extendBehind({ cluster, clock }, last.index, {
             logId: Number(logId),
             replication: extension.replication,
@@ -70,8 +70,8 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
   };
 }
 
-async function prove({ deps }: RestateApplying<EndLogPlan>): Promise<void> {
-  const error = await attempt(() => assertTakesChains(deps.cluster));
+async function prove({ cluster }: RestateApplying<EndLogPlan>): Promise<void> {
+  const error = await attempt(() => assertTakesChains(cluster));
   if (isPortError(error))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
       message:

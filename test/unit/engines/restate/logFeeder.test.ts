@@ -48,7 +48,7 @@ function setUp(chain, fails = () => false) {
     copies: async (address) => [{ ...servers[address - 1] }],
     records: { feed: storeArchived },
   };
-  const feeder = new LogFeeder({ deps: { cluster }, clock: realClock }, 0);
+  const feeder = new LogFeeder({ cluster, clock: realClock }, 0);
   const feed = (end: bigint, down = 0) => {
     const reachable = new Map(IDS.filter((id) => id !== down).map((id) => [id, String(id)]));
     return feeder.feed({ reachable, nodes: { nodes: IDS.map((id) => node(id)) } }, end, read);

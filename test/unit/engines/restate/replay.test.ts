@@ -18,7 +18,7 @@ async function follow(appliedAt: (ms: number) => number[]) {
     seen.queries += 1;
     return appliedAt(seen.now).map((lsn, partitionId) => ({ partitionId, appliedLsn: BigInt(lsn) }));
   };
-  await followReplay({ deps: { cluster: { replicas } }, clock, reporter: silentReporter }, LOGS, 15_000);
+  await followReplay({ cluster: { replicas }, clock, reporter: silentReporter }, LOGS, 15_000);
   return seen;
 }
 

@@ -1,17 +1,21 @@
-import { expect, test } from 'vitest';
+import { expect } from 'vitest';
+import { test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import type { RestateDeps } from '../../../../src/engines/restate/context.ts';
-import { describeUnconfirmed, findTail } from '../../../../src/engines/restate/observe/tails.ts';
-import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
+import { describeUnconfirmed } from '../../../../src/engines/restate/observe/tails.ts';
+import { findTail } from '../../../../src/engines/restate/observe/tails.ts';
+import { exists } from '../../../support/restate/standingCluster.ts';
+import { standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
+import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 
 async function check(changes: (clock: VirtualClock, healthy: RestateCluster) => Partial<RestateCluster>) {
   const clock = new VirtualClock();
   const healthy = standingCluster({ held: { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)] }, tail: 10n });
-  const deps = { cluster: { ...healthy, ...changes(clock, healthy) } } as RestateDeps;
-  const tail = await findTail({ deps, clock }, { logId: logId('0') }, 30_000);
+  const deps = { cluster: { ...healthy, ...changes(clock, healthy) } } as RestateContext;
+  const tail = await findTail({ ...deps, clock }, { logId: logId('0') }, 30_000);
   return { ...tail, text: describeUnconfirmed(tail, 'ACCEPTS NO RECORDS') };
 }
 

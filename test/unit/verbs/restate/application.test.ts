@@ -87,7 +87,7 @@ async function check({
   const clock = new VirtualClock();
   const table = { version: 1, bytes: encodePartitionTable({ version: 1, partitions }) };
   const input = {
-    deps: { cluster },
+    cluster,
     clock,
     journal: memoryJournal({ runId: 'run', clock }).journal,
     keep: { load: async () => new Map([[PARTITIONS, table]]) },

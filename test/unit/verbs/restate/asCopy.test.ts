@@ -1,19 +1,16 @@
-import { expect, test } from 'vitest';
+import { expect } from 'vitest';
+import { test } from 'vitest';
 import { Options } from '../../../../src/cli/options.ts';
 import type { FoundSet } from '../../../../src/core/restate/sets.ts';
 import { SCHEMA } from '../../../../src/core/restate/values.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
-import {
-  decodeValue,
-  encodeFlexbuffers,
-  formatJson,
-} from '../../../../src/engines/restate/format/flexbuffers.ts';
+import { decodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
+import { encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
+import { formatJson } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { isolateRegisters } from '../../../../src/engines/restate/load/copySchema.ts';
-import {
-  assertOwnDestination,
-  parseCopyRequest,
-  resolveMapping,
-} from '../../../../src/verbs/restore/restate/repository/copy.ts';
+import { assertOwnDestination } from '../../../../src/verbs/restore/restate/repository/copy.ts';
+import { parseCopyRequest } from '../../../../src/verbs/restore/restate/repository/copy.ts';
+import { resolveMapping } from '../../../../src/verbs/restore/restate/repository/copy.ts';
 
 const http = (id: string, address: string) => ({
   id,
@@ -113,7 +110,7 @@ test('refuses nodes that would write their snapshots anywhere but to the destina
       },
     };
     const cluster = { snapshotDestinations: async () => (now === 0 ? [] : found) };
-    const context = { deps: { cluster }, clock } as unknown as RestateContext;
+    const context = { cluster, clock } as unknown as RestateContext;
     return assertOwnDestination(context, { nodes: [1, 2], ...(destination && { destination }) });
   };
   await check(['s3://b/copy/', null], 's3://b/copy');

@@ -24,10 +24,13 @@ const HELD = { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [exists(1n, 9n)] };
 
 async function assess(standing: Partial<Standing>, backups?: SetBackups) {
   const cluster = standingCluster({ held: HELD, tail: 10n, ...standing });
-  const assessment = await assessRestate(
-    { name: 'lab', cluster, processControl, ...(backups && { backups }) },
-    new VirtualClock(),
-  );
+  const assessment = await assessRestate({
+    name: 'lab',
+    cluster,
+    processControl,
+    ...(backups && { backups }),
+    clock: new VirtualClock(),
+  });
   // The output must match the schema that `vlog-dr schema assess` publishes.
   assessmentSchema.parse(JSON.parse(toJson(assessment)));
   return { ...assessment, assessment, codes: assessment.findings.map(({ code }) => code) };
@@ -46,7 +49,12 @@ describe('assess on a Restate cluster', () => {
       throw new PortError('unavailable', { subject: 'GetLogletInfo', message: 'too late' });
     };
     const cluster = { ...standingCluster({ held: HELD, tail: 10n }), copies: slow };
-    const { findings } = await assessRestate({ name: 'lab', cluster, processControl }, new VirtualClock());
+    const { findings } = await assessRestate({
+      name: 'lab',
+      cluster,
+      processControl,
+      clock: new VirtualClock(),
+    });
     expect(findings.filter(({ severity }) => severity === 'critical')).toEqual([]);
     const untold = { code: 'LOG_NOT_WRITABLE', next: nextCommand('assess') };
     expect(findings).toContainEqual(expect.objectContaining(untold));
@@ -67,7 +75,7 @@ describe('assess on a Restate cluster', () => {
     const copy = { partitionId: 0, node: { id: 2, generation: 1 }, leads: false, appliedLsn: 4n };
     const replicas = async () => [{ ...copy, replay: clock.now() < caughtUpAt ? 'catching_up' : 'active' }];
     const cluster = { ...standingCluster({ held: HELD, tail: 10n, ...standing }), replicas };
-    const { findings } = await assessRestate({ name: 'lab', cluster, processControl }, clock);
+    const { findings } = await assessRestate({ name: 'lab', cluster, processControl, clock });
     const short = findings.filter(({ code }) => code === 'SEGMENT_UNDER_REPLICATED');
     expect(short.map(({ next }) => next)).toEqual(advice);
   });
@@ -128,7 +136,7 @@ describe('assess on a Restate cluster', () => {
     void clock.sleep(1_000).then(() => {
       parts.cluster = standingCluster({ held: HELD, tail: 10n });
     });
-    const { logs } = await assessRestate(parts, clock);
+    const { logs } = await assessRestate({ ...parts, clock });
     expect(logs).toMatchObject([{ writable: true }]);
   });
 
@@ -147,7 +155,7 @@ describe('assess on a Restate cluster', () => {
       return await well.observe();
     };
     const cluster: RestateCluster = { ...well, observe, copies: (...asked) => copies(...asked) };
-    const { logs } = await assessRestate({ name: 'lab', cluster, processControl }, clock);
+    const { logs } = await assessRestate({ name: 'lab', cluster, processControl, clock });
     expect(logs).toMatchObject([{ writable: true }]);
   });
 
@@ -160,10 +168,12 @@ describe('assess on a Restate cluster', () => {
     const well = standingCluster({ held: HELD, tail: 10n });
     const joining = standingCluster({ held: HELD, tail: 10n, waiting: [2, 3] });
     const observe = () => (clock.now() < joinedAt ? joining : well).observe();
-    const { logs } = await assessRestate(
-      { name: 'lab', cluster: { ...well, observe }, processControl },
+    const { logs } = await assessRestate({
+      name: 'lab',
+      cluster: { ...well, observe },
+      processControl,
       clock,
-    );
+    });
     expect(logs).toMatchObject([{ taking }]);
   });
 

@@ -1,36 +1,41 @@
-import { describe, expect, test } from 'vitest';
+import { describe } from 'vitest';
+import { expect } from 'vitest';
+import { test } from 'vitest';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
 import { readSequencers } from '../../../../src/engines/restate/client/sql.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
-import { type RestateDeps } from '../../../../src/engines/restate/context.ts';
+import type { RestateDeps } from '../../../../src/engines/restate/context.ts';
 import { observeRestate } from '../../../../src/engines/restate/observe/observe.ts';
 import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { copy } from '../../../support/restate/evidence.ts';
-import { ManySegments, NODE_IDS, nodesetOf } from '../../../support/restate/manySegments.ts';
+import { ManySegments } from '../../../support/restate/manySegments.ts';
+import { NODE_IDS } from '../../../support/restate/manySegments.ts';
+import { nodesetOf } from '../../../support/restate/manySegments.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
+import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 
 const processControl = { controlledBy: 'operator', locations: [] } as unknown as NodeControl;
 
-function depsFor(fake: ManySegments): RestateDeps {
+function depsFor(fake: ManySegments): RestateContext {
   return { name: 'lab', cluster: fake.cluster(), processControl };
 }
 
 async function findingCodes(fake: ManySegments, clock = new VirtualClock()): Promise<string[]> {
-  return (await assessRestate(depsFor(fake), clock)).findings.map(({ code }) => code);
+  return (await assessRestate({ ...depsFor(fake), clock })).findings.map(({ code }) => code);
 }
 
 describe('the requests of assess on Restate', () => {
   test('asks only the nodeset for an earlier loglet, and later only for the last loglets', async () => {
     const [logs, segments, nodes] = [24, 21, NODE_IDS.length];
     const fake = new ManySegments({ logs, segments });
-    const first = await assessRestate(depsFor(fake), new VirtualClock());
+    const first = await assessRestate({ ...depsFor(fake), clock: new VirtualClock() });
     // The search also covers four unused indexes after each log, and the first four indexes of four unused
     // logs.
     const unused = logs * 4 + 4 * 4;
     expect(fake.counts.logletRequests).toBe(logs * (segments - 1) * 3 + (logs + unused) * nodes);
 
     fake.counts.logletRequests = 0;
-    const second = await assessRestate(depsFor(fake), new VirtualClock());
+    const second = await assessRestate({ ...depsFor(fake), clock: new VirtualClock() });
     expect(fake.counts.logletRequests).toBe(logs * nodes);
     expect(second.logs).toEqual(first.logs);
     expect(second.logs.filter(({ writable }) => writable)).toHaveLength(logs);
@@ -62,7 +67,7 @@ describe('the requests of assess on Restate', () => {
     fake.set(1, 2, 'sealed 10/10');
     const clock = new VirtualClock();
     void clock.sleep(2_000).then(() => fake.set(0, 1, 'open 1/1'));
-    const { logs } = await assessRestate(depsFor(fake), clock);
+    const { logs } = await assessRestate({ ...depsFor(fake), clock });
     expect(logs[0]?.loss.lost).toEqual([{ from: 10n, to: 19n }]);
   });
 });

@@ -43,7 +43,7 @@ async function assess({ override, locations = [], partitionSnapshots, ...standin
     processControl,
     ...(partitionSnapshots && { partitionSnapshots }),
   };
-  const assessment = await assessRestate(parts, clock);
+  const assessment = await assessRestate({ ...parts, clock });
   const { findings } = assessmentSchema.parse(JSON.parse(toJson(assessment)));
   const warnings = findings.filter(({ severity, code }) => severity !== 'info' && code !== 'BACKUP_MISSING');
   return {

@@ -13,10 +13,12 @@ test('assess wakes an idle sealed log with a no-op call, and does not report it 
     return { state: 'yes' };
   };
   const processControl = { controlledBy: 'operator', locations: [] } as unknown as NodeControl;
-  const { findings, logs } = await assessRestate(
-    { name: 'lab', cluster, processControl },
-    new VirtualClock(),
-  );
+  const { findings, logs } = await assessRestate({
+    name: 'lab',
+    cluster,
+    processControl,
+    clock: new VirtualClock(),
+  });
   expect(logs).toMatchObject([{ writable: true }]);
   expect(findings.map(({ code }) => code)).not.toContain('LOG_STUCK_SEALED');
 });

@@ -83,7 +83,7 @@ async function planThen(change: () => unknown) {
   };
   const clock = new VirtualClock();
   const { journal } = memoryJournal({ runId: 'run', clock });
-  const input = { deps: parts(), extra: EXTRA, plan, journal, keep, clock };
+  const input = { ...parts(), extra: EXTRA, plan, journal, keep, clock };
   const found = await replanAndSave(input);
   return { found, saved, input: { ...input, ...found } };
 }

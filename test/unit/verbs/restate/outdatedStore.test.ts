@@ -57,10 +57,12 @@ describe.each<[string, RegisterSet, string]>([
 ])('a writable metadata store that is behind the nodes because %s', (_, store, says) => {
   test('is reported as stale, and blocks a reconfiguration', async () => {
     const { cluster } = clusterOn(store);
-    const { findings, next } = await assessRestate(
-      { name: 'lab', cluster, processControl },
-      new VirtualClock(),
-    );
+    const { findings, next } = await assessRestate({
+      name: 'lab',
+      cluster,
+      processControl,
+      clock: new VirtualClock(),
+    });
     expect(findings[0]).toMatchObject({ code: 'METASTORE_STALE', message: expect.stringContaining(says) });
     expect(next?.command.toString()).toBe('vlog-dr rebuild-metastore');
     const state = await observeEnd({ name: 'lab', cluster, processControl }, 0);
@@ -71,7 +73,7 @@ describe.each<[string, RegisterSet, string]>([
   test('is not probed with a seal, which would take the log down', async () => {
     const { cluster, sealed } = clusterOn(store);
     const deps = { name: 'lab', cluster, processControl };
-    const { problems } = await verifyRestate({ deps, clock: new VirtualClock(), probe: true });
+    const { problems } = await verifyRestate({ ...deps, clock: new VirtualClock(), probe: true });
     expect(problems.map(({ kind }) => kind)).toContain('no new segment');
     expect(sealed).toEqual([]);
   });
@@ -99,7 +101,12 @@ function withTable(...epoch: readonly [string, RegisterValue][]): RegisterSet {
 
 test('reports a store without the epoch registers as stale, although no node caches them', async () => {
   const { cluster } = clusterOn(withTable());
-  const { findings } = await assessRestate({ name: 'lab', cluster, processControl }, new VirtualClock());
+  const { findings } = await assessRestate({
+    name: 'lab',
+    cluster,
+    processControl,
+    clock: new VirtualClock(),
+  });
   const stale = { code: 'METASTORE_STALE', message: expect.stringContaining('it has no pp_epoch_0') };
   expect(findings[0]).toMatchObject(stale);
 });
@@ -110,10 +117,12 @@ test('does not recommend a rebuild for a leaderless partition, because it would 
   const { cluster } = clusterOn(withTable([`${EPOCH_PREFIX}0`, { version: 4, bytes }]));
   const looks = [{ partitionId: 0, leaderEpoch: 4n, currentVersion: 2, currentReplicaSet: [1, 2] }];
   const leaderless = { ...cluster, partitions: async () => looks, replicas: async () => [] };
-  const { findings } = await assessRestate(
-    { name: 'lab', cluster: leaderless, processControl },
-    new VirtualClock(),
-  );
+  const { findings } = await assessRestate({
+    name: 'lab',
+    cluster: leaderless,
+    processControl,
+    clock: new VirtualClock(),
+  });
   const unusable = { code: 'PARTITION_UNUSABLE', next: null, message: expect.stringContaining('n1 and n2') };
   expect(findings[0]).toMatchObject(unusable);
 });
@@ -123,8 +132,8 @@ test('does not report a store as stale when it is updated while being read', asy
   const readAll = async () => new Map([...now, [CHAINS, { version: 5, bytes: encodeChains(old) }]]);
   const moving = { ...cluster, registers: { ...cluster.registers, readAll } };
   const parts = { name: 'lab', cluster: moving, processControl };
-  const { findings } = await assessRestate(parts, new VirtualClock());
+  const { findings } = await assessRestate({ ...parts, clock: new VirtualClock() });
   expect(findings.map(({ code }) => code)).not.toContain('METASTORE_STALE');
-  await verifyRestate({ deps: { ...parts, cluster }, clock: new VirtualClock(), probe: true });
+  await verifyRestate({ ...parts, cluster, clock: new VirtualClock(), probe: true });
   expect(sealed).toEqual([0]);
 });

@@ -81,7 +81,7 @@ async function settled(
   const kept = new StepResult(savedStepSchema);
   kept.optional = { keptAs: '0', plan: { ...plan, stated: { ...plan.stated, ...stated } } };
   const input = {
-    deps,
+    ...deps,
     journal,
     keep,
     clock,

@@ -125,7 +125,7 @@ test('a cut that is far before the end of the archive needs a consent', () => {
 test('a switchover does not pause production if a failover has already fixed the cut', async () => {
   const holding = (bytes: Uint8Array) => ({ registers: { get: async () => ({ version: 1, bytes }) } });
   const standby = {
-    deps: { cluster: holding(Buffer.from(toJson({ ...state, phase: 'final' }))) },
+    cluster: holding(Buffer.from(toJson({ ...state, phase: 'final' }))),
     reporter: silentReporter,
   };
   const production = { cluster: holding(clusterRegisters(7n).get(CHAINS).bytes), clock: realClock };

@@ -11,7 +11,7 @@ const processControl = { controlledBy: 'operator', locations: [] } as unknown as
 
 async function verify(standing: Standing, changed: Partial<RestateCluster> = {}) {
   const deps = { name: 'lab', cluster: { ...standingCluster(standing), ...changed }, processControl };
-  const result = await verifyRestate({ deps, clock: new VirtualClock(), probe: false });
+  const result = await verifyRestate({ ...deps, clock: new VirtualClock(), probe: false });
   verificationSchema.parse(JSON.parse(toJson(result)));
   const { verdict, problems } = result;
   const positionsOf = (...kinds: readonly string[]) =>

@@ -1,27 +1,36 @@
-import { describe, expect, test } from 'vitest';
+import { describe } from 'vitest';
+import { expect } from 'vitest';
+import { test } from 'vitest';
 import { compareWithBackups } from '../../../../src/core/restate/backedUp.ts';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
-import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
+import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
+import type { NodeLocation } from '../../../../src/engines/restate/cluster.ts';
+import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import type { RestateDeps } from '../../../../src/engines/restate/context.ts';
 import type { DepsFor } from '../../../../src/plans/flow.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
-import { emptyNodesKind, planEmptyNodes } from '../../../../src/verbs/empty-nodes/apply.ts';
+import { emptyNodesKind } from '../../../../src/verbs/empty-nodes/apply.ts';
+import { planEmptyNodes } from '../../../../src/verbs/empty-nodes/apply.ts';
 import { observeForEmptying } from '../../../../src/verbs/empty-nodes/observe.ts';
-import { type EmptyNodesPlan, emptyNodesPlanSchema } from '../../../../src/verbs/empty-nodes/plan.ts';
+import type { EmptyNodesPlan } from '../../../../src/verbs/empty-nodes/plan.ts';
+import { emptyNodesPlanSchema } from '../../../../src/verbs/empty-nodes/plan.ts';
 import { observeForRebuild } from '../../../../src/verbs/rebuild-metastore/restate/observe.ts';
 import { draftRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
-import { everywhere, evidence, FINGERPRINT, found, segment } from '../../../support/restate/evidence.ts';
-import {
-  BACKED_UP_AT,
-  backUpLab,
-  clusterRegisters,
-  NEW_FINGERPRINT,
-  runningCluster,
-  waitingNodes,
-} from '../../../support/restate/lostCluster.ts';
+import { everywhere } from '../../../support/restate/evidence.ts';
+import { evidence } from '../../../support/restate/evidence.ts';
+import { FINGERPRINT } from '../../../support/restate/evidence.ts';
+import { found } from '../../../support/restate/evidence.ts';
+import { segment } from '../../../support/restate/evidence.ts';
+import { BACKED_UP_AT } from '../../../support/restate/lostCluster.ts';
+import { backUpLab } from '../../../support/restate/lostCluster.ts';
+import { clusterRegisters } from '../../../support/restate/lostCluster.ts';
+import { NEW_FINGERPRINT } from '../../../support/restate/lostCluster.ts';
+import { runningCluster } from '../../../support/restate/lostCluster.ts';
+import { waitingNodes } from '../../../support/restate/lostCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
+import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 const locations = NAMES.map((name) => ({ name, address: `http://${name}/` }));
@@ -29,7 +38,7 @@ const EMPTY = { 1: 0n, 2: 0n, 3: 0n };
 const provisioned = (options?: Parameters<typeof clusterRegisters>[1], firstRecordAt?: number) =>
   runningCluster(clusterRegisters(NEW_FINGERPRINT, options), firstRecordAt);
 
-async function depsFor(cluster: RestateCluster, backups?: SetBackups): Promise<RestateDeps> {
+async function depsFor(cluster: RestateCluster, backups?: SetBackups): Promise<RestateContext> {
   const processControl = { controlledBy: 'operator', locations } as unknown as NodeControl;
   return {
     name: 'lab',
@@ -40,8 +49,8 @@ async function depsFor(cluster: RestateCluster, backups?: SetBackups): Promise<R
   };
 }
 
-async function assess(deps: RestateDeps) {
-  const { findings, next, logs } = await assessRestate(deps, new VirtualClock());
+async function assess(deps: RestateContext) {
+  const { findings, next, logs } = await assessRestate({ ...deps, clock: new VirtualClock() });
   const text = findings.map(({ message }) => message).join('\n');
   return { codes: findings.map(({ code }) => code), text, logs, next: next?.command.toString() };
 }
@@ -188,7 +197,7 @@ describe('the plan of a rebuild', () => {
 });
 
 describe('empty-nodes', () => {
-  const plan = async (deps: RestateDeps, consented = NAMES) =>
+  const plan = async (deps: RestateContext, consented = NAMES) =>
     planEmptyNodes(await observeForEmptying(deps), new Set(consented));
 
   /** Applies a plan to nodes that are `before` until one of them is started, and `after` from then on. */
@@ -227,7 +236,7 @@ describe('empty-nodes', () => {
     expect([decision, problems]).toEqual(['apply', [expect.stringContaining('ONLY COPY')]]);
   });
 
-  test.each<[string, () => Promise<RestateDeps>]>([
+  test.each<[string, () => Promise<RestateContext>]>([
     ['nodes that have lost only their metadata', () => depsFor(waitingNodes({ 1: 60n, 2: 60n, 3: 60n }))],
     ['a cluster with another name', () => depsFor(provisioned({ name: 'other' }))],
     [

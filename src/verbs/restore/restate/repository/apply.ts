@@ -4,54 +4,69 @@ import { replaceFingerprint } from '../../../../config/fingerprint.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { sumBy } from '../../../../core/compare.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { causeOf, DrError } from '../../../../core/errors.ts';
+import { causeOf } from '../../../../core/errors.ts';
+import { DrError } from '../../../../core/errors.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
 import { setBackupDeps } from '../../../../engines/backups.ts';
 import { restateDeps } from '../../../../engines/connection.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
-import {
-  awaitMembers,
-  provisionEmpty,
-  writeChains,
-  writePartitions,
-} from '../../../../engines/restate/load/registers.ts';
+import { awaitMembers } from '../../../../engines/restate/load/registers.ts';
+import { provisionEmpty } from '../../../../engines/restate/load/registers.ts';
+import { writeChains } from '../../../../engines/restate/load/registers.ts';
+import { writePartitions } from '../../../../engines/restate/load/registers.ts';
 import { followReplay } from '../../../../engines/restate/load/replay.ts';
-import {
-  publishSnapshots,
-  type Staging,
-  stageSnapshots,
-} from '../../../../engines/restate/load/snapshots.ts';
-import { findTail, type LogTail, TAIL_MS } from '../../../../engines/restate/observe/tails.ts';
-import { nextByDecision, type PlanKind, refuseByDecision } from '../../../../plans/flow.ts';
+import { publishSnapshots } from '../../../../engines/restate/load/snapshots.ts';
+import type { Staging } from '../../../../engines/restate/load/snapshots.ts';
+import { stageSnapshots } from '../../../../engines/restate/load/snapshots.ts';
+import { findTail } from '../../../../engines/restate/observe/tails.ts';
+import type { LogTail } from '../../../../engines/restate/observe/tails.ts';
+import { TAIL_MS } from '../../../../engines/restate/observe/tails.ts';
+import { nextByDecision } from '../../../../plans/flow.ts';
+import type { PlanKind } from '../../../../plans/flow.ts';
+import { refuseByDecision } from '../../../../plans/flow.ts';
 import { nodeStep } from '../../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
 import { handOverRuns } from '../../../../plans/runs/directory.ts';
 import type { Journal } from '../../../../plans/runs/journal.ts';
-import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../../../plans/steps.ts';
+import type { Procedure } from '../../../../plans/steps.ts';
+import { planner } from '../../../../plans/steps.ts';
+import { runProcedure } from '../../../../plans/steps.ts';
+import { StepResult } from '../../../../plans/steps.ts';
+import { stepResult } from '../../../../plans/steps.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../../../system/concurrency.ts';
 import type { Reporter } from '../../../../system/ports.ts';
 import { retry } from '../../../../system/retry.ts';
-import { checkInvocations, checkMessages, needsAttention } from '../../../rebuild-metastore/index.ts';
-import {
-  type ApplicationResult,
-  applicationResultSchema,
-} from '../../../rebuild-metastore/restate/schema.ts';
+import { checkInvocations } from '../../../rebuild-metastore/index.ts';
+import { checkMessages } from '../../../rebuild-metastore/index.ts';
+import { needsAttention } from '../../../rebuild-metastore/index.ts';
+import type { ApplicationResult } from '../../../rebuild-metastore/restate/schema.ts';
+import { applicationResultSchema } from '../../../rebuild-metastore/restate/schema.ts';
 import { restoredLogsStepSchema } from '../volumes/plan.ts';
-import { assertCompatible, assertOldClusterStopped, assertStillEmpty, checkStartedNodes } from './checks.ts';
+import { assertCompatible } from './checks.ts';
+import { assertOldClusterStopped } from './checks.ts';
+import { assertStillEmpty } from './checks.ts';
+import { checkStartedNodes } from './checks.ts';
 import { assertOwnDestination } from './copy.ts';
 import { seeingUnlisted } from './lineage.ts';
-import { type Loading, layOut, type Members, membersStepSchema, openSource, storeRecords } from './load.ts';
-import {
-  ACCEPT_UNPROVEN,
-  draftRestoreCluster,
-  type RestoreClusterPlan,
-  type RestoredCluster,
-} from './plan.ts';
-import { backUp, recordOrigin, recordUnlisted } from './record.ts';
+import type { Loading } from './load.ts';
+import { layOut } from './load.ts';
+import type { Members } from './load.ts';
+import { membersStepSchema } from './load.ts';
+import { openSource } from './load.ts';
+import { storeRecords } from './load.ts';
+import { ACCEPT_UNPROVEN } from './plan.ts';
+import { draftRestoreCluster } from './plan.ts';
+import type { RestoreClusterPlan } from './plan.ts';
+import type { RestoredCluster } from './plan.ts';
+import { backUp } from './record.ts';
+import { recordOrigin } from './record.ts';
+import { recordUnlisted } from './record.ts';
 import { digestContent } from './target.ts';
-import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts';
+import { COPY_ADVICE } from './text.ts';
+import { restoreClusterText } from './text.ts';
+import { restoredClusterText } from './text.ts';
 
 interface Restoring extends Loading {
   readonly plan: RestoreClusterPlan;
@@ -144,7 +159,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
           'Make the copies the newest snapshots. ' +
           'The previous `latest.json` files are saved, and no snapshot is deleted.',
         run: (input) =>
-          publishSnapshots(staging(input), { name: input.deps.name, fingerprint: BigInt(fingerprint.value) }),
+          publishSnapshots(staging(input), { name: input.name, fingerprint: BigInt(fingerprint.value) }),
       },
       {
         name: 'write chains',
@@ -251,14 +266,14 @@ async function provision(input: Restoring): Promise<string> {
 }
 
 async function awaitNodes(input: Restoring): Promise<Members> {
-  const { plan, deps } = input;
+  const { plan, cluster } = input;
   const members = await awaitMembers(
     input,
     plan.nodes.map(({ address }) => address),
   );
   assertCompatible(input.old, members);
   if (plan.copy !== undefined) await assertOwnDestination(input, plan);
-  if (plan.logs.some(({ from }) => from > 1n) && (await deps.cluster.snapshotRepository()) === 'none')
+  if (plan.logs.some(({ from }) => from > 1n) && (await cluster.snapshotRepository()) === 'none')
     throw new DrError('E_CONFIG', {
       message:
         'The new nodes have no snapshot destination, so they cannot load the snapshots. ' +
@@ -270,8 +285,12 @@ async function awaitNodes(input: Restoring): Promise<Members> {
   return membersStepSchema.parse(members);
 }
 
-function staging({ source, deps, journal }: Restoring): Staging {
-  const { partitionSnapshots: destination, snapshotCache: cache } = deps;
+function staging({
+  source,
+  journal,
+  partitionSnapshots: destination,
+  snapshotCache: cache,
+}: Restoring): Staging {
   if (destination !== undefined) return { source, destination, cache, runId: journal.runId };
   throw new DrError('E_CONFIG', {
     message: 'The plan needs `partitionSnapshots`, and the configuration no longer has it.',
@@ -279,12 +298,12 @@ function staging({ source, deps, journal }: Restoring): Staging {
 }
 
 async function checkApplication(
-  { deps, clock, plan, old }: Restoring,
+  { cluster, clock, plan, old }: Restoring,
   members: Members,
 ): Promise<ApplicationResult> {
   const nodes = members.map(({ id, dialled }) => ({ id: toServerId(id), address: dialled }));
   const messaging = {
-    deps,
+    cluster,
     clock,
     partitions: old.table?.partitions ?? [],
     plan: { nodes, logs: plan.logs, stated: { plannedAt: plan.plannedAt } },
@@ -305,11 +324,11 @@ const SNAPSHOTS_AT_A_TIME = 4;
 const RETRYING = { forMs: 30_000, everyMs: 250 };
 
 export async function takeSnapshots(
-  { deps, clock }: Pick<Restoring, 'deps' | 'clock'>,
+  { cluster, clock }: Pick<Restoring, 'cluster' | 'clock'>,
   partitions: readonly { readonly id: number }[],
 ): Promise<void> {
   await TaskPool.each(partitions, SNAPSHOTS_AT_A_TIME, ({ id }) =>
-    retry(clock, RETRYING, () => deps.cluster.snapshotPartition(id)),
+    retry(clock, RETRYING, () => cluster.snapshotPartition(id)),
   );
 }
 
@@ -333,13 +352,13 @@ export const restoreClusterKind: PlanKind<RestoreClusterPlan> = {
           ? `${plan.nearestProven === undefined ? 'Accept' : 'Add --nearest-proven to restore a proven cut, or accept'} the assumption about the clocks with ${missing.join(' ')}.`
           : `Remove the cause and plan again, or accept the risk with ${missing.join(' ')}.`,
     ),
-  apply: async (plan, { connection: plain, journal, clock }) => {
+  apply: async (plan, { connection: plain, journal }) => {
     const connection = seeingUnlisted(plain);
-    const [deps, { backups }] = [restateDeps(connection), setBackupDeps(connection)];
-    const { reporter, config } = connection;
+    const { backups } = setBackupDeps(connection);
+    const { config } = connection;
     const opened = await openSource(backups, plan.source);
     const old = plan.copy ? isolateRegisters(opened.old, plan.copy, plan.plannedAt) : opened.old;
-    const input = { ...opened, old, plan, journal, deps, clock, backups, reporter, config };
+    const input = { ...connection, ...opened, old, plan, journal, backups };
     const restored = await runProcedure(restoreSteps(plan), input);
     const isWhole =
       restored.partitions.every(({ writable }) => writable) && !needsAttention(restored.application);

@@ -1,14 +1,21 @@
-import { DrError, NoChange } from '../../../../core/errors.ts';
+import { DrError } from '../../../../core/errors.ts';
+import { NoChange } from '../../../../core/errors.ts';
 import { judgeSigns } from '../../../../core/restate/clusterSigns.ts';
-import { type Candidate, findIncompatibilities } from '../../../../core/restate/compatibility.ts';
+import type { Candidate } from '../../../../core/restate/compatibility.ts';
+import { findIncompatibilities } from '../../../../core/restate/compatibility.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { RestateContext } from '../../../../engines/restate/context.ts';
-import { findClusterSigns, type Search } from '../../../../engines/restate/load/oldCluster.ts';
+import { findClusterSigns } from '../../../../engines/restate/load/oldCluster.ts';
+import type { Search } from '../../../../engines/restate/load/oldCluster.ts';
 import { readRequirements } from '../../../../engines/restate/load/requirements.ts';
-import { identAt, pollNodes } from '../../../../engines/restate/nodes/nodeControl.ts';
+import { identAt } from '../../../../engines/restate/nodes/nodeControl.ts';
+import { pollNodes } from '../../../../engines/restate/nodes/nodeControl.ts';
 import { withDestination } from './destination.ts';
-import { findObstacles, listCandidates, type RestoreClusterPlan } from './plan.ts';
-import { digestContent, observeNodes } from './target.ts';
+import { findObstacles } from './plan.ts';
+import { listCandidates } from './plan.ts';
+import type { RestoreClusterPlan } from './plan.ts';
+import { digestContent } from './target.ts';
+import { observeNodes } from './target.ts';
 
 /**
  * The conditions of a plan that a run checks again, because the plan may have been saved or the run resumed.
@@ -32,11 +39,12 @@ export function describeSearch(
   };
 }
 
-export async function assertStillEmpty({ deps, old, plan }: Checking): Promise<void> {
+export async function assertStillEmpty(input: Checking): Promise<void> {
+  const { old, plan } = input;
   const use = { old, isCopy: plan.copy !== undefined };
-  const target = await withDestination(deps, await observeNodes(deps, old, digestContent(plan)), use);
+  const target = await withDestination(input, await observeNodes(input, old, digestContent(plan)), use);
   const obstacles = [
-    ...findObstacles(target, deps.name),
+    ...findObstacles(target, input.name),
     ...findIncompatibilities(readRequirements(old), listCandidates(target)),
   ];
   if (target.destination !== plan.destination)
@@ -77,7 +85,7 @@ export async function checkStartedNodes(input: Checking): Promise<void> {
     .filter(({ address }) => identAt(observed, address))
     .map(async ({ address, name }) => ({
       name,
-      capabilities: await input.deps.cluster.capabilities(address),
+      capabilities: await input.cluster.capabilities(address),
     }));
   assertCompatible(input.old, await Promise.all(candidates));
 }

@@ -1,7 +1,7 @@
 import { type Options, usageError } from '../../../../cli/options.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
 import { ignoreDrError } from '../../../../core/errors.ts';
-import { type RestateConnection, restateDeps } from '../../../../engines/connection.ts';
+import { type RestateConnection } from '../../../../engines/connection.ts';
 import { setOf } from '../../../../engines/restate/backup/pointCopies.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
 import { findClusterSigns, findQuietArchives } from '../../../../engines/restate/load/oldCluster.ts';
@@ -66,7 +66,7 @@ async function usesVolumes(
 async function mayHaveVolumes(connection: RestateConnection, point: RestatePoint): Promise<boolean> {
   const { fingerprint = BigInt(point.cluster.fingerprint) } = connection.config.cluster;
   if (fingerprint !== BigInt(point.cluster.fingerprint)) return false;
-  const { nodes } = await observeNodes(restateDeps(connection), setOf(point));
+  const { nodes } = await observeNodes(connection, setOf(point));
   return nodes.some(({ state }) => state === 'old data') || nodes.every(({ state }) => state === 'silent');
 }
 
@@ -115,26 +115,28 @@ export async function restoreFromRepository(
 ): Promise<ExitCode | undefined> {
   const timer = new RestoreTimer(connection);
   const accepted = options.texts('acceptUnproven');
-  const deps = restateDeps(connection);
   const nearestProven = options.flag('nearestProven');
   const copyRequest = parseCopyRequest(options);
-  const [context, watching] = [{ deps, clock: app.clock }, new AbortController()];
+  const watching = new AbortController();
   // The watch takes longer than the rest of the planning, so it starts first.
-  const since = copyRequest ? undefined : findQuietArchives(context, watching.signal);
+  const since = copyRequest ? undefined : findQuietArchives(connection, watching.signal);
   const restore = async ({ selection, old }: Selected): Promise<ExitCode> => {
-    const cluster = { id: deps.fingerprint?.toString() ?? selection.source.fingerprint, name: deps.name };
+    const cluster = {
+      id: connection.fingerprint?.toString() ?? selection.source.fingerprint,
+      name: connection.name,
+    };
     const copy = copyRequest && resolveMapping(old, copyRequest);
     const plannedAt = Math.floor(app.clock.now() / 1_000);
     const content = digestContent({ ...selection, plannedAt, ...(copy && { copy }) });
-    const observed = await observeNodes(deps, old, content);
+    const observed = await observeNodes(connection, old, content);
     const empty = observed.nodes.filter(({ state }) => state === 'empty');
     const search = describeSearch({ cluster, source: selection.source }, old, empty);
-    const life = copy ? undefined : await findClusterSigns(context, { ...search, since });
+    const life = copy ? undefined : await findClusterSigns(connection, { ...search, since });
     // A saved plan may be applied with other credentials, and a running cluster's destination is never
     // written.
     const testsWriting = options.text('planOut') === undefined && !life?.signs.length;
     const use = { old, isCopy: copy !== undefined, testsWriting };
-    const target = await withDestination(deps, observed, use);
+    const target = await withDestination(connection, observed, use);
     const plan = planRestoreCluster(selection, target, {
       cluster,
       plannedAt,
@@ -142,7 +144,7 @@ export async function restoreFromRepository(
       life,
       requirements: readRequirements(copy ? isolateRegisters(old, copy, plannedAt) : old),
       acceptRunning: options.texts('acceptRunning'),
-      isSigned: deps.backups?.repository.signed !== undefined,
+      isSigned: connection.backups?.repository.signed !== undefined,
       acceptUnproven: accepted.length > 0,
     });
     return await finishPlan(app, connection, { plan, kind: timer.endPlanning(restoreClusterKind) }, options);

@@ -111,12 +111,12 @@ const REPORTING = { forMs: 60_000, everyMs: 250 };
  * report their settings only after they have joined, so this is checked before their partitions start.
  */
 export async function assertOwnDestination(
-  { deps, clock }: RestateContext,
+  { cluster, clock }: RestateContext,
   { destination, nodes }: { readonly destination?: string; readonly nodes: readonly unknown[] },
 ): Promise<void> {
   const locate = (url: string): string => url.replace(/^\w+:\/\/([^/]*@)?|\/*(\?.*)?$/g, '');
   const isComplete = (urls: readonly unknown[]): boolean => urls.length >= nodes.length;
-  const found = await pollUntil(clock, REPORTING, () => deps.cluster.snapshotDestinations(), isComplete);
+  const found = await pollUntil(clock, REPORTING, () => cluster.snapshotDestinations(), isComplete);
   const foreign = found
     .flatMap((url) => url ?? [])
     .find((url) => destination === undefined || locate(url) !== locate(destination));

@@ -1,4 +1,6 @@
-import { attempt, ignorePortError, isPortError } from '../../../../core/errors.ts';
+import { attempt } from '../../../../core/errors.ts';
+import { ignorePortError } from '../../../../core/errors.ts';
+import { isPortError } from '../../../../core/errors.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { RestateDeps } from '../../../../engines/restate/context.ts';
 import { decodeOwner } from '../../../../engines/restate/format/partitionSnapshots.ts';
@@ -7,6 +9,7 @@ import { readUnlisted } from '../../../../engines/restate/moments/unlisted.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { readOrigin } from '../../../../repository/restate/bases/origins.ts';
 import type { Target } from './plan.ts';
+import type { RestateContext } from '../../../../engines/restate/context.ts';
 
 interface Use {
   readonly old: FoundSet;
@@ -19,7 +22,7 @@ interface Use {
  * Adds the snapshot destination. A restore replaces its `latest.json` files, so no running cluster may depend
  * on it.
  */
-export async function withDestination(deps: RestateDeps, target: Target, use: Use): Promise<Target> {
+export async function withDestination(deps: RestateContext, target: Target, use: Use): Promise<Target> {
   const { partitionSnapshots: destination } = deps;
   if (destination === undefined) return target;
   const latest = await Promise.all(
@@ -44,7 +47,7 @@ export async function withDestination(deps: RestateDeps, target: Target, use: Us
 
 /** Describes the cluster whose snapshots are in the destination, unless this restore may replace them. */
 async function describeOwner(
-  deps: RestateDeps,
+  deps: RestateContext,
   destination: Repository,
   { owner, isCopy }: { readonly owner: bigint; readonly isCopy: boolean },
 ): Promise<string | undefined> {

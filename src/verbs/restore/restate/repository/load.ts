@@ -8,14 +8,12 @@ import type { RestateContext } from '../../../../engines/restate/context.ts';
 import { encodeNoLeader } from '../../../../engines/restate/format/commands.ts';
 import { refillLoglet } from '../../../../engines/restate/load/records.ts';
 import type { Layout } from '../../../../engines/restate/load/registers.ts';
-import {
-  type Progress,
-  readBase,
-  readRecords,
-  readRegistersAt,
-  readRegistersFromBackup,
-  type Source,
-} from '../../../../engines/restate/moments/source.ts';
+import type { Progress } from '../../../../engines/restate/moments/source.ts';
+import { readBase } from '../../../../engines/restate/moments/source.ts';
+import { readRecords } from '../../../../engines/restate/moments/source.ts';
+import { readRegistersAt } from '../../../../engines/restate/moments/source.ts';
+import { readRegistersFromBackup } from '../../../../engines/restate/moments/source.ts';
+import type { Source } from '../../../../engines/restate/moments/source.ts';
 import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import { Bases } from '../../../../repository/restate/bases/bases.ts';
 import { RecordArchive } from '../../../../repository/restate/records/recordArchive.ts';
@@ -101,7 +99,7 @@ export async function storeRecords(
   members: Members,
   { isLeaderless = false } = {},
 ): Promise<void> {
-  const { plan, source, old, deps, clock } = loading;
+  const { plan, source, old, cluster, clock } = loading;
   const { loglets } = layOut(loading, members).placement;
   const partitions = old.table?.partitions ?? [];
   const total = sumBy(plan.logs, ({ from, end }) => Number(end - from));
@@ -119,7 +117,7 @@ export async function storeRecords(
         : [];
       if (isLeaderless) batches.push([encodeNoLeader(sender)]);
       await refillLoglet(
-        { access: deps.cluster.records, clock },
+        { access: cluster.records, clock },
         {
           loglet,
           holders: members.flatMap(({ id, dialled }) => (loglet.nodeset.includes(id) ? [dialled] : [])),

@@ -1,5 +1,8 @@
-import { attempt, isPortError, reasonOf } from '../../../../core/errors.ts';
-import { saveSet, takeSet } from '../../../../engines/restate/backup/registerSets.ts';
+import { attempt } from '../../../../core/errors.ts';
+import { isPortError } from '../../../../core/errors.ts';
+import { reasonOf } from '../../../../core/errors.ts';
+import { saveSet } from '../../../../engines/restate/backup/registerSets.ts';
+import { takeSet } from '../../../../engines/restate/backup/registerSets.ts';
 import { readClusterTime } from '../../../../engines/restate/client/clusterClock.ts';
 import type { RestateContext } from '../../../../engines/restate/context.ts';
 import { writeUnlisted } from '../../../../engines/restate/moments/unlisted.ts';
@@ -20,29 +23,31 @@ interface Recording extends RestateContext {
 }
 
 export async function recordOrigin(input: Recording, fingerprint: string): Promise<boolean> {
-  const { plan, backups, deps, clock, reporter } = input;
+  const { plan, backups, cluster, partitionSnapshots, clock, reporter } = input;
   const source = { fingerprint: plan.source.fingerprint, at: plan.at };
-  const restoredAt = await readClusterTime({ cluster: deps.cluster, clock });
+  const restoredAt = await readClusterTime({ cluster, clock });
   const origin = { fingerprint, replaces: plan.cluster.id, source, restoredAt };
   const failure = await attempt(() => writeOrigin(backups.repository, origin));
   if (!isPortError(failure)) return true;
   reporter.warn(`Cannot write to ${backups.repository.url}: ${reasonOf(failure)} The restore continues.`);
-  if (deps.partitionSnapshots !== undefined) await writeOrigin(deps.partitionSnapshots, origin);
+  if (partitionSnapshots !== undefined) await writeOrigin(partitionSnapshots, origin);
   await recordUnlisted(input, fingerprint);
   return false;
 }
 
-export async function recordUnlisted({ deps, plan }: Recording, fingerprint: string): Promise<void> {
+export async function recordUnlisted(
+  { partitionSnapshots, plan }: Recording,
+  fingerprint: string,
+): Promise<void> {
   const addresses = plan.nodes.map(({ address }) => address);
-  if (deps.partitionSnapshots !== undefined)
-    await writeUnlisted(deps.partitionSnapshots, BigInt(fingerprint), addresses);
+  if (partitionSnapshots !== undefined)
+    await writeUnlisted(partitionSnapshots, BigInt(fingerprint), addresses);
 }
 
 export async function backUp(
-  { deps, backups, reporter }: Omit<Recording, 'plan'>,
+  { cluster, name, backups, reporter }: Omit<Recording, 'plan'>,
   fingerprint: string,
 ): Promise<boolean> {
-  const { cluster, name } = deps;
   const expected = { name, fingerprint: BigInt(fingerprint) };
   const taken = await takeSet(cluster, expected);
   const failure = await attempt(() => saveSet({ cluster, backups, expected }, taken));

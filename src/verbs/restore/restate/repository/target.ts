@@ -1,20 +1,26 @@
 import { digestOf } from '../../../../core/canonical.ts';
-import { attempt, DrError, ignorePortError, isPortError } from '../../../../core/errors.ts';
+import { attempt } from '../../../../core/errors.ts';
+import { DrError } from '../../../../core/errors.ts';
+import { ignorePortError } from '../../../../core/errors.ts';
+import { isPortError } from '../../../../core/errors.ts';
 import type { NodeEvidence } from '../../../../core/restate/evidence.ts';
-import { makeLogletId, showsExistence } from '../../../../core/restate/loglets.ts';
+import { makeLogletId } from '../../../../core/restate/loglets.ts';
+import { showsExistence } from '../../../../core/restate/loglets.ts';
 import { sameAddress } from '../../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { NodeLocation } from '../../../../engines/restate/cluster.ts';
 import type { RestateDeps } from '../../../../engines/restate/context.ts';
-import { CLAIMED_BY_ANOTHER, readClaim } from '../../../../engines/restate/load/claim.ts';
+import { CLAIMED_BY_ANOTHER } from '../../../../engines/restate/load/claim.ts';
+import { readClaim } from '../../../../engines/restate/load/claim.ts';
 import { cachedNodes } from '../../../../engines/restate/observe/identity.ts';
-import {
-  detectStoreKind,
-  isOfAnother,
-  observeAllNodes,
-} from '../../../../engines/restate/observe/observe.ts';
+import { detectStoreKind } from '../../../../engines/restate/observe/observe.ts';
+import { isOfAnother } from '../../../../engines/restate/observe/observe.ts';
+import { observeAllNodes } from '../../../../engines/restate/observe/observe.ts';
 import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
-import type { RestoreClusterPlan, Target, TargetNode } from './plan.ts';
+import type { RestoreClusterPlan } from './plan.ts';
+import type { Target } from './plan.ts';
+import type { TargetNode } from './plan.ts';
+import type { RestateContext } from '../../../../engines/restate/context.ts';
 
 type Content = Pick<RestoreClusterPlan, 'source' | 'logs' | 'copy' | 'plannedAt'>;
 
@@ -30,7 +36,7 @@ export function digestContent({ source, logs, copy, plannedAt }: Content): strin
  * Observes the nodes onto which the cluster with the registers `old` would be restored. Changes nothing.
  * `content` is the `digestContent` of that restore.
  */
-export async function observeNodes(deps: RestateDeps, old: FoundSet, content?: string): Promise<Target> {
+export async function observeNodes(deps: RestateContext, old: FoundSet, content?: string): Promise<Target> {
   const { cluster } = deps;
   const observed = await observeAllNodes(deps);
   const store = await attempt(() => cluster.registers.readAll());
@@ -51,7 +57,7 @@ export async function observeNodes(deps: RestateDeps, old: FoundSet, content?: s
 
 /** The restores of earlier releases left no claim, so their records are looked for too. */
 async function holdsOtherRestore(
-  deps: RestateDeps,
+  deps: RestateContext,
   {
     nodes,
     old,
@@ -65,7 +71,7 @@ async function holdsOtherRestore(
 }
 
 async function classify(
-  deps: RestateDeps,
+  deps: RestateContext,
   { address, answer }: NodeEvidence,
   { old, isBare }: { readonly old: FoundSet; readonly isBare: boolean },
 ): Promise<TargetNode> {
@@ -88,7 +94,7 @@ async function classify(
 }
 
 async function classifyStopped(
-  { processControl }: RestateDeps,
+  { processControl }: RestateContext,
   location?: NodeLocation,
 ): Promise<TargetNode['state']> {
   if (location?.dataDir === undefined) return 'silent';
@@ -107,7 +113,11 @@ async function classifyStopped(
 const NEWEST_SEGMENTS = 4;
 
 /** Looks for the old cluster's newest loglets, and for the ones that the restore is going to write. */
-async function hasLoglets({ cluster }: RestateDeps, address: string, { chains }: FoundSet): Promise<boolean> {
+async function hasLoglets(
+  { cluster }: RestateContext,
+  address: string,
+  { chains }: FoundSet,
+): Promise<boolean> {
   const ids = [...(chains?.logs ?? [])].flatMap(([logId, segments]) => [
     makeLogletId(logId, 0),
     ...segments.slice(-NEWEST_SEGMENTS).flatMap((one) => (one.kind === 'replicated' ? [one.logletId] : [])),

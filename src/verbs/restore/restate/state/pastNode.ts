@@ -54,8 +54,16 @@ export function preparePastNode(
     const old = { ...saved, registers: new Map([...saved.registers].filter(([key]) => key !== SCHEMA)) };
     const plannedAt = Math.floor(clock.now() / 1_000);
     const logs = cut.logs.map(({ fillers: _, ...log }) => log);
-    const deps = { name, cluster, processControl };
-    const loading = { deps, clock, reporter, source, old, plan: { logs, plannedAt } };
+    const loading = {
+      name,
+      cluster,
+      processControl,
+      clock,
+      reporter,
+      source,
+      old,
+      plan: { logs, plannedAt },
+    };
     const fingerprint = await provisionEmpty(loading, { address, old, plannedAt });
     await publishSnapshots(staging, { name, fingerprint });
     const members = await awaitMembers(loading, [address]);

@@ -163,10 +163,10 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
   };
 }
 
-async function fill({ keep, clock, deps }: RestoreInput, keptAs: string): Promise<void> {
+async function fill({ keep, clock, cluster }: RestoreInput, keptAs: string): Promise<void> {
   const values = await keep.load(keptAs);
   // A store that was provisioned a moment ago has no leader yet. Each write is idempotent.
-  const write = () => retry(clock, FILLING, () => deps.cluster.registers.fill(values), mayPassWhileFilling);
+  const write = () => retry(clock, FILLING, () => cluster.registers.fill(values), mayPassWhileFilling);
   if (isPortError(await attempt(write, 'conflict'))) throw provisionedByAnother();
 }
 
@@ -179,8 +179,8 @@ function provisionedByAnother(): DrError {
   });
 }
 
-async function assertNoOtherCluster({ deps, plan }: RestoreInput): Promise<void> {
-  const nodes = await deps.cluster.observe();
+async function assertNoOtherCluster({ cluster, plan }: RestoreInput): Promise<void> {
+  const nodes = await cluster.observe();
   const serving = plan.nodes.filter(
     ({ address, state }) => state !== 'serves' && identAt(nodes, address)?.node !== undefined,
   );
@@ -196,10 +196,10 @@ const MOST_TRIES = 3;
 
 /** Every node that has a volume copy must answer, because any of them may hold the only copy of a record. */
 async function checkCopies(input: RestoreInput): Promise<readonly HeldLog[]> {
-  const { deps, plan, point } = input;
+  const { cluster, plan, point } = input;
   const copies = plan.nodes.filter(hasCopy);
   await pollNodes(input, (nodes) => copies.every(({ address }) => identAt(nodes, address) !== undefined));
-  const ask = () => askForCopies(deps.cluster, { point, copies, logs: plan.logs });
+  const ask = () => askForCopies(cluster, { point, copies, logs: plan.logs });
   let { logs, silent } = await ask();
   for (let tries = 1; silent.length > 0 && tries < MOST_TRIES; tries += 1) ({ logs, silent } = await ask());
   const names = copies.filter(({ address }) => silent.includes(address)).map(({ name }) => name);
@@ -237,10 +237,10 @@ async function beginWithSnapshots({ plan, partitionSnapshots, journal }: Restore
   );
 }
 
-async function saveRegisters({ plan, point, deps, keep, journal }: RestoreInput, held: readonly HeldLog[]) {
+async function saveRegisters({ plan, point, name, keep, journal }: RestoreInput, held: readonly HeldLog[]) {
   const set = setOf(point);
   const evidence = {
-    configured: { name: deps.name, fingerprint: BigInt(point.cluster.fingerprint) },
+    configured: { name, fingerprint: BigInt(point.cluster.fingerprint) },
     sets: [set],
     markers: [],
     observed: [],
@@ -253,8 +253,7 @@ async function saveRegisters({ plan, point, deps, keep, journal }: RestoreInput,
 }
 
 /** Returns false if the repository cannot be written. The restored cluster works without the backup. */
-async function backUp({ deps, reporter }: RestoreInput): Promise<boolean> {
-  const { cluster, backups, name, fingerprint } = deps;
+async function backUp({ cluster, backups, name, fingerprint, reporter }: RestoreInput): Promise<boolean> {
   if (backups === undefined) return false;
   const expected = { name, ...(fingerprint !== undefined && { fingerprint }) };
   const taken = await takeSet(cluster, expected);
@@ -269,9 +268,9 @@ export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
   text: restoreRegistersText,
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE'),
-  apply: async (plan, { connection, journal, keep, deps, clock }) => {
+  apply: async (plan, { connection, journal, keep }) => {
     const { repository: _, ...found } = await restatePoint(connection, plan.point.id);
-    const input = { ...found, plan, journal, keep, deps, clock, reporter: connection.reporter };
+    const input = { ...connection, ...found, plan, journal, keep };
     const restored = await runProcedure(restoreSteps(plan), input);
     const isWhole = restored.missing.length === 0 && restored.logs.every(({ writable }) => writable);
     return {
