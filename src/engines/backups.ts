@@ -12,7 +12,7 @@ import { TaskPool } from '../system/concurrency.ts';
 import type { Reporter } from '../system/ports.ts';
 import type { Connection, RestateConnection } from './connection.ts';
 import type { DataBackupDeps } from './native/backupData.ts';
-import type { SetBackupDeps } from './restate/backup/registerSets.ts';
+import { type BackedUpRestate } from './restate/context.ts';
 
 /** The dependencies of the backup operations. Throws `E_CONFIG` if no repository is configured. */
 export function backupDeps({ cluster, config }: Connection): BackupDeps {
@@ -28,10 +28,11 @@ export function dataDeps({ cluster, config }: Connection): DataBackupDeps {
   throw noRepository(config.file);
 }
 
-/** Like `backupDeps`, for the registers of a Restate cluster. */
-export function setBackupDeps({ cluster, backups, config }: RestateConnection): SetBackupDeps {
-  if (backups !== undefined) return { cluster, backups, expected: config.cluster };
-  throw noRepository(config.file);
+/** Throws `E_CONFIG` if no repository is configured. */
+export function requireBackups({ backups, config, ...context }: RestateConnection): BackedUpRestate {
+  if (backups === undefined) throw noRepository(config.file);
+  const { repository, writtenBy } = backups;
+  return { ...context, backups, repository, writtenBy, expected: config.cluster };
 }
 
 function noRepository(file: string): DrError {

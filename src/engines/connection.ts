@@ -1,21 +1,10 @@
-import type { Config } from '../config/config.ts';
-import type { RestateConfig } from '../config/config.ts';
-import { omitUndefined } from '../core/compare.ts';
+import type { Config, RestateConfig } from '../config/config.ts';
 import type { LogId } from '../core/ids.ts';
 import { VirtualLog } from '../log/client/virtualLog.ts';
 import type { ChainCache } from '../log/metaStore.ts';
-import type { Repository } from '../repository/repository.ts';
-import type { SnapshotCache } from '../repository/restate/bases/snapshotCache.ts';
-import type { SetBackups } from '../repository/restate/registerSets.ts';
-import type { Clock } from '../system/ports.ts';
-import type { Prompter } from '../system/ports.ts';
-import type { Random } from '../system/ports.ts';
-import type { Reporter } from '../system/ports.ts';
+import type { Prompter, Random, Reporter } from '../system/ports.ts';
 import type { Cluster } from './native/cluster.ts';
 import { clientPorts } from './native/cluster.ts';
-import type { NodeControl } from './restate/cluster.ts';
-import type { RestateCluster } from './restate/cluster.ts';
-import type { RestateDeps } from './restate/context.ts';
 import type { RestateContext } from './restate/context.ts';
 
 /** A configured cluster, with a driver for each component. No request has been sent yet. */

@@ -1,6 +1,5 @@
 import { omitUndefined } from '../core/compare.ts';
 import type { NodeControl, NodeLocation } from '../engines/restate/cluster.ts';
-import type { RestateDeps } from '../engines/restate/context.ts';
 import { locateNode } from '../engines/restate/nodes/nodeControl.ts';
 import type { Journal } from './runs/journal.ts';
 import type { Step } from './steps.ts';

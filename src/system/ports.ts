@@ -50,6 +50,12 @@ export interface Reporter {
   text(lines: string): void;
 }
 
+/** The ports of an operation that only waits and reports. Every other context includes them. */
+export interface Runtime {
+  readonly clock: Clock;
+  readonly reporter: Reporter;
+}
+
 export const silentReporter: Reporter = {
   stage: () => ({ update: () => {}, done: () => {}, failed: () => {} }),
   note: () => {},

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { DrError, ignorePortError } from '../../src/core/errors.ts';
 import { RULES, SCHEMA } from '../../src/core/restate/values.ts';
-import { setBackupDeps } from '../../src/engines/backups.ts';
+import { requireBackups } from '../../src/engines/backups.ts';
 import { decodeValue, formatJson } from '../../src/engines/restate/format/flexbuffers.ts';
 import { readRecords } from '../../src/engines/restate/moments/source.ts';
 import type { Base } from '../../src/repository/restate/bases/format.ts';
@@ -44,7 +44,7 @@ export async function checkRestore(world: World, request: Request): Promise<Rest
     if (error instanceof DrError && error.code === 'E_NOT_RESTORABLE') return error;
     throw error;
   }
-  const { source, old } = await openSource(setBackupDeps(connection).backups, selection.source);
+  const { source, old } = await openSource(requireBackups(connection).backups, selection.source);
   const restoredIds: number[][] = [];
   const fail = (rule: string, message: string): never => {
     const from = `base ${world.format(source.base.at)}, history ${selection.source.history}`;

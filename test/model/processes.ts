@@ -1,7 +1,7 @@
 import { toJson } from '../../src/core/codec/common.ts';
 import { DrError, isPortError } from '../../src/core/errors.ts';
 import { logId } from '../../src/core/ids.ts';
-import { setBackupDeps } from '../../src/engines/backups.ts';
+import { requireBackups } from '../../src/engines/backups.ts';
 import type { FollowEvent } from '../../src/engines/follow/status.ts';
 import { ClusterClock } from '../../src/engines/restate/client/clusterClock.ts';
 import { BaseKeeper } from '../../src/engines/restate/follow/baseKeeper.ts';
@@ -10,7 +10,7 @@ import { RecordFollower } from '../../src/engines/restate/follow/recordFollower.
 import { SetFollower } from '../../src/engines/restate/follow/setFollower.ts';
 import { encodeRegisters } from '../../src/repository/restate/registerSet.ts';
 import { RestorePoints } from '../../src/repository/restorePoints.ts';
-import { backupRecords, recordBackupDeps } from '../../src/verbs/backup/restateData.ts';
+import { backupRecords } from '../../src/verbs/backup/restateData.ts';
 import { beginPointBase } from '../../src/verbs/restore-point/restate/create.ts';
 import { HOUR_MS, KEEP_MS, type Process, type World } from './world.ts';
 
@@ -29,13 +29,12 @@ export function startFollower(world: World, process: Process, objectiveMs?: numb
     if (event.event === 'alarm') world.count(`alarm: ${event.kind}`);
     if (event.event !== 'registers') world.tell(`  ${toJson(event)}`);
   };
-  const deps = recordBackupDeps(connection, 'model');
-  const sets = setBackupDeps(connection);
-  const registers = new SetFollower({ ...sets, clock, checkMs: 24 * HOUR_MS, emit }, { problems: [] });
+  const deps = requireBackups(connection);
+  const registers = new SetFollower({ ...deps, clock, checkMs: 24 * HOUR_MS, emit }, { problems: [] });
   const { alarms } = registers;
   const records = new RecordFollower({ ...deps, alarms, emit });
   const bases = new BaseKeeper(
-    { ...deps, backups: sets.backups, lockedDays: undefined, records, alarms, emit },
+    { ...deps, lockedDays: undefined, records, alarms, emit },
     { everyMs: HOUR_MS, objectiveMs, keepMs: async () => KEEP_MS },
   );
   const follower = new DataFollower({ registers, records, bases });
@@ -62,7 +61,7 @@ async function runCommand(world: World, process: Process, command: Promise<strin
 
 /** `backup --data`. */
 export function backUpOnce(world: World, process: Process): Promise<string> {
-  const backup = backupRecords(recordBackupDeps(process.connection, 'model'), { stopFollowing: false });
+  const backup = backupRecords(requireBackups(process.connection), { stopFollowing: false });
   return runCommand(
     world,
     process,
@@ -81,7 +80,7 @@ export function createPoint(world: World, process: Process): Promise<string> {
   const create = async (): Promise<string> => {
     const id = connection.random.ulid();
     const partitions = logs.map((_, log) => ({ id: log, logId: log, from: 0n, to: 0n }));
-    const deps = { ...recordBackupDeps(connection, 'model'), clock };
+    const deps = { ...requireBackups(connection), clock };
     const completeBase = await beginPointBase(deps, fingerprint, partitions);
     // A point is dated only to within the round trip of this query, so nothing happens meanwhile.
     world.isBusy = false;

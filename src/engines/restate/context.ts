@@ -1,7 +1,7 @@
 import type { Repository } from '../../repository/repository.ts';
-import type { SetBackups } from '../../repository/restate/registerSets.ts';
-import type { Clock } from '../../system/ports.ts';
 import type { SnapshotCache } from '../../repository/restate/bases/snapshotCache.ts';
+import type { SetBackups } from '../../repository/restate/registerSets.ts';
+import type { Clock, Random, Reporter } from '../../system/ports.ts';
 import type { NodeControl, RestateCluster } from './cluster.ts';
 
 /**
@@ -21,6 +21,20 @@ export interface RestateContext {
   readonly partitionSnapshots?: Repository;
   readonly snapshotCache?: SnapshotCache;
   readonly recoveryTimeObjectiveMs?: number;
+}
+
+/** A Restate cluster with a repository, as `requireBackups` returns it. */
+export interface BackedUpRestate extends RestateContext {
+  readonly backups: SetBackups;
+  /** The repository that receives bases and records. */
+  readonly repository: Repository;
+  readonly expected: ExpectedOwner;
+  /** The name and version of this program, which every stored document records. */
+  readonly writtenBy: string;
+  readonly random: Random;
+  readonly reporter: Reporter;
+  /** Interrupts a long backup. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The cluster that the registers must belong to, according to the configuration. */

@@ -36,12 +36,12 @@ const TIME_DIGITS = 16;
 export class SetBackups {
   readonly repository: Repository;
   readonly #clock: Clock;
-  readonly #writtenBy: string;
+  readonly writtenBy: string;
 
   constructor(deps: { readonly repository: Repository; readonly clock: Clock; readonly writtenBy: string }) {
     this.repository = deps.repository;
     this.#clock = deps.clock;
-    this.#writtenBy = deps.writtenBy;
+    this.writtenBy = deps.writtenBy;
   }
 
   /**
@@ -62,7 +62,7 @@ export class SetBackups {
     const key =
       `${prefixOf(owner.fingerprint)}` +
       `${String(takenAt).padStart(TIME_DIGITS, '0')}-${setDigest}-${source}.json`;
-    const writtenBy = this.#writtenBy;
+    const writtenBy = this.writtenBy;
     await createObject(
       this.repository,
       key,

@@ -5,7 +5,7 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, NOTHING_WRITTEN } from '../../core/errors.ts';
 import { type LogId, logId } from '../../core/ids.ts';
 import { listOf, momentText } from '../../core/text.ts';
-import { type BackupDeps, backupDeps, dataDeps, setBackupDeps } from '../../engines/backups.ts';
+import { type BackupDeps, backupDeps, dataDeps, requireBackups } from '../../engines/backups.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
 import { extendLocks } from '../../engines/locks.ts';
 import { backupData, type LogDataBackup } from '../../engines/native/backupData.ts';
@@ -19,7 +19,7 @@ import { describeRef } from '../../repository/native/snapshots/read.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { type BackupApp, follow } from './follow.ts';
 import { backupSet } from './restate.ts';
-import { backupRecords, recordBackupDeps } from './restateData.ts';
+import { backupRecords } from './restateData.ts';
 import type { BackupResult } from './results.ts';
 
 /** S3 has high latency but handles concurrent requests well. */
@@ -83,7 +83,7 @@ async function backupRegisters(
 ): Promise<ExitCode> {
   options.refuse(['log'], 'does not apply to Restate, which keeps the chains of all logs in one register');
   const stage = app.reporter.stage('backing up the registers');
-  const saved = await backupSet(setBackupDeps(connection));
+  const saved = await backupSet(requireBackups(connection));
   const { id = '', outcome, because, versions = {} } = saved.registers ?? {};
   const rows = Object.entries(versions).map(([key, version]) => [key, String(version)]);
   stage.done(`${rows.length} registers`);
@@ -91,10 +91,7 @@ async function backupRegisters(
   const records = options.flag('data')
     ? await orInterrupted(
         app,
-        backupRecords(
-          { ...recordBackupDeps(connection, app.version), signal: app.signal },
-          { stopFollowing },
-        ),
+        backupRecords({ ...requireBackups(connection), signal: app.signal }, { stopFollowing }),
       )
     : undefined;
   await orInterrupted(app, extendLocks(connection));

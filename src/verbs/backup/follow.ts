@@ -5,7 +5,7 @@ import { omitUndefined, sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { isPortError, messageOf } from '../../core/errors.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
-import { backupDeps, setBackupDeps } from '../../engines/backups.ts';
+import { backupDeps, requireBackups } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
 import type { Alarms } from '../../engines/follow/alarms.ts';
 import { CountedRepository } from '../../engines/follow/checks/countedRepository.ts';
@@ -34,7 +34,7 @@ import { rest } from '../../system/retry.ts';
 import { assess } from '../assess/index.ts';
 import { createPoint } from '../restore-point/index.ts';
 import { formatEvent } from './eventText.ts';
-import { BASE_EVERY_MS, recordBackupDeps } from './restateData.ts';
+import { BASE_EVERY_MS } from './restateData.ts';
 import { createChecks, parseCheckOptions } from './startChecks.ts';
 
 export type BackupApp = Cli & Files & Clusters & Endpoints & Servers;
@@ -139,7 +139,7 @@ async function beginRestate(
   connection: RestateConnection,
   { options, emit, retention }: Asked,
 ): Promise<Begun | undefined> {
-  const deps = setBackupDeps(connection);
+  const deps = requireBackups(connection);
   const { repository } = deps.backups;
   const guarantees = await whenReady(connection, signal, () => repository.probe());
   if (guarantees === undefined) return undefined;
@@ -158,7 +158,7 @@ async function beginRestate(
   const cachedVersions = (): string | undefined => (hasInterval ? undefined : data?.records.cachedVersions);
   const registers = new SetFollower({ ...deps, backups, clock, checkMs, emit, cachedVersions }, guarantees);
   const data: DataTasks | undefined = options.flag('data')
-    ? withRecords(registers, connection, version, { options, emit, retention, intact: damage.intact })
+    ? withRecords(registers, connection, { options, emit, retention, intact: damage.intact })
     : undefined;
   return {
     follower: data === undefined ? registers : new DataFollower({ registers, ...data }),
@@ -179,10 +179,9 @@ interface DataTasks {
 function withRecords(
   registers: SetFollower,
   connection: RestateConnection,
-  version: string,
   { options, emit, retention, intact }: Asked & { readonly intact: Repository },
 ): DataTasks {
-  const deps = recordBackupDeps(connection, version);
+  const deps = requireBackups(connection);
   const { alarms } = registers;
   const records = new RecordFollower({ ...deps, alarms, emit });
   const pointsEveryMs = options.duration('restorePoints');
@@ -194,10 +193,9 @@ function withRecords(
     keepMs: async (cluster: string) => (await retention.read(cluster)).keepMs,
   };
   const reporter = { ...silentReporter, warn: (message: string) => deps.reporter.warn(message) };
-  const { backups } = setBackupDeps(connection);
   const lockedDays = connection.config.repository?.retention?.days;
   const bases = new BaseKeeper(
-    { ...deps, repository: intact, backups, lockedDays, reporter, records, alarms, emit },
+    { ...deps, repository: intact, lockedDays, reporter, records, alarms, emit },
     schedule,
   );
   return { records, bases };
@@ -252,7 +250,7 @@ function createKeeper(
       clock: app.clock,
       reporter: app.reporter,
       lockedDays: connection.config.repository?.retention?.days,
-      backups: setBackupDeps(connection).backups,
+      backups: requireBackups(connection).backups,
     });
   // Keep every restorable moment, because another follower may be configured to retain a longer time range.
   const pruneData = pruner && ((cluster: string) => pruner.prune(BigInt(cluster), async () => Infinity));

@@ -1,47 +1,24 @@
 import { DrError } from '../../core/errors.ts';
-import { setBackupDeps } from '../../engines/backups.ts';
-import type { RestateConnection } from '../../engines/connection.ts';
 import { archiveNow } from '../../engines/restate/archive/archiveNow.ts';
-import type { ArchiverDeps } from '../../engines/restate/archive/archiver.ts';
 import { repairArchive } from '../../engines/restate/archive/repairArchive.ts';
 import { toLogRange } from '../../engines/restate/archive/summary.ts';
-import type { BaseDeps } from '../../engines/restate/backup/base.ts';
 import { takeContinuedBase } from '../../engines/restate/backup/continuedBase.ts';
+import { type BackedUpRestate } from '../../engines/restate/context.ts';
 import { KnownDamage } from '../../repository/checks/knownDamage.ts';
 import type { BaseRef } from '../../repository/restate/bases/bases.ts';
 import { ArchiveCheck, findUsableBase } from '../../repository/restate/records/check.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
-import type { Reporter } from '../../system/ports.ts';
 import type { BackupResult } from './results.ts';
-
-export type RecordBackupDeps = ArchiverDeps & BaseDeps & { readonly reporter: Reporter };
 
 /** How old the newest base may be before another is taken. It bounds the records that a restore replays. */
 export const BASE_EVERY_MS = 3_600_000;
-
-export function recordBackupDeps(connection: RestateConnection, version: string): RecordBackupDeps {
-  const { cluster, clock, random, reporter, partitionSnapshots, snapshotCache } = connection;
-  const { backups, expected } = setBackupDeps(connection);
-  const writtenBy = `vlog-dr ${version}`;
-  return {
-    cluster,
-    clock,
-    random,
-    reporter,
-    partitionSnapshots,
-    snapshotCache,
-    expected,
-    writtenBy,
-    repository: backups.repository,
-  };
-}
 
 /**
  * `backup --data` on Restate: archives the records up to the current tails, and takes a base unless a recent
  * one is intact.
  */
 export async function backupRecords(
-  deps: RecordBackupDeps,
+  deps: BackedUpRestate,
   { stopFollowing }: { readonly stopFollowing: boolean },
 ): Promise<NonNullable<BackupResult['records']>> {
   const stage = deps.reporter.stage('archiving the records');

@@ -1,6 +1,6 @@
 import { ignorePortError } from '../../core/errors.ts';
 import { listOf, momentText } from '../../core/text.ts';
-import { setBackupDeps } from '../../engines/backups.ts';
+import { requireBackups } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { BranchReport } from '../../engines/restate/backup/branchReport.ts';
 import { type SetBackupDeps, theOnlyCluster } from '../../engines/restate/backup/registerSets.ts';
@@ -24,7 +24,7 @@ export interface FoundBranch {
  * until the next backup. That destination may be lost, so a failure to read it is ignored.
  */
 export function openBranches(connection: RestateConnection): SetBackupDeps {
-  const deps = setBackupDeps(connection);
+  const deps = requireBackups(connection);
   const { partitionSnapshots: destination } = connection;
   if (destination === undefined) return deps;
   const optional = withMethods(destination, { get: (key) => ignorePortError(() => destination.get(key)) });

@@ -3,7 +3,7 @@ import type { Options } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { setBackupDeps } from '../../engines/backups.ts';
+import { requireBackups } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import { Bases } from '../../repository/restate/bases/bases.ts';
 import type { ArchivePrune } from '../../repository/restate/records/prune.ts';
@@ -25,7 +25,7 @@ export async function pruneRestate(
   connection: RestateConnection,
   options: Options<'backups prune'>,
 ): Promise<ExitCode> {
-  const deps = setBackupDeps(connection);
+  const deps = requireBackups(connection);
   const { repository } = deps.backups;
   const current = await findCurrentBranch(deps);
   const retention = await choosePruneRetention(app, repository, String(current), options);

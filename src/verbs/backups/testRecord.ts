@@ -2,7 +2,7 @@ import type { Cli, Servers } from '../../cli/app.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { isFailure } from '../../core/errors.ts';
-import { setBackupDeps } from '../../engines/backups.ts';
+import { requireBackups } from '../../engines/backups.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
 import { theOnlyCluster } from '../../engines/restate/backup/registerSets.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
@@ -67,5 +67,5 @@ export async function recordTest(
 /** Finds the cluster whose `assess` shows the result. */
 async function identify(connection: AnyConnection): Promise<CheckedCluster> {
   if (connection.engine !== 'restate') return connection.cluster.clusterId;
-  return connection.config.cluster.fingerprint ?? (await theOnlyCluster(setBackupDeps(connection).backups));
+  return connection.config.cluster.fingerprint ?? (await theOnlyCluster(requireBackups(connection).backups));
 }

@@ -1,10 +1,9 @@
-import { ignorePortError } from '../../core/errors.ts';
-import { refusal } from '../../core/errors.ts';
+import { ignorePortError, refusal } from '../../core/errors.ts';
 import type { StoreKind } from '../../core/restate/evidence.ts';
 import type { Remains } from '../../core/restate/remains.ts';
 import { hasReached } from '../../core/restate/standby.ts';
 import type { NodeControl } from '../../engines/restate/cluster.ts';
-import type { RestateDeps } from '../../engines/restate/context.ts';
+import type { RestateContext } from '../../engines/restate/context.ts';
 import { identAt } from '../../engines/restate/nodes/nodeControl.ts';
 import type { BackedUp } from '../../engines/restate/observe/backedUp.ts';
 import { readBackedUp } from '../../engines/restate/observe/backedUp.ts';
@@ -12,7 +11,6 @@ import { detectStoreKind } from '../../engines/restate/observe/observe.ts';
 import { observeRemains } from '../../engines/restate/observe/remains.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
 import { readPromotion } from '../../repository/restate/bases/promotions.ts';
-import type { RestateContext } from '../../engines/restate/context.ts';
 
 export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locations'> {
   readonly backedUp: Pick<BackedUp, 'fingerprint' | 'dataUntil'>;

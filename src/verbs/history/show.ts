@@ -8,7 +8,7 @@ import type { History } from '../../core/restate/history.ts';
 import type { Activity } from '../../core/restate/objectHistory.ts';
 import { toObjectId } from '../../core/restate/objectState.ts';
 import { listOf } from '../../core/text.ts';
-import { setBackupDeps } from '../../engines/backups.ts';
+import { requireBackups } from '../../engines/backups.ts';
 import { readTimeline, type Timeline, type TimelineEvent } from '../../engines/restate/history/timeline.ts';
 import { describeDamage } from '../../engines/restate/moments/source.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
@@ -26,7 +26,7 @@ export const showCommand: Command<App, 'history show'> = async (app, [service = 
   if (from === Infinity) throw usageError('--from takes a time or a restore point.');
   if (to < from) throw usageError('--to must not be earlier than --from.');
   const fingerprint = await findClusterAt(connection, to);
-  const { repository } = setBackupDeps(connection).backups;
+  const { repository } = requireBackups(connection).backups;
   const archive = fingerprint === undefined ? undefined : new RecordArchive(repository, fingerprint);
   const { histories = [], problems: damage = [] } = (await archive?.summarize()) ?? {};
   if (archive === undefined || histories.length === 0)

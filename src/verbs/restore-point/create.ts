@@ -1,7 +1,7 @@
 import { type Cli, orInterrupted, type Servers } from '../../cli/app.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
-import { dataDeps, setBackupDeps } from '../../engines/backups.ts';
+import { dataDeps, requireBackups } from '../../engines/backups.ts';
 import type { AnyConnection, RestateConnection } from '../../engines/connection.ts';
 import { extendLocks } from '../../engines/locks.ts';
 import { prepareDataBackup } from '../../engines/native/repairData.ts';
@@ -61,7 +61,7 @@ async function createOfRestate(
   const request = {
     ...owner,
     points,
-    backups: setBackupDeps(connection).backups,
+    backups: requireBackups(connection).backups,
     id: random.ulid(),
     copying: { ...deps, ...owner, repository, partitionSnapshots, snapshotCache, signal: app.signal },
     ...omitUndefined({ name, partitionSnapshots }),

@@ -1,5 +1,5 @@
 import { refusal } from '../../core/errors.ts';
-import { setBackupDeps } from '../../engines/backups.ts';
+import { requireBackups } from '../../engines/backups.ts';
 import { type AnyConnection, type RestateConnection } from '../../engines/connection.ts';
 import type { StandbyContext } from '../../engines/restate/standby/state.ts';
 import { requireRestate } from '../restore/index.ts';
@@ -15,7 +15,7 @@ export interface Standby extends StandbyContext, Pick<RestateConnection, 'config
 export function openStandby(opened: AnyConnection): Standby {
   const connection = requireRestate(opened, '`standby`');
   const { config } = connection;
-  const { backups } = setBackupDeps(connection);
+  const { backups } = requireBackups(connection);
   const configured = config.cluster.fingerprint;
   if (configured !== undefined) return { ...connection, backups, configured };
   throw refusal('E_CONFIG', {

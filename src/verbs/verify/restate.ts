@@ -1,36 +1,23 @@
 import type { Span } from '../../core/archive.ts';
-import { ascending } from '../../core/compare.ts';
-import { sumBy } from '../../core/compare.ts';
-import { attempt } from '../../core/errors.ts';
-import { ignorePortError } from '../../core/errors.ts';
-import { isPortError } from '../../core/errors.ts';
+import { ascending, sumBy } from '../../core/compare.ts';
+import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
 import { logId as asLogId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { containsCommitQuorum } from '../../core/quorum.ts';
 import type { DigestRange } from '../../core/restate/evidence.ts';
-import { logletName } from '../../core/restate/loglets.ts';
-import { membersOf } from '../../core/restate/loglets.ts';
-import { writeSystem } from '../../core/restate/loglets.ts';
-import type { ClusterNode } from '../../core/restate/values.ts';
-import { EPOCH_PREFIX } from '../../core/restate/values.ts';
-import { lastReplicated } from '../../core/restate/values.ts';
-import type { Segment } from '../../core/restate/values.ts';
-import { toServerId } from '../../core/restate/values.ts';
+import { logletName, membersOf, writeSystem } from '../../core/restate/loglets.ts';
+import type { ClusterNode, Segment } from '../../core/restate/values.ts';
+import { EPOCH_PREFIX, lastReplicated, toServerId } from '../../core/restate/values.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
-import type { RestateDeps } from '../../engines/restate/context.ts';
+import type { RestateContext } from '../../engines/restate/context.ts';
 import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
 import { extendLike } from '../../engines/restate/registers/extend.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import type { Clock } from '../../system/ports.ts';
 import { assessRestate } from '../assess/index.ts';
 import type { Assessment } from '../assess/result.ts';
-import { decideVerdict } from './result.ts';
-import { heaviestFirst } from './result.ts';
-import { problemsIn } from './result.ts';
-import type { Verification } from './result.ts';
-import type { VerifyProblem } from './result.ts';
-import type { RestateContext } from '../../engines/restate/context.ts';
+import type { Verification, VerifyProblem } from './result.ts';
+import { decideVerdict, heaviestFirst, problemsIn } from './result.ts';
 
 export interface RestateVerifyRequest extends RestateContext {
   /** Adds a new segment to every log, which is the only way to prove that this is possible. */

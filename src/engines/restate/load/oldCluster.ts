@@ -10,11 +10,8 @@ import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { steadyClock } from '../../../system/ports.ts';
 import type { RestateContext } from '../context.ts';
-import type { RestateDeps } from '../context.ts';
-import { decodedOrUndefined } from '../format/decode.ts';
-import { decodeNodes } from '../format/decode.ts';
-import { listUnlisted } from '../moments/unlisted.ts';
-import { readUnlisted } from '../moments/unlisted.ts';
+import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import { listUnlisted, readUnlisted } from '../moments/unlisted.ts';
 import { cachedNodes } from '../observe/identity.ts';
 
 /**

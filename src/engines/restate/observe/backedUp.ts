@@ -1,19 +1,15 @@
-import { DrError } from '../../../core/errors.ts';
-import { isPortError } from '../../../core/errors.ts';
+import { DrError, isPortError } from '../../../core/errors.ts';
 import type { BackedUpEnd } from '../../../core/restate/backedUp.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { listRegisters } from '../../../repository/restate/bases/format.ts';
-import { listLineage } from '../../../repository/restate/bases/origins.ts';
-import { readOrigin } from '../../../repository/restate/bases/origins.ts';
+import { listLineage, readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { mayBeTakenDuring } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import type { SetBackups } from '../../../repository/restate/registerSets.ts';
-import type { SetOwner } from '../../../repository/restate/registerSets.ts';
+import type { SetBackups, SetOwner } from '../../../repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
-import type { RestateDeps } from '../context.ts';
-import { decodeSet } from './observeLogs.ts';
 import type { RestateContext } from '../context.ts';
+import { decodeSet } from './observeLogs.ts';
 
 /**
  * A summary of one cluster's backups. It is read from a few documents, and does not verify the objects that

@@ -1,39 +1,32 @@
 import { omitUndefined } from '../../../core/compare.ts';
-import { attempt } from '../../../core/errors.ts';
-import { DrError } from '../../../core/errors.ts';
-import { isPortError } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import type { AccessFailure } from '../../../core/evidence.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
-import type { NodeEvidence } from '../../../core/restate/evidence.ts';
-import type { OfflineMarker } from '../../../core/restate/evidence.ts';
-import type { PartitionAnswer } from '../../../core/restate/evidence.ts';
-import type { StoreKind } from '../../../core/restate/evidence.ts';
-import { identify } from '../../../core/restate/nodeTable.ts';
+import type {
+  NodeEvidence,
+  OfflineMarker,
+  PartitionAnswer,
+  StoreKind,
+} from '../../../core/restate/evidence.ts';
 import type { ObservedNode } from '../../../core/restate/nodeTable.ts';
+import { identify } from '../../../core/restate/nodeTable.ts';
 import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
 import type { SetEvidence } from '../../../core/restate/setEvidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
-import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import type { Replication } from '../../../core/restate/values.ts';
+import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { judgeAppends } from '../../../core/restate/workingCopies.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import { errorCodes } from '../../../system/network.ts';
-import { tlsFailure } from '../../../system/network.ts';
+import { errorCodes, tlsFailure } from '../../../system/network.ts';
 import type { EtcdRemains } from '../../metastore/survivors.ts';
-import type { NodeControl } from '../cluster.ts';
-import type { NodeLocation } from '../cluster.ts';
-import type { RestateCluster } from '../cluster.ts';
-import type { RestateDeps } from '../context.ts';
+import type { NodeControl, NodeLocation, RestateCluster } from '../cluster.ts';
+import type { RestateContext } from '../context.ts';
 import { observeLoss } from './measureLoss.ts';
 import { observeBackups } from './observeBackups.ts';
-import { decodeSet } from './observeLogs.ts';
-import { logletsIn } from './observeLogs.ts';
-import { logServersIn } from './observeLogs.ts';
-import { observeLoglets } from './observeLogs.ts';
+import { decodeSet, logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
 import { observeLogletsRoutinely } from './routineLoglets.ts';
-import type { RestateContext } from '../context.ts';
 
 /** Evidence that the operator supplies, in addition to what the cluster reports. */
 export interface RestateExtra {

@@ -1,15 +1,12 @@
 import { z } from 'zod';
 import type { Frozen } from '../../../core/codec/common.ts';
-import { logIdSchema } from '../../../core/codec/common.ts';
-import { positionSchema } from '../../../core/codec/common.ts';
-import { attempt } from '../../../core/errors.ts';
-import { isPortError } from '../../../core/errors.ts';
+import { logIdSchema, positionSchema } from '../../../core/codec/common.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { PartitionAnswer } from '../../../core/restate/evidence.ts';
 import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
-import type { RestateDeps } from '../context.ts';
 import { extendHalfSealed } from '../registers/extend.ts';
 
 /** Allows time for a sealed log's leader to extend it, and for a node to read the log before it can lead. */

@@ -1,19 +1,12 @@
 import type { Span } from '../../../core/archive.ts';
 import { largest } from '../../../core/compare.ts';
-import { attempt } from '../../../core/errors.ts';
-import { DrError } from '../../../core/errors.ts';
-import { ignorePortError } from '../../../core/errors.ts';
-import { isPortError } from '../../../core/errors.ts';
-import { PortError } from '../../../core/errors.ts';
+import { attempt, DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import { canExtend } from '../../../core/restate/endLog.ts';
 import type { ArchivedRecord } from '../../../core/restate/history.ts';
 import { makeLogletId } from '../../../core/restate/loglets.ts';
-import { FEEDER_GENERATION } from '../../../core/restate/standby.ts';
-import { hasOwnSegment } from '../../../core/restate/standby.ts';
-import { SEED_AGAIN } from '../../../core/restate/standby.ts';
+import { FEEDER_GENERATION, hasOwnSegment, SEED_AGAIN } from '../../../core/restate/standby.ts';
+import type { Chains, Loglet } from '../../../core/restate/values.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
-import type { Chains } from '../../../core/restate/values.ts';
-import type { Loglet } from '../../../core/restate/values.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import type { ClusterView } from '../archive/clusterWatch.ts';
 import type { RestateContext } from '../context.ts';
@@ -21,8 +14,7 @@ import { decodeChains } from '../format/decode.ts';
 import { patchChains } from '../format/encode.ts';
 import { splitBySize } from '../load/records.ts';
 import { patchRegister } from '../registers/patch.ts';
-import { readRegister } from './state.ts';
-import { requireDecoded } from './state.ts';
+import { readRegister, requireDecoded } from './state.ts';
 
 export type ReadRecords = (span: Span) => AsyncIterable<readonly ArchivedRecord[]>;
 

@@ -1,31 +1,24 @@
 import { largest } from '../../../core/compare.ts';
-import { causeOf } from '../../../core/errors.ts';
-import { isFailure } from '../../../core/errors.ts';
+import { causeOf, isFailure } from '../../../core/errors.ts';
 import { canExtend } from '../../../core/restate/endLog.ts';
 import { findExtent } from '../../../core/restate/history.ts';
 import type { Services } from '../../../core/restate/services.ts';
+import type { StandbyCut, StandbyLoss, StandbyState } from '../../../core/restate/standby.ts';
 import { hasOwnSegment } from '../../../core/restate/standby.ts';
-import type { StandbyCut } from '../../../core/restate/standby.ts';
-import type { StandbyLoss } from '../../../core/restate/standby.ts';
-import type { StandbyState } from '../../../core/restate/standby.ts';
 import type { StandbyObservation } from '../../../core/restate/standbyHealth.ts';
-import { CHAINS } from '../../../core/restate/values.ts';
-import { lastReplicated } from '../../../core/restate/values.ts';
-import { NODES } from '../../../core/restate/values.ts';
+import { CHAINS, lastReplicated, NODES } from '../../../core/restate/values.ts';
 import { listFamily } from '../../../repository/restate/bases/branches.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { readClusterTime } from '../client/clusterClock.ts';
 import type { RestateContext } from '../context.ts';
-import { decodeChains } from '../format/decode.ts';
-import { decodeNodes } from '../format/decode.ts';
+import { decodeChains, decodeNodes } from '../format/decode.ts';
 import { ServiceLedger } from '../moments/serviceLedger.ts';
 import { CutFinder } from './cutFinder.ts';
 import { openHistory } from './replicator.ts';
-import { loadServices } from './state.ts';
-import { readRegister } from './state.ts';
 import type { StandbyContext } from './state.ts';
+import { loadServices, readRegister } from './state.ts';
 
 /**
  * Reads the standby's nodes and production's archive. It changes nothing, and does not contact production.

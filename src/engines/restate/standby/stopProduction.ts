@@ -5,7 +5,7 @@ import { versionAbove } from '../../../core/restate/sets.ts';
 import { hasReached, type StandbyState } from '../../../core/restate/standby.ts';
 import { CHAINS, type Chains, EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
-import { setBackupDeps } from '../../backups.ts';
+import { requireBackups } from '../../backups.ts';
 import { type RestateConnection } from '../../connection.ts';
 import { archiveNow } from '../archive/archiveNow.ts';
 import { everyNodeHeard, releaseLeftBehind, resumeLogs } from '../backup/barrier.ts';
@@ -137,7 +137,7 @@ async function awaitArchived(
     return [...ends].every(([logId, end]) => findExtent(tail.history, logId)?.next === end);
   };
   if (!(await pollUntil(standby.clock, { ...ARRIVING, forMs: FOLLOWER_MS }, hasArrived))) {
-    const { backups, expected } = setBackupDeps(production);
+    const { backups, expected } = requireBackups(production);
     const { history } = await archiveNow({ ...production, expected, repository: backups.repository });
     if (history.number !== source.history || !(await pollUntil(standby.clock, ARRIVING, hasArrived)))
       throw new DrError('E_STANDBY', {

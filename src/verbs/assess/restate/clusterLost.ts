@@ -1,26 +1,22 @@
 import type { NextCommand } from '../../../core/commandLine.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import type { FindingCode } from '../../../core/findings/finding.ts';
-import { listed } from '../../../core/logNames.ts';
-import { logsText } from '../../../core/logNames.ts';
-import { holdsData } from '../../../core/restate/remains.ts';
-import { judgeRemains } from '../../../core/restate/remains.ts';
-import type { LossKind } from '../../../core/restate/remains.ts';
-import type { Remains } from '../../../core/restate/remains.ts';
-import { listOf } from '../../../core/text.ts';
-import { momentText } from '../../../core/text.ts';
-import type { RestateDeps } from '../../../engines/restate/context.ts';
+import { listed, logsText } from '../../../core/logNames.ts';
+import type { LossKind, Remains } from '../../../core/restate/remains.ts';
+import { holdsData, judgeRemains } from '../../../core/restate/remains.ts';
+import { listOf, momentText } from '../../../core/text.ts';
+import type { RestateContext } from '../../../engines/restate/context.ts';
 import type { BackedUp } from '../../../engines/restate/observe/backedUp.ts';
-import { listCurrentClusters } from '../../../engines/restate/observe/backedUp.ts';
-import { orUnreadable } from '../../../engines/restate/observe/backedUp.ts';
-import { readBackedUp } from '../../../engines/restate/observe/backedUp.ts';
-import { summarizeBackups } from '../../../engines/restate/observe/backedUp.ts';
+import {
+  listCurrentClusters,
+  orUnreadable,
+  readBackedUp,
+  summarizeBackups,
+} from '../../../engines/restate/observe/backedUp.ts';
 import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
 import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
-import { isMarkedLost } from '../../../engines/restate/observe/remains.ts';
-import { observeRemains } from '../../../engines/restate/observe/remains.ts';
+import { isMarkedLost, observeRemains } from '../../../engines/restate/observe/remains.ts';
 import type { ReportedFinding } from '../result.ts';
-import type { RestateContext } from '../../../engines/restate/context.ts';
 
 const PLAYBOOK = 'restate-all-disks-lost';
 

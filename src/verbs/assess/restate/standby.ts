@@ -1,27 +1,20 @@
 import { nextCommand } from '../../../core/commandLine.ts';
-import { attempt } from '../../../core/errors.ts';
-import { causeOf } from '../../../core/errors.ts';
-import { isPortError } from '../../../core/errors.ts';
+import { attempt, causeOf, isPortError } from '../../../core/errors.ts';
 import { groupByCause } from '../../../core/findings/causes.ts';
-import { EXPLAINED } from '../../../core/findings/finding.ts';
 import type { FindingCode } from '../../../core/findings/finding.ts';
+import { EXPLAINED } from '../../../core/findings/finding.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
-import { hasOwnSegment } from '../../../core/restate/standby.ts';
-import { isFed } from '../../../core/restate/standby.ts';
-import { SEED_AGAIN } from '../../../core/restate/standby.ts';
-import { judgeStandby } from '../../../core/restate/standbyHealth.ts';
+import { hasOwnSegment, isFed, SEED_AGAIN } from '../../../core/restate/standby.ts';
 import type { StandbyAlarm } from '../../../core/restate/standbyHealth.ts';
+import { judgeStandby } from '../../../core/restate/standbyHealth.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import { momentText } from '../../../core/text.ts';
 import type { RestateContext } from '../../../engines/restate/context.ts';
-import type { RestateDeps } from '../../../engines/restate/context.ts';
 import { describePromotion } from '../../../engines/restate/follow/replacement.ts';
-import { decodeChains } from '../../../engines/restate/format/decode.ts';
-import { decodedOrUndefined } from '../../../engines/restate/format/decode.ts';
+import { decodeChains, decodedOrUndefined } from '../../../engines/restate/format/decode.ts';
 import { decodeOwner } from '../../../engines/restate/format/partitionSnapshots.ts';
-import { wasSeededAsStandby } from '../../../engines/restate/moments/unlisted.ts';
-import { withUnlistedOrigins } from '../../../engines/restate/moments/unlisted.ts';
+import { wasSeededAsStandby, withUnlistedOrigins } from '../../../engines/restate/moments/unlisted.ts';
 import { orUnreadable } from '../../../engines/restate/observe/backedUp.ts';
 import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
 import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
@@ -29,8 +22,7 @@ import { observeStandby } from '../../../engines/restate/standby/observe.ts';
 import { readState } from '../../../engines/restate/standby/state.ts';
 import { readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
-import type { Assessment } from '../result.ts';
-import type { ReportedFinding } from '../result.ts';
+import type { Assessment, ReportedFinding } from '../result.ts';
 
 const CODES: Partial<Record<StandbyAlarm['kind'], FindingCode>> = {
   promotionUnfinished: 'PROMOTION_UNFINISHED',

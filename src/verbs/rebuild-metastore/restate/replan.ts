@@ -1,9 +1,6 @@
-import { hasConsent } from '../../../core/consent.ts';
-import { listSubjects } from '../../../core/consent.ts';
-import { missingFlags } from '../../../core/consent.ts';
-import { DrError } from '../../../core/errors.ts';
+import { hasConsent, listSubjects, missingFlags } from '../../../core/consent.ts';
 import type { Effect } from '../../../core/errors.ts';
-import { NOTHING_CHANGED } from '../../../core/errors.ts';
+import { DrError, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/evidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
@@ -11,22 +8,18 @@ import { listOf } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
 import { observeEtcd } from '../../../engines/metastore/survivors.ts';
 import type { RegisterKeep } from '../../../engines/restate/cluster.ts';
-import type { RestateDeps } from '../../../engines/restate/context.ts';
+import type { RestateContext } from '../../../engines/restate/context.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
 import { decodeSet } from '../../../engines/restate/observe/observeLogs.ts';
 import { releasedUnknownCode } from '../../../plans/earlierPlans.ts';
 import { withPlanId } from '../../../plans/plan.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
 import type { StepResult } from '../../../plans/steps.ts';
-import type { Clock } from '../../../system/ports.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import type { RegistersConsent } from './consent.ts';
 import { observeForRebuild } from './observe.ts';
-import { draftRegisters } from './plan.ts';
-import { planNewEtcd } from './plan.ts';
-import type { NewEtcd } from './schema.ts';
-import type { RegistersPlan } from './schema.ts';
-import type { RestateContext } from '../../../engines/restate/context.ts';
+import { draftRegisters, planNewEtcd } from './plan.ts';
+import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 /**
  * Observes and plans again right before making a change, and saves the register values. Throws if the new

@@ -1,21 +1,15 @@
-import { attempt } from '../../../core/errors.ts';
-import { isPortError } from '../../../core/errors.ts';
-import { refusal } from '../../../core/errors.ts';
+import { attempt, isPortError, refusal } from '../../../core/errors.ts';
 import { endOfLog } from '../../../core/restate/endLog.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS } from '../../../core/restate/values.ts';
-import { NODES } from '../../../core/restate/values.ts';
-import { toServerId } from '../../../core/restate/values.ts';
+import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/cluster.ts';
-import type { RestateDeps } from '../../../engines/restate/context.ts';
+import type { RestateContext } from '../../../engines/restate/context.ts';
 import { assertOneRestateCluster } from '../../../engines/restate/observe/identity.ts';
-import { decodeSet } from '../../../engines/restate/observe/observeLogs.ts';
-import { findResponders } from '../../../engines/restate/observe/observeLogs.ts';
+import { decodeSet, findResponders } from '../../../engines/restate/observe/observeLogs.ts';
 import { outdatedStore } from '../../../engines/restate/registers/cached.ts';
 import type { EndLogState } from './plan.ts';
-import type { RestateContext } from '../../../engines/restate/context.ts';
 
 /** Observes the end of one log, using the metadata store and the reachable log-servers. Changes nothing. */
 export async function observeEnd({ cluster, name }: RestateContext, logId: number): Promise<EndLogState> {

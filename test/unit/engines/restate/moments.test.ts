@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { DrError } from '../../../../src/core/errors.ts';
 import { mergeProgress } from '../../../../src/core/restate/history.ts';
+import { requireBackups } from '../../../../src/engines/backups.ts';
 import { RollbackGuard } from '../../../../src/engines/restate/archive/rollbacks.ts';
 import { describeArchive } from '../../../../src/engines/restate/archive/summary.ts';
 import { ClusterClock } from '../../../../src/engines/restate/client/clusterClock.ts';
 import { RecordArchive } from '../../../../src/repository/restate/records/recordArchive.ts';
-import { recordBackupDeps } from '../../../../src/verbs/backup/restateData.ts';
 import { selectTime } from '../../../../src/verbs/restore/restate/repository/select.ts';
 import { assumesBaseInForce, assumesNoRollback } from '../../../model/assumptions.ts';
 import { rewriteInFirstFormat } from '../../../model/firstFormat.ts';
@@ -179,7 +179,7 @@ test('a rollback while a base waits for the archive is noticed, and a new segmen
   const { truth } = world;
   const image = copyLine(truth.line);
   truth.append(0, { kind: 'end', invocation: 'lost' });
-  const guard = new RollbackGuard(recordBackupDeps(world.spawn(0).connection, 'test'));
+  const guard = new RollbackGuard(requireBackups(world.spawn(0).connection));
   const end = BigInt(truth.log(0).records.length + 1);
   const logs = [{ logId: 0, from: end, settled: end, end }];
   expect(await guard.keepsEnds(logs, async () => truth.extend(0))).toBe(true);

@@ -1,18 +1,15 @@
-import { expect } from 'vitest';
-import { test } from 'vitest';
+import { expect, test } from 'vitest';
 import { judgeSigns } from '../../../../src/core/restate/clusterSigns.ts';
 import type { NodeEvidence } from '../../../../src/core/restate/evidence.ts';
 import { Archiver } from '../../../../src/engines/restate/archive/archiver.ts';
-import type { RestateDeps } from '../../../../src/engines/restate/context.ts';
+import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 import type { ArchiveMarks } from '../../../../src/engines/restate/load/oldCluster.ts';
-import { findClusterSigns } from '../../../../src/engines/restate/load/oldCluster.ts';
-import { findQuietArchives } from '../../../../src/engines/restate/load/oldCluster.ts';
+import { findClusterSigns, findQuietArchives } from '../../../../src/engines/restate/load/oldCluster.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { FINGERPRINT } from '../../../support/restate/evidence.ts';
 import { SimulatedLogs } from '../../../support/restate/simulatedLogs.ts';
-import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 
 const OLD = String(FINGERPRINT);
 

@@ -1,15 +1,11 @@
-import { expect } from 'vitest';
-import { test } from 'vitest';
+import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
-import type { RestateDeps } from '../../../../src/engines/restate/context.ts';
-import { describeUnconfirmed } from '../../../../src/engines/restate/observe/tails.ts';
-import { findTail } from '../../../../src/engines/restate/observe/tails.ts';
-import { exists } from '../../../support/restate/standingCluster.ts';
-import { standingCluster } from '../../../support/restate/standingCluster.ts';
-import { VirtualClock } from '../../../support/virtualClock.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
+import { describeUnconfirmed, findTail } from '../../../../src/engines/restate/observe/tails.ts';
+import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
+import { VirtualClock } from '../../../support/virtualClock.ts';
 
 async function check(changes: (clock: VirtualClock, healthy: RestateCluster) => Partial<RestateCluster>) {
   const clock = new VirtualClock();

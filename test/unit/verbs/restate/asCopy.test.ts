@@ -1,16 +1,19 @@
-import { expect } from 'vitest';
-import { test } from 'vitest';
+import { expect, test } from 'vitest';
 import { Options } from '../../../../src/cli/options.ts';
 import type { FoundSet } from '../../../../src/core/restate/sets.ts';
 import { SCHEMA } from '../../../../src/core/restate/values.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
-import { decodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import { encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import { formatJson } from '../../../../src/engines/restate/format/flexbuffers.ts';
+import {
+  decodeValue,
+  encodeFlexbuffers,
+  formatJson,
+} from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { isolateRegisters } from '../../../../src/engines/restate/load/copySchema.ts';
-import { assertOwnDestination } from '../../../../src/verbs/restore/restate/repository/copy.ts';
-import { parseCopyRequest } from '../../../../src/verbs/restore/restate/repository/copy.ts';
-import { resolveMapping } from '../../../../src/verbs/restore/restate/repository/copy.ts';
+import {
+  assertOwnDestination,
+  parseCopyRequest,
+  resolveMapping,
+} from '../../../../src/verbs/restore/restate/repository/copy.ts';
 
 const http = (id: string, address: string) => ({
   id,

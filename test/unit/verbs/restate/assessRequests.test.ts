@@ -1,18 +1,13 @@
-import { describe } from 'vitest';
-import { expect } from 'vitest';
-import { test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
 import { readSequencers } from '../../../../src/engines/restate/client/sql.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
-import type { RestateDeps } from '../../../../src/engines/restate/context.ts';
+import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 import { observeRestate } from '../../../../src/engines/restate/observe/observe.ts';
 import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { copy } from '../../../support/restate/evidence.ts';
-import { ManySegments } from '../../../support/restate/manySegments.ts';
-import { NODE_IDS } from '../../../support/restate/manySegments.ts';
-import { nodesetOf } from '../../../support/restate/manySegments.ts';
+import { ManySegments, NODE_IDS, nodesetOf } from '../../../support/restate/manySegments.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
-import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 
 const processControl = { controlledBy: 'operator', locations: [] } as unknown as NodeControl;
 

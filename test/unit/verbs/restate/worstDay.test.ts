@@ -1,36 +1,28 @@
-import { describe } from 'vitest';
-import { expect } from 'vitest';
-import { test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { compareWithBackups } from '../../../../src/core/restate/backedUp.ts';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
-import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
-import type { NodeLocation } from '../../../../src/engines/restate/cluster.ts';
-import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
-import type { RestateDeps } from '../../../../src/engines/restate/context.ts';
+import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
+import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 import type { DepsFor } from '../../../../src/plans/flow.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
-import { emptyNodesKind } from '../../../../src/verbs/empty-nodes/apply.ts';
-import { planEmptyNodes } from '../../../../src/verbs/empty-nodes/apply.ts';
+import { emptyNodesKind, planEmptyNodes } from '../../../../src/verbs/empty-nodes/apply.ts';
 import { observeForEmptying } from '../../../../src/verbs/empty-nodes/observe.ts';
 import type { EmptyNodesPlan } from '../../../../src/verbs/empty-nodes/plan.ts';
 import { emptyNodesPlanSchema } from '../../../../src/verbs/empty-nodes/plan.ts';
 import { observeForRebuild } from '../../../../src/verbs/rebuild-metastore/restate/observe.ts';
 import { draftRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
-import { everywhere } from '../../../support/restate/evidence.ts';
-import { evidence } from '../../../support/restate/evidence.ts';
-import { FINGERPRINT } from '../../../support/restate/evidence.ts';
-import { found } from '../../../support/restate/evidence.ts';
-import { segment } from '../../../support/restate/evidence.ts';
-import { BACKED_UP_AT } from '../../../support/restate/lostCluster.ts';
-import { backUpLab } from '../../../support/restate/lostCluster.ts';
-import { clusterRegisters } from '../../../support/restate/lostCluster.ts';
-import { NEW_FINGERPRINT } from '../../../support/restate/lostCluster.ts';
-import { runningCluster } from '../../../support/restate/lostCluster.ts';
-import { waitingNodes } from '../../../support/restate/lostCluster.ts';
+import { everywhere, evidence, FINGERPRINT, found, segment } from '../../../support/restate/evidence.ts';
+import {
+  BACKED_UP_AT,
+  backUpLab,
+  clusterRegisters,
+  NEW_FINGERPRINT,
+  runningCluster,
+  waitingNodes,
+} from '../../../support/restate/lostCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
-import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 const locations = NAMES.map((name) => ({ name, address: `http://${name}/` }));
@@ -208,11 +200,9 @@ describe('empty-nodes', () => {
     const actions = { stop: record('stop'), setDataAside: record('move'), start: record('start') };
     const observeNode = (address: string) => (calls.length > 0 ? after : before).observeNode(address);
     const context = {
-      deps: {
-        ...deps,
-        cluster: { ...before, observeNode },
-        processControl: { ...deps.processControl, ...actions },
-      },
+      ...deps,
+      cluster: { ...before, observeNode },
+      processControl: { ...deps.processControl, ...actions },
       clock: new VirtualClock(),
       journal: { runId: 'RUN', step: (_: string, run: () => unknown) => run(), report: () => [] },
     };

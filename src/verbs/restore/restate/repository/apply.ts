@@ -4,69 +4,48 @@ import { replaceFingerprint } from '../../../../config/fingerprint.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { sumBy } from '../../../../core/compare.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { causeOf } from '../../../../core/errors.ts';
-import { DrError } from '../../../../core/errors.ts';
+import { causeOf, DrError } from '../../../../core/errors.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
-import { setBackupDeps } from '../../../../engines/backups.ts';
-import { restateDeps } from '../../../../engines/connection.ts';
+import { requireBackups } from '../../../../engines/backups.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
-import { awaitMembers } from '../../../../engines/restate/load/registers.ts';
-import { provisionEmpty } from '../../../../engines/restate/load/registers.ts';
-import { writeChains } from '../../../../engines/restate/load/registers.ts';
-import { writePartitions } from '../../../../engines/restate/load/registers.ts';
+import {
+  awaitMembers,
+  provisionEmpty,
+  writeChains,
+  writePartitions,
+} from '../../../../engines/restate/load/registers.ts';
 import { followReplay } from '../../../../engines/restate/load/replay.ts';
-import { publishSnapshots } from '../../../../engines/restate/load/snapshots.ts';
 import type { Staging } from '../../../../engines/restate/load/snapshots.ts';
-import { stageSnapshots } from '../../../../engines/restate/load/snapshots.ts';
-import { findTail } from '../../../../engines/restate/observe/tails.ts';
+import { publishSnapshots, stageSnapshots } from '../../../../engines/restate/load/snapshots.ts';
 import type { LogTail } from '../../../../engines/restate/observe/tails.ts';
-import { TAIL_MS } from '../../../../engines/restate/observe/tails.ts';
-import { nextByDecision } from '../../../../plans/flow.ts';
+import { findTail, TAIL_MS } from '../../../../engines/restate/observe/tails.ts';
 import type { PlanKind } from '../../../../plans/flow.ts';
-import { refuseByDecision } from '../../../../plans/flow.ts';
+import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import { nodeStep } from '../../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
 import { handOverRuns } from '../../../../plans/runs/directory.ts';
 import type { Journal } from '../../../../plans/runs/journal.ts';
 import type { Procedure } from '../../../../plans/steps.ts';
-import { planner } from '../../../../plans/steps.ts';
-import { runProcedure } from '../../../../plans/steps.ts';
-import { StepResult } from '../../../../plans/steps.ts';
-import { stepResult } from '../../../../plans/steps.ts';
+import { planner, runProcedure, StepResult, stepResult } from '../../../../plans/steps.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../../../system/concurrency.ts';
 import type { Reporter } from '../../../../system/ports.ts';
 import { retry } from '../../../../system/retry.ts';
-import { checkInvocations } from '../../../rebuild-metastore/index.ts';
-import { checkMessages } from '../../../rebuild-metastore/index.ts';
-import { needsAttention } from '../../../rebuild-metastore/index.ts';
+import { checkInvocations, checkMessages, needsAttention } from '../../../rebuild-metastore/index.ts';
 import type { ApplicationResult } from '../../../rebuild-metastore/restate/schema.ts';
 import { applicationResultSchema } from '../../../rebuild-metastore/restate/schema.ts';
 import { restoredLogsStepSchema } from '../volumes/plan.ts';
-import { assertCompatible } from './checks.ts';
-import { assertOldClusterStopped } from './checks.ts';
-import { assertStillEmpty } from './checks.ts';
-import { checkStartedNodes } from './checks.ts';
+import { assertCompatible, assertOldClusterStopped, assertStillEmpty, checkStartedNodes } from './checks.ts';
 import { assertOwnDestination } from './copy.ts';
 import { seeingUnlisted } from './lineage.ts';
-import type { Loading } from './load.ts';
-import { layOut } from './load.ts';
-import type { Members } from './load.ts';
-import { membersStepSchema } from './load.ts';
-import { openSource } from './load.ts';
-import { storeRecords } from './load.ts';
-import { ACCEPT_UNPROVEN } from './plan.ts';
-import { draftRestoreCluster } from './plan.ts';
-import type { RestoreClusterPlan } from './plan.ts';
-import type { RestoredCluster } from './plan.ts';
-import { backUp } from './record.ts';
-import { recordOrigin } from './record.ts';
-import { recordUnlisted } from './record.ts';
+import type { Loading, Members } from './load.ts';
+import { layOut, membersStepSchema, openSource, storeRecords } from './load.ts';
+import type { RestoreClusterPlan, RestoredCluster } from './plan.ts';
+import { ACCEPT_UNPROVEN, draftRestoreCluster } from './plan.ts';
+import { backUp, recordOrigin, recordUnlisted } from './record.ts';
 import { digestContent } from './target.ts';
-import { COPY_ADVICE } from './text.ts';
-import { restoreClusterText } from './text.ts';
-import { restoredClusterText } from './text.ts';
+import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts';
 
 interface Restoring extends Loading {
   readonly plan: RestoreClusterPlan;
@@ -354,7 +333,7 @@ export const restoreClusterKind: PlanKind<RestoreClusterPlan> = {
     ),
   apply: async (plan, { connection: plain, journal }) => {
     const connection = seeingUnlisted(plain);
-    const { backups } = setBackupDeps(connection);
+    const { backups } = requireBackups(connection);
     const { config } = connection;
     const opened = await openSource(backups, plan.source);
     const old = plan.copy ? isolateRegisters(opened.old, plan.copy, plan.plannedAt) : opened.old;

@@ -1,21 +1,17 @@
-import { DrError } from '../../../../core/errors.ts';
-import { NoChange } from '../../../../core/errors.ts';
+import { DrError, NoChange } from '../../../../core/errors.ts';
 import { judgeSigns } from '../../../../core/restate/clusterSigns.ts';
 import type { Candidate } from '../../../../core/restate/compatibility.ts';
 import { findIncompatibilities } from '../../../../core/restate/compatibility.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { RestateContext } from '../../../../engines/restate/context.ts';
-import { findClusterSigns } from '../../../../engines/restate/load/oldCluster.ts';
 import type { Search } from '../../../../engines/restate/load/oldCluster.ts';
+import { findClusterSigns } from '../../../../engines/restate/load/oldCluster.ts';
 import { readRequirements } from '../../../../engines/restate/load/requirements.ts';
-import { identAt } from '../../../../engines/restate/nodes/nodeControl.ts';
-import { pollNodes } from '../../../../engines/restate/nodes/nodeControl.ts';
+import { identAt, pollNodes } from '../../../../engines/restate/nodes/nodeControl.ts';
 import { withDestination } from './destination.ts';
-import { findObstacles } from './plan.ts';
-import { listCandidates } from './plan.ts';
 import type { RestoreClusterPlan } from './plan.ts';
-import { digestContent } from './target.ts';
-import { observeNodes } from './target.ts';
+import { findObstacles, listCandidates } from './plan.ts';
+import { digestContent, observeNodes } from './target.ts';
 
 /**
  * The conditions of a plan that a run checks again, because the plan may have been saved or the run resumed.

@@ -1,15 +1,12 @@
-import { attempt } from '../../../../core/errors.ts';
-import { ignorePortError } from '../../../../core/errors.ts';
-import { isPortError } from '../../../../core/errors.ts';
+import { attempt, ignorePortError, isPortError } from '../../../../core/errors.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
-import type { RestateDeps } from '../../../../engines/restate/context.ts';
+import type { RestateContext } from '../../../../engines/restate/context.ts';
 import { decodeOwner } from '../../../../engines/restate/format/partitionSnapshots.ts';
 import { askNodes } from '../../../../engines/restate/load/oldCluster.ts';
 import { readUnlisted } from '../../../../engines/restate/moments/unlisted.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { readOrigin } from '../../../../repository/restate/bases/origins.ts';
 import type { Target } from './plan.ts';
-import type { RestateContext } from '../../../../engines/restate/context.ts';
 
 interface Use {
   readonly old: FoundSet;

@@ -8,12 +8,13 @@ import type { RestateContext } from '../../../../engines/restate/context.ts';
 import { encodeNoLeader } from '../../../../engines/restate/format/commands.ts';
 import { refillLoglet } from '../../../../engines/restate/load/records.ts';
 import type { Layout } from '../../../../engines/restate/load/registers.ts';
-import type { Progress } from '../../../../engines/restate/moments/source.ts';
-import { readBase } from '../../../../engines/restate/moments/source.ts';
-import { readRecords } from '../../../../engines/restate/moments/source.ts';
-import { readRegistersAt } from '../../../../engines/restate/moments/source.ts';
-import { readRegistersFromBackup } from '../../../../engines/restate/moments/source.ts';
-import type { Source } from '../../../../engines/restate/moments/source.ts';
+import type { Progress, Source } from '../../../../engines/restate/moments/source.ts';
+import {
+  readBase,
+  readRecords,
+  readRegistersAt,
+  readRegistersFromBackup,
+} from '../../../../engines/restate/moments/source.ts';
 import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import { Bases } from '../../../../repository/restate/bases/bases.ts';
 import { RecordArchive } from '../../../../repository/restate/records/recordArchive.ts';

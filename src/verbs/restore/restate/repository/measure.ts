@@ -2,7 +2,7 @@ import { sumBy } from '../../../../core/compare.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { causeOf, isFailure } from '../../../../core/errors.ts';
 import type { RestoreMeasurement } from '../../../../core/restate/restoreTime.ts';
-import { setBackupDeps } from '../../../../engines/backups.ts';
+import { requireBackups } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import { WATCH_MS } from '../../../../engines/restate/load/oldCluster.ts';
 import type { PlanKind } from '../../../../plans/flow.ts';
@@ -72,7 +72,7 @@ export class RestoreTimer {
   ): Promise<void> {
     const { clock, reporter } = this.#connection;
     try {
-      await addMeasurement(setBackupDeps(this.#connection).backups.repository, fingerprint, {
+      await addMeasurement(requireBackups(this.#connection).backups.repository, fingerprint, {
         source,
         at: clock.now(),
         durationMs: Math.ceil(durationMs),

@@ -1,8 +1,5 @@
-import { attempt } from '../../../../core/errors.ts';
-import { isPortError } from '../../../../core/errors.ts';
-import { reasonOf } from '../../../../core/errors.ts';
-import { saveSet } from '../../../../engines/restate/backup/registerSets.ts';
-import { takeSet } from '../../../../engines/restate/backup/registerSets.ts';
+import { attempt, isPortError, reasonOf } from '../../../../core/errors.ts';
+import { saveSet, takeSet } from '../../../../engines/restate/backup/registerSets.ts';
 import { readClusterTime } from '../../../../engines/restate/client/clusterClock.ts';
 import type { RestateContext } from '../../../../engines/restate/context.ts';
 import { writeUnlisted } from '../../../../engines/restate/moments/unlisted.ts';

@@ -4,7 +4,7 @@ import { type DrError, refusal } from '../../../../core/errors.ts';
 import { logId } from '../../../../core/ids.ts';
 import { MOMENT_FORMS, parseMoment } from '../../../../core/moment.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
-import { setBackupDeps } from '../../../../engines/backups.ts';
+import { requireBackups } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import { theOnlyCluster } from '../../../../engines/restate/backup/registerSets.ts';
 import {
@@ -58,7 +58,7 @@ function searchDeps(
   { skipsSnapshots = false }: SelectOptions = {},
 ): SearchDeps {
   const { reporter, clock } = connection;
-  return { skipsSnapshots, backups: setBackupDeps(connection).backups, reporter, clock };
+  return { skipsSnapshots, backups: requireBackups(connection).backups, reporter, clock };
 }
 
 /** The configured cluster, followed by the clusters that earlier restores have replaced. */

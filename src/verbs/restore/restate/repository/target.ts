@@ -1,26 +1,20 @@
 import { digestOf } from '../../../../core/canonical.ts';
-import { attempt } from '../../../../core/errors.ts';
-import { DrError } from '../../../../core/errors.ts';
-import { ignorePortError } from '../../../../core/errors.ts';
-import { isPortError } from '../../../../core/errors.ts';
+import { attempt, DrError, ignorePortError, isPortError } from '../../../../core/errors.ts';
 import type { NodeEvidence } from '../../../../core/restate/evidence.ts';
-import { makeLogletId } from '../../../../core/restate/loglets.ts';
-import { showsExistence } from '../../../../core/restate/loglets.ts';
+import { makeLogletId, showsExistence } from '../../../../core/restate/loglets.ts';
 import { sameAddress } from '../../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { NodeLocation } from '../../../../engines/restate/cluster.ts';
-import type { RestateDeps } from '../../../../engines/restate/context.ts';
-import { CLAIMED_BY_ANOTHER } from '../../../../engines/restate/load/claim.ts';
-import { readClaim } from '../../../../engines/restate/load/claim.ts';
-import { cachedNodes } from '../../../../engines/restate/observe/identity.ts';
-import { detectStoreKind } from '../../../../engines/restate/observe/observe.ts';
-import { isOfAnother } from '../../../../engines/restate/observe/observe.ts';
-import { observeAllNodes } from '../../../../engines/restate/observe/observe.ts';
-import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
-import type { RestoreClusterPlan } from './plan.ts';
-import type { Target } from './plan.ts';
-import type { TargetNode } from './plan.ts';
 import type { RestateContext } from '../../../../engines/restate/context.ts';
+import { CLAIMED_BY_ANOTHER, readClaim } from '../../../../engines/restate/load/claim.ts';
+import { cachedNodes } from '../../../../engines/restate/observe/identity.ts';
+import {
+  detectStoreKind,
+  isOfAnother,
+  observeAllNodes,
+} from '../../../../engines/restate/observe/observe.ts';
+import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
+import type { RestoreClusterPlan, Target, TargetNode } from './plan.ts';
 
 type Content = Pick<RestoreClusterPlan, 'source' | 'logs' | 'copy' | 'plannedAt'>;
 

@@ -2,7 +2,7 @@ import type { Servers } from '../../../../cli/app.ts';
 import { smallest } from '../../../../core/compare.ts';
 import type { ReplicaStatus } from '../../../../core/restate/evidence.ts';
 import { SCHEMA } from '../../../../core/restate/values.ts';
-import { setBackupDeps } from '../../../../engines/backups.ts';
+import { requireBackups } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import {
   awaitMembers,
@@ -45,7 +45,7 @@ export function preparePastNode(
   const { name } = connection.config.cluster;
   let node: ThrowAwayRestate | undefined;
   return async (cut) => {
-    const { source, old: saved } = await openSource(setBackupDeps(connection).backups, cut.source);
+    const { source, old: saved } = await openSource(requireBackups(connection).backups, cut.source);
     node ??= await opener.openThrowAwayRestate(name);
     const { address, adminUrl, cluster, destination } = node;
     const staging = { source, destination, runId: random.ulid() };

@@ -1,21 +1,15 @@
 import { usageError } from '../../../../cli/options.ts';
-import { ignoreDrError } from '../../../../core/errors.ts';
-import { ignorePortError } from '../../../../core/errors.ts';
-import { refusal } from '../../../../core/errors.ts';
+import { ignoreDrError, ignorePortError, refusal } from '../../../../core/errors.ts';
 import { standstill } from '../../../../core/restate/atPoint.ts';
-import type { NodeEvidence } from '../../../../core/restate/evidence.ts';
-import type { OfflineMarker } from '../../../../core/restate/evidence.ts';
+import type { NodeEvidence, OfflineMarker } from '../../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../../core/restate/setEvidence.ts';
 import type { ClusterNode } from '../../../../core/restate/values.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
-import { askForCopies } from '../../../../engines/restate/backup/pointCopies.ts';
-import { lackingText } from '../../../../engines/restate/backup/pointCopies.ts';
-import type { NodeControl } from '../../../../engines/restate/cluster.ts';
-import type { NodeLocation } from '../../../../engines/restate/cluster.ts';
-import type { RestateDeps } from '../../../../engines/restate/context.ts';
+import { askForCopies, lackingText } from '../../../../engines/restate/backup/pointCopies.ts';
+import type { NodeControl, NodeLocation } from '../../../../engines/restate/cluster.ts';
+import type { RestateContext } from '../../../../engines/restate/context.ts';
 import type { PartitionSnapshot } from '../../../../engines/restate/format/partitionSnapshots.ts';
-import { detectStoreKind } from '../../../../engines/restate/observe/observe.ts';
-import { isOfAnother } from '../../../../engines/restate/observe/observe.ts';
+import { detectStoreKind, isOfAnother } from '../../../../engines/restate/observe/observe.ts';
 import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import { isThere } from '../../../../engines/restate/observe/partitionSnapshots.ts';
 import type { FoundPoint } from '../../../../engines/restorePoints.ts';
@@ -23,10 +17,8 @@ import type { Repository } from '../../../../repository/repository.ts';
 import { decodeRegisters } from '../../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../../repository/restorePoint.ts';
 import { planRestore } from './apply.ts';
-import type { PlannedNode } from './plan.ts';
-import type { RestoreState } from './plan.ts';
+import type { PlannedNode, RestoreState } from './plan.ts';
 import { trimmedIn } from './plan.ts';
-import type { RestateContext } from '../../../../engines/restate/context.ts';
 
 /** Observes the point and the current state of its nodes and volumes. Changes nothing, and starts no node. */
 export async function observeForRestore(
