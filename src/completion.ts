@@ -1,8 +1,9 @@
 import type { Command, CommandSpec } from './cli/app.ts';
-import { type Options, usageError } from './cli/options.ts';
+import { type Options } from './cli/options.ts';
 import { describeCommand, exitCodesText, GLOBAL_OPTIONS } from './cli/program.ts';
 import { ENVIRONMENT } from './config/config.ts';
 import { EXIT } from './core/errorCatalogue.ts';
+import { usageError } from './core/errors.ts';
 import { logId } from './core/ids.ts';
 import { listOf } from './core/text.ts';
 import { formatId } from './engines/backups.ts';

@@ -1,11 +1,12 @@
 import { z } from 'zod';
 import type { Command } from './cli/app.ts';
-import { usageError } from './cli/options.ts';
 import { withEarlierSchemas } from './compat/schemas.ts';
 import { configJsonSchema } from './config/schema.ts';
 import { EXIT } from './core/errorCatalogue.ts';
+import { usageError } from './core/errors.ts';
 import { placeResultSchema } from './core/placement/members.ts';
 import { followEventSchema } from './engines/follow/status.ts';
+import { testRestoreResultSchema } from './engines/native/restore/testSnapshots.ts';
 import { backupsVerifyResultSchema } from './engines/native/verifyBackups.ts';
 import { logTailSchema } from './engines/restate/observe/tails.ts';
 import {
@@ -41,7 +42,6 @@ import {
 } from './verbs/backups/results.ts';
 import { pointTestedSchema } from './verbs/backups/testPoint.ts';
 import { restateTestedSchema } from './verbs/backups/testRestate.ts';
-import { testRestoreResultSchema } from './verbs/backups/testRestore.ts';
 import { doctorResultSchema } from './verbs/doctor/result.ts';
 import { emptyNodesResultSchema } from './verbs/empty-nodes/plan.ts';
 import { fenceResultSchema } from './verbs/fence/plan.ts';

@@ -2,7 +2,7 @@ import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../conf
 import type { NextCommand } from '../core/commandLine.ts';
 import type { CommandPath } from '../core/commandPaths.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
-import { refusal } from '../core/errors.ts';
+import { refusal, usageError } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
 import type { Advice } from '../core/text.ts';
 import type { AnyConnection, Connection } from '../engines/connection.ts';
@@ -16,7 +16,7 @@ import type { Repository } from '../repository/repository.ts';
 import type { Clock, ClockReading, Metric, Prompter, Random, Reporter } from '../system/ports.ts';
 import type { Exited } from '../system/subprocess.ts';
 import type { ListName, OptionSpec } from './declarations.ts';
-import { type Options, usageError } from './options.ts';
+import { type Options } from './options.ts';
 
 /** Flags that every command takes. */
 interface GlobalFlags {

@@ -1,6 +1,6 @@
 import type { CommandPath } from '../core/commandPaths.ts';
 import { parseDurability } from '../core/durability.ts';
-import { DrError } from '../core/errors.ts';
+import { usageError } from '../core/errors.ts';
 import { type LogId, logId, type ServerId, serverId } from '../core/ids.ts';
 import { MIB, parseDuration, parseSize, SECOND_MS } from '../core/quantities.ts';
 import type { Replication } from '../core/restate/values.ts';
@@ -151,10 +151,6 @@ export function theOnly(logs: readonly string[], options: Options<Declaring<'all
 export function acceptedLogs(names: readonly string[], logs: readonly LogId[]): ReadonlySet<LogId> {
   const isAll = names.includes('all') && !logs.includes(logId('all'));
   return new Set(isAll ? logs : names.map(logId));
-}
-
-export function usageError(message: string): DrError {
-  return new DrError('E_USAGE', { message: `${message} Nothing was done.`, context: { problem: message } });
 }
 
 /** `reconfigureEvery` → `--reconfigure-every`. */

@@ -1,8 +1,8 @@
 import { Command, CommanderError, Option, type OutputConfiguration } from 'commander';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
-import { DrError } from '../core/errors.ts';
+import { DrError, usageError } from '../core/errors.ts';
 import type { CommandSpec, CommandTable } from './app.ts';
-import { Options, toFlag, usageError } from './options.ts';
+import { Options, toFlag } from './options.ts';
 
 /** Flags that every command accepts, before or after its name. */
 export const GLOBAL_OPTIONS = [

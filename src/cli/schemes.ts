@@ -1,7 +1,7 @@
 import { METASTORE_FORMS, parseMetaStore } from '../config/normalize.ts';
 import { hasScheme, PATH_FORM } from '../config/schemes.ts';
+import { usageError } from '../core/errors.ts';
 import { REPOSITORY_FORMS, repositoryScheme } from '../repository/backends/schemes.ts';
-import { usageError } from './options.ts';
 
 interface Kind {
   readonly form: string;

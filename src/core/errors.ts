@@ -58,6 +58,10 @@ export function refusal(code: ErrorCode, details: Omit<Details, 'effect'>): DrEr
   return new DrError(code, { ...details, effect: NOTHING_CHANGED });
 }
 
+export function usageError(message: string): DrError {
+  return new DrError('E_USAGE', { message: `${message} Nothing was done.`, context: { problem: message } });
+}
+
 /**
  * The ways in which a port can fail. Each driver translates its own errors to these once, at its boundary.
  * `unavailable` guarantees that the call had no effect. After `outcomeUnknown` it may have had one, so the

@@ -1,6 +1,7 @@
 import type { Declaring } from '../cli/declarations.ts';
-import { type Options, usageError } from '../cli/options.ts';
+import { type Options } from '../cli/options.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
+import { usageError } from '../core/errors.ts';
 import type { App } from '../verbs/app.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import { answerKey } from './ask.ts';

@@ -1,8 +1,9 @@
 import type { Files, Stores } from '../cli/app.ts';
-import { type Options, usageError } from '../cli/options.ts';
+import { type Options } from '../cli/options.ts';
 import { METASTORE_FORMS, parseMetaStore } from '../config/normalize.ts';
 import { describeValue } from '../config/problems.ts';
 import { decodeAnyRegister } from '../core/codec/chain.ts';
+import { usageError } from '../core/errors.ts';
 import type { ChainEvidence, EvidenceOptions, RejectedEvidence } from '../core/evidence.ts';
 import { SECOND_MS } from '../core/quantities.ts';
 import { findSnapshot } from '../engines/backups.ts';

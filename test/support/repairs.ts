@@ -8,8 +8,7 @@ import type { LogArchive } from '../../src/repository/native/data/logArchive.ts'
 import { applyAdmit, observeAdmit, planAdmit } from '../../src/verbs/admit/apply.ts';
 import { applyRepair, planRepair } from '../../src/verbs/repair/native/apply.ts';
 import type { RepairPlan } from '../../src/verbs/repair/native/schema.ts';
-import { applyRestore } from '../../src/verbs/restore/native/log/apply.ts';
-import { observeAndPlan } from '../../src/verbs/restore/native/log/observe.ts';
+import { applyRestore, observeAndPlan } from '../../src/verbs/restore/native/log/apply.ts';
 import { decodePlanFile } from '../../src/verbs/savedPlans.ts';
 import { LOG, type TestCluster } from './cluster.ts';
 

@@ -1,6 +1,6 @@
 import type { Command } from '../../cli/app.ts';
-import { usageError } from '../../cli/options.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
+import { usageError } from '../../core/errors.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import { list, report, section, table } from '../../guide/report.ts';
 import type { App } from '../../verbs/app.ts';

@@ -1,5 +1,4 @@
-import { usageError } from '../../cli/options.ts';
-import { ignoreDrError } from '../../core/errors.ts';
+import { ignoreDrError, usageError } from '../../core/errors.ts';
 import { etcdProgram } from '../sandbox/etcd.ts';
 import { type AnyScenario, isRestate } from './scenario.ts';
 import { restateBadRelease } from './scenarios/badRelease.ts';

@@ -1,11 +1,11 @@
 import { relative } from 'node:path';
 import type { Command, Output } from '../../cli/app.ts';
 import type { Declaring } from '../../cli/declarations.ts';
-import { type Options, parseLogId, toFlag, usageError } from '../../cli/options.ts';
+import { type Options, parseLogId, toFlag } from '../../cli/options.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, usageError } from '../../core/errors.ts';
 import { logsText } from '../../core/logNames.ts';
 import { openLog } from '../../engines/connection.ts';
 import type { App } from '../../verbs/app.ts';

@@ -1,8 +1,8 @@
-import { type Options, parseLogId, usageError } from '../../cli/options.ts';
+import { type Options, parseLogId } from '../../cli/options.ts';
 import { lastSegment, type Segment } from '../../core/chain.ts';
 import { commandOn, consentFlags } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError, isFailure } from '../../core/errors.ts';
+import { DrError, isFailure, usageError } from '../../core/errors.ts';
 import { commandFor, verbFor } from '../../core/findings/causes.ts';
 import { severityOf } from '../../core/findings/findings.ts';
 import type { LogId } from '../../core/ids.ts';

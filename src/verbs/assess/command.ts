@@ -1,7 +1,8 @@
 import type { Cli, Clusters, Command, Endpoints, Files } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
 import { openWebhook } from '../../cli/webhook.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { usageError } from '../../core/errors.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import { type AnyConnection } from '../../engines/connection.ts';
 import { limitProbes } from '../../repository/limited.ts';

@@ -1,8 +1,8 @@
 import { type Command, type Output, orInterrupted } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
 import { type Chain, type RegisterState, registerState } from '../../core/chain.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError, NOTHING_WRITTEN } from '../../core/errors.ts';
+import { DrError, NOTHING_WRITTEN, usageError } from '../../core/errors.ts';
 import { type LogId, logId } from '../../core/ids.ts';
 import { listOf, momentText } from '../../core/text.ts';
 import { type BackupDeps, backupDeps, dataDeps, requireBackups } from '../../engines/backups.ts';

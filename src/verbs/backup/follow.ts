@@ -1,9 +1,9 @@
 import type { Cli, Clusters, Endpoints, Files, Servers } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
 import { openWebhook } from '../../cli/webhook.ts';
 import { omitUndefined, sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { isPortError, messageOf } from '../../core/errors.ts';
+import { isPortError, messageOf, usageError } from '../../core/errors.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import { backupDeps, requireBackups } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';

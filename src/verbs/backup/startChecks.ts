@@ -1,5 +1,6 @@
 import type { Cli, Servers } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
+import { usageError } from '../../core/errors.ts';
 import { MIB } from '../../core/quantities.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
 import type { CountedRepository } from '../../engines/follow/checks/countedRepository.ts';

@@ -1,7 +1,8 @@
 import type { Cli } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { usageError } from '../../core/errors.ts';
 import { listVersions } from '../../core/registerSet.ts';
 import { listOf, momentText } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';

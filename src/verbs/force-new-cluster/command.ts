@@ -1,7 +1,7 @@
 import type { Command } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { refusal } from '../../core/errors.ts';
+import { refusal, usageError } from '../../core/errors.ts';
 import { recoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';

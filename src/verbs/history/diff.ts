@@ -1,7 +1,6 @@
 import type { Command } from '../../cli/app.ts';
-import { usageError } from '../../cli/options.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { ignorePortError } from '../../core/errors.ts';
+import { ignorePortError, usageError } from '../../core/errors.ts';
 import { logsText } from '../../core/logNames.ts';
 import { diffObjects, labelObject } from '../../core/restate/objectState.ts';
 import { hasCriteria, matchesCriteria } from '../../core/restate/stateRepair.ts';

@@ -1,9 +1,8 @@
 import { type Command, orInterrupted } from '../../cli/app.ts';
-import { usageError } from '../../cli/options.ts';
 import { escapeText, formatCsvLine, formatLongTable } from '../../cli/valueText.ts';
 import { toJson } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, usageError } from '../../core/errors.ts';
 import { plural } from '../../core/text.ts';
 import { type QueryResult, runQuery } from '../../engines/restate/history/query.ts';
 import type { App } from '../app.ts';

@@ -1,9 +1,8 @@
 import type { Command, Output } from '../../cli/app.ts';
-import { usageError } from '../../cli/options.ts';
 import { encodeValue, escapeText, formatLongTable, formatValues } from '../../cli/valueText.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, usageError } from '../../core/errors.ts';
 import type { History } from '../../core/restate/history.ts';
 import type { Activity } from '../../core/restate/objectHistory.ts';
 import { toObjectId } from '../../core/restate/objectState.ts';

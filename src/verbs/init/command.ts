@@ -1,5 +1,5 @@
 import type { Command } from '../../cli/app.ts';
-import { usageError } from '../../cli/options.ts';
+import { usageError } from '../../core/errors.ts';
 import { reportUnusedFlags } from './flags.ts';
 import { initFromRepository } from './fromRepository.ts';
 import { initFromServer, initNew } from './native.ts';

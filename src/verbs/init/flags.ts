@@ -1,6 +1,7 @@
 import type { Cli } from '../../cli/app.ts';
 import type { OptionName } from '../../cli/declarations.ts';
-import { type Options, toFlag, usageError } from '../../cli/options.ts';
+import { type Options, toFlag } from '../../cli/options.ts';
+import { usageError } from '../../core/errors.ts';
 import { type ServerId, serverId } from '../../core/ids.ts';
 
 /** The ways in which `init` finds out about a cluster. A recovery has a mode for each engine. */

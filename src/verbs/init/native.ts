@@ -1,10 +1,11 @@
 import { type Cli, type Files, optionOrAnswer } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
 import { type DraftCredentials, type DraftServer, draftConfig } from '../../config/draft.ts';
 import { METASTORE_FORMS, parseMetaStore } from '../../config/normalize.ts';
 import { describeValue } from '../../config/problems.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { usageError } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { plural } from '../../core/text.ts';
 import type { LogServer } from '../../log/logServer.ts';

@@ -1,5 +1,5 @@
 import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
 import type { RestateConfig } from '../../config/config.ts';
 import { draftRestateConfig } from '../../config/draft.ts';
 import { ADDRESS_FORMS, isDialable, normalAddress } from '../../config/restateAddresses.ts';
@@ -7,7 +7,7 @@ import type { RestateConfigInput } from '../../config/schema/restate.ts';
 import { nextCommand, shellText } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, usageError } from '../../core/errors.ts';
 import type { NodeEvidence, NodeIdent, NodeSettings } from '../../core/restate/evidence.ts';
 import { type ClusterNode, NODES, type NodesConfiguration, toServerId } from '../../core/restate/values.ts';
 import { listOf, plural } from '../../core/text.ts';

@@ -1,10 +1,10 @@
 import type { Cli, Files } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
 import type { RepositoryConfig } from '../../config/config.ts';
 import { extractCluster } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import { ignoreDrError } from '../../core/errors.ts';
+import { ignoreDrError, usageError } from '../../core/errors.ts';
 import type { NodesConfiguration } from '../../core/restate/values.ts';
 import { momentText } from '../../core/text.ts';
 import { loadRestateConfig } from '../../engines/restate/backup/savedConfig.ts';

@@ -7,11 +7,11 @@ import {
   type Endpoints,
   type Typed,
 } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import { sha256 } from '../../core/canonical.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { ignorePortError } from '../../core/errors.ts';
+import { ignorePortError, usageError } from '../../core/errors.ts';
 import { MOMENT_FORMS, parseMoment, resolveMoment } from '../../core/moment.ts';
 import { type Advice, momentText } from '../../core/text.ts';
 import { createObject } from '../../repository/documents.ts';

@@ -1,10 +1,9 @@
 import { z } from 'zod';
 import type { Cli, Clusters, Command, Endpoints, Output } from '../../cli/app.ts';
-import { usageError } from '../../cli/options.ts';
 import type { AnyConfig, RepositoryConfig } from '../../config/config.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, usageError } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
 import { decryptedRepository, readKeys } from '../../engines/signing.ts';
 import { truncateLines } from '../../plans/text.ts';

@@ -1,11 +1,12 @@
 import { type Command, confirmApply, type Output } from '../../cli/app.ts';
-import { parseLogId, usageError } from '../../cli/options.ts';
+import { parseLogId } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import type { Span } from '../../core/archive.ts';
 import { type Entry, lastSegment } from '../../core/chain.ts';
 import { describeEntry } from '../../core/codec/exportedEntry.ts';
 import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
+import { usageError } from '../../core/errors.ts';
 import { logletId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import { appendCommand } from '../../core/reconstruct/holdings.ts';

@@ -1,9 +1,9 @@
 import type { Cli, Clusters, Command } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
 import { type Chain, lastSegment } from '../../core/chain.ts';
 import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, usageError } from '../../core/errors.ts';
 import { incarnation, type ServerId, storeId } from '../../core/ids.ts';
 import { isHosted } from '../../core/logletKinds.ts';
 import { byName, logsText } from '../../core/logNames.ts';

@@ -1,6 +1,6 @@
 import type { Command } from '../../cli/app.ts';
-import { acceptedLogs, type Options, parseLogId, usageError } from '../../cli/options.ts';
-import { refusal } from '../../core/errors.ts';
+import { acceptedLogs, type Options, parseLogId } from '../../cli/options.ts';
+import { refusal, usageError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import { type LogId, type LogletId, logletId, recoveryId } from '../../core/ids.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';

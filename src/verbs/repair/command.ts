@@ -1,7 +1,7 @@
 import type { Command } from '../../cli/app.ts';
-import { type Options, replicationIn, usageError } from '../../cli/options.ts';
+import { type Options, replicationIn } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { refusal } from '../../core/errors.ts';
+import { refusal, usageError } from '../../core/errors.ts';
 import type { ClusterObservation } from '../../core/findings/clusterState.ts';
 import { MIB } from '../../core/quantities.ts';
 import { type RestateConnection } from '../../engines/connection.ts';

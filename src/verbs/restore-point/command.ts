@@ -1,8 +1,8 @@
 import type { Cli, Clusters, Command, Servers } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options } from '../../cli/options.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { isFailure } from '../../core/errors.ts';
+import { isFailure, usageError } from '../../core/errors.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import { type Connection, type RestateConnection } from '../../engines/connection.ts';
 import { type VerifiedPoint, verifyPoint } from '../../engines/native/observePoint.ts';

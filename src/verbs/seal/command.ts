@@ -1,6 +1,7 @@
 import type { Command } from '../../cli/app.ts';
-import { acceptedLogs, type Options, theOnly, usageError } from '../../cli/options.ts';
+import { acceptedLogs, type Options, theOnly } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
+import { usageError } from '../../core/errors.ts';
 import { logletId } from '../../core/ids.ts';
 import { type RestateConnection } from '../../engines/connection.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';

@@ -1,5 +1,5 @@
 import type { Command } from '../../cli/app.ts';
-import { usageError } from '../../cli/options.ts';
+import { usageError } from '../../core/errors.ts';
 import { observeStandby, previewPromotion } from '../../engines/restate/standby/observe.ts';
 import { requireState } from '../../engines/restate/standby/state.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';

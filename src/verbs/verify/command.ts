@@ -1,11 +1,11 @@
 import type { Cli, Clusters, Command, Files } from '../../cli/app.ts';
-import { acceptedLogs, type Options, usageError } from '../../cli/options.ts';
+import { acceptedLogs, type Options } from '../../cli/options.ts';
 import { type Span, union } from '../../core/archive.ts';
 import type { Segment } from '../../core/chain.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { isFailure } from '../../core/errors.ts';
+import { isFailure, usageError } from '../../core/errors.ts';
 import { reportFinding } from '../../core/findings/causes.ts';
 import { isLost } from '../../core/findings/checks/segments.ts';
 import type { ClusterState, LogState } from '../../core/findings/clusterState.ts';

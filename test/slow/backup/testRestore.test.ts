@@ -1,12 +1,12 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Chain, identityOf } from '../../../src/core/chain.ts';
-import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
-import { silentReporter } from '../../../src/system/ports.ts';
 import {
   type TestRestoreResult,
   testRestore,
   testRestoreResultSchema,
-} from '../../../src/verbs/backups/testRestore.ts';
+} from '../../../src/engines/native/restore/testSnapshots.ts';
+import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
+import { silentReporter } from '../../../src/system/ports.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';

@@ -12,8 +12,7 @@ import { SignedRepository } from '../../../src/repository/signed/signedRepositor
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { namedData } from '../../../src/verbs/backups/pruneData.ts';
 import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
-import { applyRestore } from '../../../src/verbs/restore/native/log/apply.ts';
-import { observeAndPlan } from '../../../src/verbs/restore/native/log/observe.ts';
+import { applyRestore, observeAndPlan } from '../../../src/verbs/restore/native/log/apply.ts';
 import { createNativePoint } from '../../../src/verbs/restore-point/native/create.ts';
 import { verify } from '../../../src/verbs/verify/command.ts';
 import { printedAssessment } from '../../support/assessment.ts';

@@ -1,10 +1,10 @@
 import { readFile } from 'node:fs/promises';
 import type { z } from 'zod';
-import { type Options, usageError } from '../../../cli/options.ts';
+import { type Options } from '../../../cli/options.ts';
 import { decodeJson } from '../../../core/codec/chain.ts';
 import { inlineCommand, shellText } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
-import { DrError } from '../../../core/errors.ts';
+import { DrError, usageError } from '../../../core/errors.ts';
 import { exists } from '../../../system/durableFile.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { rest } from '../../../system/retry.ts';

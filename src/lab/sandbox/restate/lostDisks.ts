@@ -1,7 +1,7 @@
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
-import { usageError } from '../../../cli/options.ts';
+import { usageError } from '../../../core/errors.ts';
 import { METADATA_DIRECTORY } from '../../../engines/restate/nodes/local.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { freePorts } from '../../../system/network.ts';

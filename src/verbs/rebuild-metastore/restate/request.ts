@@ -1,6 +1,7 @@
 import type { Cli, Files } from '../../../cli/app.ts';
-import { type Options, replicationIn, usageError } from '../../../cli/options.ts';
+import { type Options, replicationIn } from '../../../cli/options.ts';
 import { omitUndefined } from '../../../core/compare.ts';
+import { usageError } from '../../../core/errors.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
 import type { RegistersConsent } from './consent.ts';

@@ -1,50 +1,23 @@
 import { z } from 'zod';
 import { positionsIn, union, within, without } from '../../../../core/archive.ts';
-import type { Chain, Segment } from '../../../../core/chain.ts';
+import type { Chain } from '../../../../core/chain.ts';
 import {
   digestSchema,
   type Frozen,
   generationSchema,
   logIdSchema,
-  logletIdSchema,
-  positionSchema,
-  serverIdSchema,
   spanSchema,
   versionSchema,
 } from '../../../../core/codec/common.ts';
 import { planConsents } from '../../../../core/consent.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.ts';
+import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
+import { restoredSegmentSchema } from '../../../../core/restoredSegment.ts';
 import { endAfterLoss } from '../../../../core/tail.ts';
 import { listOf } from '../../../../core/text.ts';
+import type { SegmentInNeed } from '../../../../engines/native/restore/observeLog.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { ranges, unsignedAssumption } from '../../../../plans/text.ts';
-
-const restoredSegmentSchema = z.strictObject({
-  index: z.number().int().min(0),
-  logletId: logletIdSchema,
-  start: positionSchema,
-  /** The end of the segment. For the last loglet, this is the end that the restore will give it. */
-  end: positionSchema,
-  /** `last` means that this is the active segment, which must be ended first. */
-  place: z.enum(['ended', 'last']),
-  /** The positions that no reachable server can supply. */
-  missing: z.array(spanSchema),
-  /** The positions of the segment that the repository holds. Every byte was read and checked. */
-  held: z.array(spanSchema),
-  /** The missing positions that the repository does not hold either. */
-  left: z.array(spanSchema),
-  objects: z.number().int().min(0),
-  bytes: z.number().int().min(0),
-  /**
-   * The digest of the names of the objects that were read. If the apply step finds different objects, it
-   * checks them before it lists them in a manifest.
-   */
-  objectsRead: digestSchema,
-  /** The keys of objects that were not used because they are missing or do not match their digest. */
-  damaged: z.array(z.string()),
-  /** The unreachable members of the nodeset. They may hold the positions in `left`. */
-  silent: z.array(serverIdSchema),
-});
 
 /** `restore LOG`: makes the segments that no server can supply readable from the repository. */
 export const restorePlanSchema = z.strictObject({
@@ -61,7 +34,6 @@ export const restorePlanSchema = z.strictObject({
 });
 
 export type RestorePlan = Frozen<z.infer<typeof restorePlanSchema>>;
-export type RestoredSegment = RestorePlan['segments'][number];
 
 /** The results of steps, as stored in the journal. */
 export const manifestStepSchema = z.object({ digest: digestSchema });
@@ -77,26 +49,8 @@ export const restoreResultSchema = plannedResult(restorePlanSchema.shape, {
   }),
 });
 
-/**
- * A segment that the servers cannot supply completely, and the parts that the repository holds. It is plain
- * data.
- */
-export interface SegmentInNeed
-  extends Pick<
-    RestoredSegment,
-    'place' | 'missing' | 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'silent'
-  > {
-  readonly segment: Segment;
-  /** The first position that should be readable: the start of the segment, or the trim point. */
-  readonly from: Position;
-  /** The first position at which intact objects hold different entries. */
-  readonly differs?: Position;
-  /** For the last loglet, the highest local tail among the reachable servers. */
-  readonly reached?: Position;
-}
-
-/** The state that `observe.ts` found. */
-export interface RestoreState {
+interface RestorePlanInput {
+  readonly cluster: { readonly id: ClusterId; readonly name: string };
   readonly chain: Chain;
   readonly repository: { readonly url: string; readonly repositoryId: string };
   readonly isSigned: boolean;
@@ -105,12 +59,7 @@ export interface RestoreState {
    * The reason why the log cannot continue in a new loglet. It is set only if the last loglet would have to
    * be ended.
    */
-  readonly noPlace?: string;
-}
-
-interface RestorePlanInput {
-  readonly cluster: { readonly id: ClusterId; readonly name: string };
-  readonly state: RestoreState;
+  readonly noPlace: string | undefined;
   /** The loglets whose end can no longer move. */
   readonly final: ReadonlySet<LogletId>;
   /** Problems that block the restore regardless of what the repository holds. */
@@ -124,16 +73,15 @@ interface RestorePlanInput {
  * below an end that is final, or that this restore makes final. Pure.
  */
 export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
-  const { cluster, state, final, barred, acceptLoss } = input;
-  const { chain, repository, noPlace } = state;
+  const { cluster, chain, repository, noPlace, final, barred, acceptLoss } = input;
   const { logId } = chain;
-  const segments = state.segments.map((need) => restored(chain, need));
+  const segments = input.segments.map((need) => restored(chain, need));
   const canGoOn = noPlace === undefined;
   const helped = segments.filter((one) => isHelped(one) && (one.place === 'ended' || canGoOn));
   const endsLast = helped.some(({ place }) => place === 'last');
   const problems = [
     ...barred,
-    ...state.segments.filter(({ differs }) => differs !== undefined).map(describeDifference),
+    ...input.segments.filter(({ differs }) => differs !== undefined).map(describeDifference),
     ...(segments.some(isHelped) || segments.length === 0 ? [] : [nothingHeld(logId, segments)]),
     ...(helped.length === 0 && noPlace !== undefined ? [noPlace] : []),
     ...helped
@@ -166,7 +114,7 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
     ),
     needs,
     given,
-    assumptions: listAssumptions(helped, state),
+    assumptions: listAssumptions(helped, input),
     logId,
     version: chain.version,
     generation: chain.generation,
@@ -248,7 +196,7 @@ function describeDamage({ index, damaged }: RestoredSegment): string {
 
 function listAssumptions(
   helped: readonly RestoredSegment[],
-  { repository: { url }, isSigned }: Pick<RestoreState, 'repository' | 'isSigned'>,
+  { repository: { url }, isSigned }: RestorePlanInput,
 ): string[] {
   if (helped.length === 0) return [];
   const positions = positionsIn(helped.flatMap(({ held }) => held));

@@ -1,23 +1,10 @@
 import type { Output } from '../../../../cli/app.ts';
-import type { Chain, Entry } from '../../../../core/chain.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
-import { smallest, sumBy } from '../../../../core/compare.ts';
-import { type Descriptor, toSegment } from '../../../../core/descriptor.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { DrError, isPortError } from '../../../../core/errors.ts';
-import type { LogId, Position, ServerId } from '../../../../core/ids.ts';
-import { isRestoredFrom, MOST_TRIES, restoredLoglet } from '../../../../core/restorePoint.ts';
 import { listOf, momentText } from '../../../../core/text.ts';
-import { type Cluster, logContext } from '../../../../engines/native/cluster.ts';
+import type { Refill } from '../../../../engines/native/restore/refillLog.ts';
+import { refillLog } from '../../../../engines/native/restore/refillLog.ts';
 import { requireNative } from '../../../../engines/restorePoints.ts';
-import { agreed, askAll, describeReplies } from '../../../../log/askAll.ts';
-import type { LogContext } from '../../../../log/client/context.ts';
-import { firstChain, firstDescriptor, provisionFirst } from '../../../../log/client/createLog.ts';
-import { replaceChain } from '../../../../log/client/reconfigure/install.ts';
-import { probeServers } from '../../../../log/client/reconfigure/provision.ts';
-import { reconfigure } from '../../../../log/client/reconfigure/reconfigure.ts';
-import { openLoglet } from '../../../../log/loglets/kinds.ts';
-import { askStates, type Copy, stopIfFenced } from '../../../../log/loglets/stores.ts';
 import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../../../plans/flow.ts';
 import { encodeLogStep } from '../../../../plans/logSteps.ts';
 import type { Draft } from '../../../../plans/plan.ts';
@@ -29,7 +16,6 @@ import type { Repository } from '../../../../repository/repository.ts';
 import type { NativePoint } from '../../../../repository/restorePoint.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { TaskPool } from '../../../../system/concurrency.ts';
-import { retry } from '../../../../system/retry.ts';
 import { draftRestorePoint, type RestorePointPlan } from './plan.ts';
 
 interface PointApply extends Applying<RestorePointPlan> {
@@ -39,16 +25,6 @@ interface PointApply extends Applying<RestorePointPlan> {
 
 /** The number of logs that are restored concurrently. Each holds two objects in memory. */
 const AT_A_TIME = 4;
-
-/**
- * A server that is busy with the other logs may appear unreachable. A retry skips the entries already
- * written.
- */
-const RETRYING = { attempts: 5, everyMs: (sleeps: number) => 1_000 * (sleeps + 1) };
-
-function mayPass(error: unknown): boolean {
-  return error instanceof DrError ? error.code === 'E_UNREACHABLE' : isPortError(error) && error.isTransient;
-}
 
 /** Restores several logs at once, each in a step of its own. */
 function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, void> {
@@ -63,9 +39,7 @@ function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, 
           : `Let log ${logId} accept appends. Its entries are already restored.`,
       run: async ({ cluster, archive, point, progress }) => {
         const log = point.logs.find((one) => one.logId === logId);
-        if (log === undefined) return undefined;
-        const refill = { cluster, archive, pointId: point.id, log, progress };
-        return await retry(cluster.clock, RETRYING, () => refillLog(refill), mayPass);
+        return log && (await refillLog({ cluster, archive, pointId: point.id, log, progress }));
       },
     }),
   );
@@ -87,156 +61,6 @@ function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, 
 }
 
 export const applyRestorePoint = applier(restoreSteps);
-
-interface Refill {
-  readonly cluster: Cluster;
-  /** The entries of the lost cluster. */
-  readonly archive: LogArchive;
-  readonly pointId: string;
-  readonly log: NativePoint['logs'][number];
-  readonly progress: (bytes: number) => void;
-}
-
-/**
- * Recreates a log in an empty cluster as it was at a restore point (protocol §10):
- *
- *   1. Create a first loglet and seal it while it is empty, so that no client can append to it.
- *   2. Write the entries to every store of its nodeset. A resumed run finds the loglet by its name and
- *      continues.
- *   3. Only then write the register, so that a visible log is always complete.
- *   4. Continue the log in a second loglet. If the run is killed first, the next client that appends does
- *      this.
- */
-async function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
-  const { cluster, log, pointId } = refill;
-  const ctx = logContext(cluster, log.logId);
-  const there = await cluster.metaStore.get(log.logId);
-  if (there !== undefined) return await continueLog(ctx, assertRestoredFrom(there, pointId), log.end);
-  const descriptor = await begin(refill, ctx);
-  const { copies, replies } = await openLoglet(toSegment(descriptor), cluster.logServers).seal(
-    descriptor.generation,
-  );
-  if (copies.length < descriptor.nodeset.length) throw notEverywhere(log.logId, describeReplies(replies));
-  await fill(refill, descriptor, copies);
-  const to = firstChain(descriptor);
-  const effect = 'Its entries are on the servers; the log does not exist yet.';
-  const { current } = await replaceChain(ctx, { from: undefined, to, effect });
-  return await continueLog(ctx, assertRestoredFrom(current, pointId), log.end);
-}
-
-/**
- * Provisions the first loglet. It reuses the loglet of an earlier run, unless one of that loglet's stores is
- * gone.
- */
-async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promise<Descriptor> {
-  const { clusterId, logServers } = cluster;
-  const live = await probeServers(ctx, clusterId);
-  const stores = new Set(live.candidates.map(({ storeId }) => storeId));
-  for (let tries = 0; tries < MOST_TRIES; tries += 1) {
-    const logletId = restoredLoglet(pointId, log.logId, tries);
-    const replies = await askStates(logServers, [...logServers.keys()], logletId);
-    const held = replies.flatMap((reply) => (reply.kind === 'yes' ? [reply.value.descriptor] : []))[0];
-    if (held !== undefined && !held.nodeset.every(({ storeId }) => stores.has(storeId))) continue;
-    const restored = { point: pointId, end: log.end };
-    const request = { clusterId, start: log.from, logletId, restored };
-    const descriptor = held ?? firstDescriptor(ctx, live, request);
-    await provisionFirst(ctx, descriptor);
-    return descriptor;
-  }
-  throw notEverywhere(log.logId, live.complaints);
-}
-
-/** Each object is fetched once, and written to all stores that lack it. */
-async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Copy[]): Promise<void> {
-  const { cluster, log } = refill;
-  const tails = new Map(copies.map(({ serverId, state }) => [serverId, state.localTail]));
-  for await (const entries of readChunks(refill, [...tails.values()].reduce(smallest, log.end))) {
-    const last = entries.at(-1)?.position ?? log.from;
-    const lagging = [...tails].filter(([, tail]) => tail <= last).map(([serverId]) => serverId);
-    const replies = await askAll(cluster.logServers, lagging, (server) =>
-      server.repair(descriptor.generation, descriptor.logletId, entries),
-    );
-    stopIfFenced(descriptor.generation, replies);
-    if (agreed(replies).size < lagging.length) throw notEverywhere(log.logId, describeReplies(replies));
-    for (const reply of replies) if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
-    refill.progress(sumBy(entries, ({ payload }) => payload.length));
-  }
-  const short = [...tails].filter(([, tail]) => tail !== log.end).map(([id]: [ServerId, Position]) => id);
-  if (short.length > 0) throw notEverywhere(log.logId, `${short.join(', ')} did not store all of them`);
-}
-
-/** The size limit of one request to a server. */
-const CHUNK = { bytes: 4 * 1024 * 1024, entries: 8_192 };
-
-/**
- * Yields the entries from a position on, in chunks that fit one request. Every manifest and object is checked
- * against its digest.
- */
-async function* readChunks({ archive, log }: Refill, from: Position): AsyncGenerator<readonly Entry[]> {
-  let next = from;
-  for (const { logletId, to, manifest } of log.segments) {
-    if (to <= next) continue;
-    const { objects } = await archive.manifest(manifest.key, manifest.digest);
-    for (const object of objects) {
-      if (object.to <= next || object.from >= to) continue;
-      const entries = await archive.readObject(log.logId, logletId, object);
-      const wanted = entries.filter(({ position }) => position >= next && position < to);
-      yield* toPieces(wanted);
-      next = object.to < to ? object.to : to;
-    }
-  }
-}
-
-function* toPieces(entries: readonly Entry[]): Generator<readonly Entry[]> {
-  let piece: Entry[] = [];
-  let bytes = 0;
-  for (const entry of entries) {
-    piece.push(entry);
-    bytes += entry.payload.length;
-    if (bytes < CHUNK.bytes && piece.length < CHUNK.entries) continue;
-    yield piece;
-    piece = [];
-    bytes = 0;
-  }
-  if (piece.length > 0) yield piece;
-}
-
-/**
- * No client can have appended to the first loglet, so it ends after the restored entries, whichever client
- * reconfigures the log.
- */
-async function continueLog(
-  ctx: LogContext,
-  chain: Chain,
-  end: Position,
-): Promise<{ readonly end: Position }> {
-  const [first] = chain.segments;
-  const after = first && (await reconfigure(ctx, { suspect: first.logletId })).chain;
-  if (after?.segments[0]?.end === end) return { end };
-  throw new DrError('E_CONTRADICTION', {
-    message:
-      `Log ${ctx.logId} was restored up to ${end}, ` +
-      `but continued at ${after?.segments[0]?.end ?? 'no position'}.`,
-  });
-}
-
-function assertRestoredFrom(chain: Chain, pointId: string): Chain {
-  const { logId, segments } = chain;
-  if (segments[0] !== undefined && isRestoredFrom(pointId, logId, segments[0].logletId)) return chain;
-  throw new DrError('E_EXISTS', {
-    message: `Log ${logId} already exists, and was not restored from this restore point. It was not changed.`,
-    hint: 'Restore into an empty cluster.',
-  });
-}
-
-function notEverywhere(logId: LogId, why: string): DrError {
-  return new DrError('E_UNREACHABLE', {
-    message:
-      `The entries of log ${logId} could not be written to all of its servers: ${why}. ` +
-      'The log does not exist yet. The entries written so far are kept, and the next attempt reuses them.',
-    hint: 'Start the servers listed above, and resume the run.',
-  });
-}
 
 export const restorePointKind: PlanKind<RestorePointPlan> = {
   recap: ({ point }) => [recapRollback(point.at)],
@@ -262,10 +86,16 @@ export const restorePointKind: PlanKind<RestorePointPlan> = {
 /** Formats the plan of a whole-cluster restore for the operator to review. */
 function restorePointText(plan: RestorePointPlan, { table }: Output): string {
   const { point, logs, createdLater } = plan;
-  const rows = logs.map(({ logId, from, end, bytes, state, laterTo }) => [
-    ...[logId, String(from), String(end), String(bytes)],
-    state !== 'to restore' ? 'already restored' : laterTo === undefined ? '' : `GONE: ${end} to ${laterTo}`,
-  ]);
+  const rows = logs.map(({ logId, from, end, bytes, state, laterTo }) => {
+    const later = laterTo === undefined ? '' : `GONE: ${end} to ${laterTo}`;
+    return [
+      logId,
+      String(from),
+      String(end),
+      String(bytes),
+      state === 'to restore' ? later : 'already restored',
+    ];
+  });
   return listOf(
     titleOf(plan, `restore ${point.cluster.name} to ${pointTitle(point)}`),
     `The restore point was created on ${momentText(point.at)}. Entries appended after that are not restored.`,

@@ -1,14 +1,15 @@
-import { type Options, usageError } from '../../../../cli/options.ts';
+import type { Options } from '../../../../cli/options.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
-import { ignoreDrError } from '../../../../core/errors.ts';
-import { type RestateConnection } from '../../../../engines/connection.ts';
+import { ignoreDrError, usageError } from '../../../../core/errors.ts';
+import type { RestateConnection } from '../../../../engines/connection.ts';
 import { setOf } from '../../../../engines/restate/backup/pointCopies.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
 import { findClusterSigns, findQuietArchives } from '../../../../engines/restate/load/oldCluster.ts';
 import { readRequirements } from '../../../../engines/restate/load/requirements.ts';
 import { SnapshotDamage } from '../../../../engines/restate/load/snapshots.ts';
 import { openPoints } from '../../../../engines/restorePoints.ts';
-import { finishPlan, type PlanApp } from '../../../../plans/flow.ts';
+import type { PlanApp } from '../../../../plans/flow.ts';
+import { finishPlan } from '../../../../plans/flow.ts';
 import type { RestatePoint } from '../../../../repository/restorePoint.ts';
 import { unknownPoint } from '../../../../repository/restorePoints.ts';
 import { planRestoreCluster, restoreClusterKind } from './apply.ts';
@@ -16,15 +17,8 @@ import { describeSearch } from './checks.ts';
 import { parseCopyRequest, resolveMapping } from './copy.ts';
 import { withDestination } from './destination.ts';
 import { RestoreTimer } from './measure.ts';
-import {
-  findClusterAt,
-  findPoint,
-  parseTime,
-  type Selected,
-  type SelectOptions,
-  selectPoint,
-  selectTime,
-} from './select.ts';
+import type { Selected, SelectOptions } from './select.ts';
+import { findClusterAt, findPoint, parseTime, selectPoint, selectTime } from './select.ts';
 import { digestContent, observeNodes } from './target.ts';
 
 /**

@@ -1,5 +1,5 @@
-import { type Options, usageError } from '../../../../cli/options.ts';
-import { DrError, refusal } from '../../../../core/errors.ts';
+import { type Options } from '../../../../cli/options.ts';
+import { DrError, refusal, usageError } from '../../../../core/errors.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { RestateContext } from '../../../../engines/restate/context.ts';
 import {

@@ -1,6 +1,5 @@
-import { usageError } from '../../../../cli/options.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
-import { type DrError, refusal } from '../../../../core/errors.ts';
+import { type DrError, refusal, usageError } from '../../../../core/errors.ts';
 import { logId } from '../../../../core/ids.ts';
 import { MOMENT_FORMS, parseMoment } from '../../../../core/moment.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';

@@ -1,7 +1,8 @@
-import { type Options, usageError } from '../../../../cli/options.ts';
+import { type Options } from '../../../../cli/options.ts';
 import { replaceValue } from '../../../../cli/typed.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
+import { usageError } from '../../../../core/errors.ts';
 import { SECOND_MS } from '../../../../core/quantities.ts';
 import { diffObjects, labelObject, type ObjectDifference } from '../../../../core/restate/objectState.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';

@@ -1,7 +1,6 @@
-import { usageError } from '../../../../cli/options.ts';
 import { inlineCommand } from '../../../../core/commandLine.ts';
 import { grouped } from '../../../../core/compare.ts';
-import { DrError, refusal } from '../../../../core/errors.ts';
+import { DrError, refusal, usageError } from '../../../../core/errors.ts';
 import { MOMENT_FORMS, parseMoment } from '../../../../core/moment.ts';
 import type { ObjectId } from '../../../../core/restate/objectState.ts';
 import type { AnyConnection, RestateConnection } from '../../../../engines/connection.ts';

@@ -1,4 +1,4 @@
-import { usageError } from '../../../../cli/options.ts';
+import { usageError } from '../../../../core/errors.ts';
 import {
   findState,
   hashState,

@@ -1,5 +1,4 @@
-import { usageError } from '../../../../cli/options.ts';
-import { ignoreDrError, ignorePortError, refusal } from '../../../../core/errors.ts';
+import { ignoreDrError, ignorePortError, refusal, usageError } from '../../../../core/errors.ts';
 import { standstill } from '../../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker } from '../../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../../core/restate/setEvidence.ts';

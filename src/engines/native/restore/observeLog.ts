@@ -1,40 +1,47 @@
-import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../../core/archive.ts';
-import type { Chain, Segment } from '../../../../core/chain.ts';
-import { largest, sumBy } from '../../../../core/compare.ts';
-import { refusal } from '../../../../core/errors.ts';
-import {
-  deriveState,
-  findLoglet,
-  findVerdict,
-  type LogState,
-} from '../../../../core/findings/clusterState.ts';
-import { barred, runChecks } from '../../../../core/findings/findings.ts';
-import { endedSegments } from '../../../../core/findings/redundancy.ts';
-import type { LogId, LogletId, Position } from '../../../../core/ids.ts';
-import { liveCopies } from '../../../../core/reconstruct/candidates.ts';
-import { uncoveredInAnyStripe } from '../../../../core/reconstruct/segments.ts';
-import type { DataBackupDeps } from '../../../../engines/native/backupData.ts';
-import { type Cluster, requireRegister } from '../../../../engines/native/cluster.ts';
-import { observeCluster } from '../../../../engines/native/clusterState.ts';
-import { repositoryIdentity } from '../../../../repository/identity.ts';
-import { objectKey } from '../../../../repository/native/data/format.ts';
-import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
-import { TaskPool } from '../../../../system/concurrency.ts';
-import { observeReconfigure } from '../../../reconfigure/index.ts';
-import { assertRestoreFits, planRestore } from './apply.ts';
-import { namesDigest, readSound } from './objects.ts';
-import type { RestorePlan, RestoreState, SegmentInNeed } from './plan.ts';
+import type { DataObject } from '../../../core/archive.ts';
+import { coverageOf, holds, type Span, within, without } from '../../../core/archive.ts';
+import { digestOf } from '../../../core/canonical.ts';
+import type { Chain, Entry, Segment } from '../../../core/chain.ts';
+import { largest, sumBy } from '../../../core/compare.ts';
+import { ignorePortError } from '../../../core/errors.ts';
+import { findLoglet, findVerdict, type LogState } from '../../../core/findings/clusterState.ts';
+import { endedSegments } from '../../../core/findings/redundancy.ts';
+import type { LogId, LogletId, Position } from '../../../core/ids.ts';
+import { liveCopies } from '../../../core/reconstruct/candidates.ts';
+import { uncoveredInAnyStripe } from '../../../core/reconstruct/segments.ts';
+import type { RestoredSegment } from '../../../core/restoredSegment.ts';
+import { objectKey } from '../../../repository/native/data/format.ts';
+import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import type { Reporter } from '../../../system/ports.ts';
+
+/**
+ * A segment that the servers cannot supply completely, and the parts that the repository holds. It is plain
+ * data.
+ */
+export interface SegmentInNeed
+  extends Pick<
+    RestoredSegment,
+    'place' | 'missing' | 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'silent'
+  > {
+  readonly segment: Segment;
+  /** The first position that should be readable: the start of the segment, or the trim point. */
+  readonly from: Position;
+  /** The first position at which intact objects hold different entries. */
+  readonly differs?: Position;
+  /** For the last loglet, the highest local tail among the reachable servers. */
+  readonly reached?: Position;
+}
+
+type RegisteredLog = LogState & { readonly register: Chain };
 
 /**
  * Finds the loglets whose end is final. Either the servers show that now, or a manifest does, since a
  * manifest is written only after the end was seen to be final. Every loglet before a final one is final too.
  */
-async function finalLoglets(
-  archive: LogArchive,
-  { logId, segments }: Chain,
-  ended: ReturnType<typeof endedSegments>,
-): Promise<Set<LogletId>> {
-  const seen = new Set(ended.map(({ info }) => info.logletId));
+export async function findFinalLoglets(archive: LogArchive, log: RegisteredLog): Promise<Set<LogletId>> {
+  const { logId, segments } = log.register;
+  const seen = new Set(endedSegments(log, log.register).map(({ info }) => info.logletId));
   const manifests = await archive.segments(logId);
   const last = segments.findLastIndex(
     ({ logletId, end }) =>
@@ -43,65 +50,29 @@ async function finalLoglets(
   return new Set(segments.slice(0, last + 1).map(({ logletId }) => logletId));
 }
 
-/** Observes the log, its servers and the repository, and plans the restore. Changes nothing. */
-export async function observeAndPlan(
-  { cluster, archive }: DataBackupDeps,
-  logId: LogId,
-  acceptLoss: ReadonlySet<LogId>,
-): Promise<RestorePlan> {
-  const register = await requireRegister(cluster, logId);
-  const state = deriveState(await observeCluster(cluster));
-  const findings = runChecks(state).filter((one) => one.logId === undefined || one.logId === logId);
-  const log = state.logs.find((one) => one.logId === logId);
-  if (log === undefined) throw refusal('E_UNKNOWN_LOG', { message: `There is no log ${logId}.` });
-  const repositoryId = await repositoryIdentity(archive.repository);
-  if (repositoryId === undefined)
-    throw refusal('E_CONFIG', {
-      message: `${archive.repository.url} was never used as a repository, and is empty.`,
-      hint: 'Check the address of the repository.',
-    });
-  const plan = planRestore({
-    cluster: { id: cluster.clusterId, name: cluster.name },
-    state: await observeRestore({ archive, cluster, repositoryId }, { ...log, register }),
-    final: await finalLoglets(archive, register, endedSegments(log, register)),
-    barred: barred(state, findings),
-    acceptLoss,
-  });
-  if (plan.decision === 'apply') assertRestoreFits(plan, register, state.observation.registerLimit);
-  return plan;
-}
-
 /**
  * Trusts the servers' reports of their copies, but checks every byte in the repository, because the verdict
  * depends on it. Changes nothing.
  */
-async function observeRestore(
-  deps: { readonly archive: LogArchive; readonly cluster: Cluster; readonly repositoryId: string },
-  log: LogState & { readonly register: Chain },
-): Promise<RestoreState> {
-  const { archive, cluster, repositoryId } = deps;
-  const { reporter } = cluster;
-  const { register: chain, logId } = log;
+export async function findSegmentsInNeed(
+  archive: LogArchive,
+  log: RegisteredLog,
+  reporter: Reporter,
+): Promise<SegmentInNeed[]> {
   const segments: SegmentInNeed[] = [];
   for (const need of listNeeds(log)) {
     const stage = reporter.stage(`reading segment ${need.segment.index} from the repository`);
-    const held = await readHeld(archive, logId, need, (bytes) => stage.update(`${bytes} bytes`));
+    const held = await readHeld(archive, log.logId, need, (bytes) => stage.update(`${bytes} bytes`));
     stage.done(`${held.objects} objects, ${held.bytes} bytes`);
     segments.push({ ...need, ...held });
   }
-  const endsLast = segments.some(({ place }) => place === 'last');
-  const noPlace = endsLast
-    ? (await observeReconfigure(cluster, logId, {}, { isEndDecided: true })).problem
-    : undefined;
-  const repository = { url: archive.repository.url, repositoryId };
-  const isSigned = archive.repository.signed !== undefined;
-  return { chain, repository, isSigned, segments, ...(noPlace !== undefined && { noPlace }) };
+  return segments;
 }
 
-type Found = Pick<SegmentInNeed, 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'differs'>;
-type Need = Omit<SegmentInNeed, keyof Found>;
+type Holdings = Pick<SegmentInNeed, 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'differs'>;
+type Need = Omit<SegmentInNeed, keyof Holdings>;
 
-function listNeeds(log: LogState & { readonly register: Chain }): Need[] {
+function listNeeds(log: RegisteredLog): Need[] {
   const { register, rebuilt } = log;
   return register.segments.flatMap((segment): Need[] => {
     const from = segment.start > register.trimPoint ? segment.start : register.trimPoint;
@@ -144,7 +115,7 @@ async function readHeld(
   logId: LogId,
   { segment, from }: Need,
   progress: (bytes: number) => void,
-): Promise<Found> {
+): Promise<Holdings> {
   const { logletId, end = MAX_POSITION } = segment;
   const wanted = { from, to: end };
   const checked = await soundObjects(archive, { logId, logletId, wanted }, progress);
@@ -213,4 +184,19 @@ async function whereTheyDiffer(
     }
   }
   return undefined;
+}
+
+/** A digest that identifies these objects and their order. */
+export function namesDigest(objects: readonly DataObject[]): string {
+  return digestOf(objects.map(({ sha256 }) => sha256));
+}
+
+/**
+ * Reads the entries of an object. Returns `undefined` if the object is missing or does not match its digest.
+ */
+export async function readSound(
+  archive: LogArchive,
+  { logId, logletId, object }: { logId: LogId; logletId: LogletId; object: DataObject },
+): Promise<readonly Entry[] | undefined> {
+  return await ignorePortError(() => archive.readObject(logId, logletId, object), 'corrupt', 'notFound');
 }
