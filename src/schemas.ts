@@ -5,9 +5,17 @@ import { configJsonSchema } from './config/schema.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { usageError } from './core/errors.ts';
 import { placeResultSchema } from './core/placement/members.ts';
+import { verificationSchema } from './core/verification.ts';
+import {
+  backupsDiffResultSchema,
+  backupsListResultSchema,
+  backupsPruneResultSchema,
+  backupsShowResultSchema,
+  backupsVerifyResultSchema,
+} from './engines/backupReports.ts';
 import { followEventSchema } from './engines/follow/status.ts';
 import { testRestoreResultSchema } from './engines/native/restore/testSnapshots.ts';
-import { backupsVerifyResultSchema } from './engines/native/verifyBackups.ts';
+import { ackedResultSchema } from './engines/native/verifyAcked.ts';
 import { logTailSchema } from './engines/restate/observe/tails.ts';
 import {
   guideSchema,
@@ -34,12 +42,6 @@ import { admitResultSchema } from './verbs/admit/plan.ts';
 import type { App } from './verbs/app.ts';
 import { assessmentSchema } from './verbs/assess/result.ts';
 import { backupResultSchema } from './verbs/backup/results.ts';
-import {
-  backupsDiffResultSchema,
-  backupsListResultSchema,
-  backupsPruneResultSchema,
-  backupsShowResultSchema,
-} from './verbs/backups/results.ts';
 import { pointTestedSchema } from './verbs/backups/testPoint.ts';
 import { restateTestedSchema } from './verbs/backups/testRestate.ts';
 import { doctorResultSchema } from './verbs/doctor/result.ts';
@@ -86,7 +88,6 @@ import { severalLogsResultDocumentSchema } from './verbs/savedPlans.ts';
 import { sealResultSchema } from './verbs/seal/native/plan.ts';
 import { endLogPlanSchema } from './verbs/seal/restate/plan.ts';
 import { promoteResultSchema, standbyEventSchema, standbyStatusSchema } from './verbs/standby/schema.ts';
-import { ackedResultSchema, verificationSchema } from './verbs/verify/result.ts';
 
 /** `rebuild-metastore` and `force-new-cluster` of a Restate cluster. */
 const registersResultSchema = plannedResult(registersPlanSchema.shape, {

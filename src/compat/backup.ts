@@ -1,7 +1,7 @@
+import type { BackupsListResult } from '../engines/backupReports.ts';
 import type { FollowEvent } from '../engines/follow/status.ts';
 import type { App } from '../verbs/app.ts';
 import type { BackupResult } from '../verbs/backup/results.ts';
-import type { BackupsListResult } from '../verbs/backups/results.ts';
 import { ignoreFlags } from './ignoredFlags.ts';
 import { mapDocuments, type Wrapper } from './wrapper.ts';
 

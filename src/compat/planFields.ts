@@ -1,4 +1,5 @@
-import type { LogPlan, RebuildPlan } from '../verbs/rebuild-metastore/native/schema.ts';
+import type { LogPlan } from '../core/reconstruct/rebuild.ts';
+import type { RebuildPlan } from '../verbs/rebuild-metastore/native/schema.ts';
 import type { AnyPlan } from '../verbs/savedPlans.ts';
 import { withDocuments } from './wrapper.ts';
 

@@ -6,9 +6,9 @@ import {
   positionSchema,
   serverIdSchema,
 } from '../core/codec/common.ts';
+import { backupsListResultSchema } from '../engines/backupReports.ts';
 import { registersBackupSchema } from '../engines/restate/backup/registerSets.ts';
 import { drillResultSchema } from '../lab/drill/result.ts';
-import { backupsListResultSchema } from '../verbs/backups/results.ts';
 
 /**
  * Describes what the wrappers in this folder add to `--json`, so that `vlog-dr schema` still matches the

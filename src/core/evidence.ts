@@ -3,7 +3,7 @@ import type { Chain } from './chain.ts';
 import type { Frozen } from './codec/common.ts';
 import type { Location } from './durability.ts';
 import type { Generation } from './generation.ts';
-import type { ClusterId, LogId, LogletId, Position, ServerId, StoreId } from './ids.ts';
+import type { ClusterId, Interval, LogId, LogletId, Position, ServerId, StoreId } from './ids.ts';
 import type { StoreKind } from './logletKinds.ts';
 import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from './logletState.ts';
 import type { RegisterLimit } from './registerSize.ts';
@@ -146,12 +146,6 @@ export interface Copy {
   /** The store is retired. It reports what it holds, but serves no entries and performs no operations. */
   readonly retired?: true;
   readonly state: LogletState;
-}
-
-/** A half-open interval of positions. `to` is absent if the end is unknown. */
-export interface Interval {
-  readonly from: bigint;
-  readonly to?: bigint;
 }
 
 export function isWithin(intervals: readonly Interval[], position: Position): boolean {

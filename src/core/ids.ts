@@ -29,3 +29,9 @@ export const serverId = (text: string): ServerId => text as ServerId;
 export const storeId = (text: string): StoreId => text as StoreId;
 export const recoveryId = (text: string): RecoveryId => text as RecoveryId;
 export const incarnation = (text: string): Incarnation => text as Incarnation;
+
+/** A half-open interval of positions. `to` is absent if the end is unknown. */
+export interface Interval {
+  readonly from: bigint;
+  readonly to?: bigint;
+}

@@ -1,4 +1,5 @@
 import type { NextCommand } from './commandLine.ts';
+import type { Interval } from './ids.ts';
 
 /** Formats a duration with a precision that suits its size: `12 ms`, `1.2 s`, `3 min 20 s`, `2 h 5 min`. */
 export function durationText(ms: number): string {
@@ -78,4 +79,31 @@ export function plural(count: number | bigint, noun: string): string {
 function pluralOf(noun: string): string {
   if (/[^aeiou]y$/.test(noun)) return `${noun.slice(0, -1)}ies`;
   return /(s|x|ch|sh)$/.test(noun) ? `${noun}es` : `${noun}s`;
+}
+
+/** `s1, s2, s3`; `nobody` for none. */
+export function names(servers: readonly string[]): string {
+  return servers.length === 0 ? 'none' : servers.join(', ');
+}
+
+/** `s1+s2, or s3`: any one of these sets would do. */
+export function anyOfText(sets: readonly (readonly string[])[]): string {
+  return sets.map((set) => set.join('+')).join(', or ');
+}
+
+/**
+ * `100 to 120`, with an inclusive start and an exclusive end as everywhere, or `from 120 on` if the end is
+ * unknown.
+ */
+export function interval({ from, to }: Interval): string {
+  return to === undefined ? `from ${from} on` : `${from} to ${to}`;
+}
+
+export function intervals(all: readonly Interval[]): string {
+  return all.map(interval).join('; ');
+}
+
+/** Like `intervals`, but separated by commas for use within a sentence. */
+export function ranges(all: readonly Interval[]): string {
+  return all.map(interval).join(', ');
 }

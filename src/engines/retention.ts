@@ -1,10 +1,12 @@
 import { omitUndefined } from '../core/compare.ts';
+import { attempt, isPortError } from '../core/errors.ts';
 import type { Repository } from '../repository/repository.ts';
 import { listAncestry } from '../repository/restate/bases/branches.ts';
 import { listRetainedBranches } from '../repository/restate/records/pruneBranches.ts';
 import { RecordArchive } from '../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../repository/restate/registerSets.ts';
 import { RestorePoints } from '../repository/restorePoints.ts';
+import type { StoredRetention } from '../repository/retentionPolicy.ts';
 import {
   isFingerprint,
   type RetentionPolicy,
@@ -189,4 +191,71 @@ const UNITS = [
 export function formatDuration(ms: number): string {
   const [unit, unitMs] = UNITS.find(([, length]) => ms % length === 0) ?? ['s', 1_000];
   return `${ms / unitMs}${unit}`;
+}
+
+const SNAPSHOTS_KEPT = 100;
+
+export interface PruneOptions {
+  readonly keep?: number | undefined;
+  readonly keepMs?: number | undefined;
+}
+
+/** The snapshots, or Restate's register sets, that a prune keeps. One is kept if either rule keeps it. */
+export interface PruneRetention {
+  readonly keep: number;
+  readonly keepMs: number;
+  /** The options that the operator gave, if any. */
+  readonly asked?: PruneOptions;
+  /** Why nothing may be deleted. */
+  readonly skipped?: string;
+  /** Stores the options, so that a later prune without options deletes no more than this one. */
+  store(): Promise<void>;
+}
+
+export async function readStoredRetention(repository: Repository, cluster: string): Promise<StoredRetention> {
+  return await readRetention(repository, await listRetentionOwners(repository, cluster));
+}
+
+/**
+ * Explicit options decide alone. Without any, the longest of the default and the stored retentions applies.
+ */
+export async function choosePruneRetention(
+  reporter: Pick<Reporter, 'warn'>,
+  repository: Repository,
+  cluster: string,
+  { keep, keepMs }: PruneOptions,
+): Promise<PruneRetention> {
+  const owners = await listRetentionOwners(repository, cluster);
+  const { policy, damage } = await readRetention(repository, owners);
+  if (keep === undefined && keepMs === undefined)
+    return {
+      keep: Math.max(SNAPSHOTS_KEPT, policy.keepSnapshots ?? 0),
+      keepMs: Math.max(policy.keepSnapshotsForMs ?? 0, policy.keepPointsForMs ?? 0),
+      ...(damage && {
+        skipped:
+          `The stored retention ${damage.key} is damaged. ` +
+          'Pass --keep or --older-than to prune without it.',
+      }),
+      store: async () => {},
+    };
+  if ((keepMs ?? 0) < (policy.keepPointsForMs ?? 0))
+    reporter.warn(
+      `These options may delete backups that the follower's retention keeps (${describeRetention(policy)}).`,
+    );
+  return {
+    keep: keep ?? SNAPSHOTS_KEPT,
+    keepMs: keepMs ?? 0,
+    asked: { keep, keepMs },
+    store: async () => {
+      // Replacing a damaged policy would hide that the follower's retention is unknown.
+      if (damage !== undefined) return;
+      const asked = omitUndefined({ keepSnapshots: keep, keepSnapshotsForMs: keepMs });
+      const stored = await attempt(
+        () => updateRetention(repository, owners, (own) => ({ ...own, ...asked })),
+        'denied',
+      );
+      // An account that only prunes may lack the permission to write, or the signing key.
+      if (isPortError(stored)) reporter.warn(`The retention was not stored: ${stored.message}`);
+    },
+  };
 }

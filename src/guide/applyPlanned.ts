@@ -8,8 +8,8 @@ import {
   toArguments,
 } from '../core/consent.ts';
 import { DrError } from '../core/errors.ts';
+import { readConsent } from '../core/reconstruct/rebuild.ts';
 import { listOf } from '../core/text.ts';
-import { readConsent } from '../verbs/rebuild-metastore/native/consent.ts';
 import type { AnyPlan } from '../verbs/savedPlans.ts';
 import { findPlanUnderApproval, requireApproval } from './approval.ts';
 import { ask } from './ask.ts';

@@ -1,11 +1,9 @@
 import { z } from 'zod';
 import { digestOf } from '../core/canonical.ts';
 import { clusterIdSchema, type Frozen } from '../core/codec/common.ts';
-import { type Consents, isConsentFlag } from '../core/consent.ts';
+import { type Consents, consentFlagSchema } from '../core/consent.ts';
 import { evidenceOptionsSchema } from '../core/evidence.ts';
 import { stepReportSchema } from './runs/journal.ts';
-
-export const consentFlagSchema = z.string().refine(isConsentFlag, 'is not a known consent');
 
 /** The fields that all plans share. `kind` names the command that makes and applies the plan. */
 export const planHead = {

@@ -1,9 +1,8 @@
 import { consentFlags } from '../core/commandLine.ts';
-import type { Interval } from '../core/evidence.ts';
+import type { Interval } from '../core/ids.ts';
 import { logsText } from '../core/logNames.ts';
-import { listOf, momentText } from '../core/text.ts';
+import { listOf, momentText, ranges } from '../core/text.ts';
 import type { Decision } from './plan.ts';
-import { ranges } from './text.ts';
 
 /**
  * The lines that repeat a plan's verdict and loss above the confirmation prompt, because a long plan scrolls

@@ -2,11 +2,10 @@ import { consentFlags } from '../core/commandLine.ts';
 import { grouped } from '../core/compare.ts';
 import { missingFlags } from '../core/consent.ts';
 import { type Durability, describeDurability, type NodesetMember } from '../core/durability.ts';
-import type { Interval } from '../core/evidence.ts';
 import { capital, logsText } from '../core/logNames.ts';
 import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
 import { replicaGroups } from '../core/stripes.ts';
-import { listOf, momentText } from '../core/text.ts';
+import { anyOfText, listOf, momentText, names } from '../core/text.ts';
 import { decodeLogStep, describeBriefly } from './logSteps.ts';
 import type { Decision, PlanAction } from './plan.ts';
 
@@ -19,33 +18,6 @@ export function notJoined(nodes: readonly string[]): string[] {
 
 /** The label of each severity, shared by all output. */
 export const SEVERITY_WORD = { critical: 'CRITICAL', warning: 'WARN', info: 'INFO' } as const;
-
-/** `s1, s2, s3`; `nobody` for none. */
-export function names(servers: readonly string[]): string {
-  return servers.length === 0 ? 'none' : servers.join(', ');
-}
-
-/** `s1+s2, or s3`: any one of these sets would do. */
-export function anyOfText(sets: readonly (readonly string[])[]): string {
-  return sets.map((set) => set.join('+')).join(', or ');
-}
-
-/**
- * `100 to 120`, with an inclusive start and an exclusive end as everywhere, or `from 120 on` if the end is
- * unknown.
- */
-export function interval({ from, to }: Interval): string {
-  return to === undefined ? `from ${from} on` : `${from} to ${to}`;
-}
-
-export function intervals(all: readonly Interval[]): string {
-  return all.map(interval).join('; ');
-}
-
-/** Like `intervals`, but separated by commas for use within a sentence. */
-export function ranges(all: readonly Interval[]): string {
-  return all.map(interval).join(', ');
-}
 
 /** Registers in Restate's notation: `bifrost_config@4`. */
 export function versionsText(registers: Readonly<Record<string, number>>): string {

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { z } from 'zod';
+import { verificationSchema } from '../../src/core/verification.ts';
 import { assessmentSchema } from '../../src/verbs/assess/result.ts';
 import { repairResultSchema } from '../../src/verbs/repair/native/schema.ts';
-import { verificationSchema } from '../../src/verbs/verify/result.ts';
 import { CliSandbox } from '../support/cli.ts';
 
 type Printed<S extends z.ZodType> = z.input<S>;

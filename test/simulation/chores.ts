@@ -3,6 +3,7 @@ import type { LogId, ServerId } from '../../src/core/ids.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { observeCluster } from '../../src/engines/native/clusterState.ts';
 import { observe } from '../../src/engines/native/observe.ts';
+import { observeSeal } from '../../src/engines/native/observeSeal.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
 import { createJournal, type Journal, type JournalRecord } from '../../src/plans/runs/journal.ts';
 import { applyAdmit, observeAdmit, planAdmit } from '../../src/verbs/admit/apply.ts';
@@ -12,7 +13,6 @@ import { observeReconfigure, type RequestedChange } from '../../src/verbs/reconf
 import { applyRepair, planRepair } from '../../src/verbs/repair/native/apply.ts';
 import { applyRetire, observeRetire, planRetire } from '../../src/verbs/retire/apply.ts';
 import { applySeal, planSeal } from '../../src/verbs/seal/native/apply.ts';
-import { observeSeal } from '../../src/verbs/seal/native/observe.ts';
 import type { Rng } from './sim/rng.ts';
 import type { SimProcess } from './sim/simProcess.ts';
 import type { World } from './sim/world.ts';

@@ -2,15 +2,13 @@ import { toJson } from '../../src/core/codec/common.ts';
 import { DrError, isPortError, type PortError } from '../../src/core/errors.ts';
 import { type LogId, type LogletId, recoveryId } from '../../src/core/ids.ts';
 import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts';
+import type { LogResult } from '../../src/core/reconstruct/rebuild.ts';
 import { type ExtraEvidence, observe } from '../../src/engines/native/observe.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
 import { createJournal, type JournalRecord } from '../../src/plans/runs/journal.ts';
 import { applyRebuild, planRebuild } from '../../src/verbs/rebuild-metastore/native/apply.ts';
-import {
-  type LogResult,
-  planSchema,
-  type RebuildPlan,
-} from '../../src/verbs/rebuild-metastore/native/schema.ts';
+import type { RebuildPlan } from '../../src/verbs/rebuild-metastore/native/schema.ts';
+import { planSchema } from '../../src/verbs/rebuild-metastore/native/schema.ts';
 import type { SimProcess } from './sim/simProcess.ts';
 import type { World } from './sim/world.ts';
 import type { Caches } from './workload.ts';

@@ -1,11 +1,11 @@
 import { acceptedLogs } from '../../src/cli/options.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
+import { verify } from '../../src/engines/native/verify.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
 import type { Journal } from '../../src/plans/runs/journal.ts';
 import { logsThatNeed } from '../../src/plans/severalLogs/flow.ts';
 import { backupNow } from '../../src/verbs/backup/command.ts';
 import { applyDismiss, planDismiss } from '../../src/verbs/log/dismissal.ts';
-import { verify } from '../../src/verbs/verify/command.ts';
 import { admit, type Chore, chore, fence, reconfigure, repair, seal } from './chores.ts';
 import { type Recovery, recover } from './recovery.ts';
 import type { SimProcess } from './sim/simProcess.ts';

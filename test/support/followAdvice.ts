@@ -1,6 +1,8 @@
 import type { NextCommand } from '../../src/core/commandLine.ts';
 import { logletId, serverId } from '../../src/core/ids.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
+import { observeSeal } from '../../src/engines/native/observeSeal.ts';
+import { verify } from '../../src/engines/native/verify.ts';
 import { assess } from '../../src/verbs/assess/native/assess.ts';
 import { backupNow } from '../../src/verbs/backup/command.ts';
 import { applyDismiss, planDismiss } from '../../src/verbs/log/dismissal.ts';
@@ -9,8 +11,6 @@ import { observeReconfigure } from '../../src/verbs/reconfigure/observe.ts';
 import { applyRestore, observeAndPlan } from '../../src/verbs/restore/native/log/apply.ts';
 import { applyRetire, observeRetire, planRetire } from '../../src/verbs/retire/apply.ts';
 import { applySeal, planSeal } from '../../src/verbs/seal/native/apply.ts';
-import { observeSeal } from '../../src/verbs/seal/native/observe.ts';
-import { verify } from '../../src/verbs/verify/command.ts';
 import { LOG } from './cluster.ts';
 import { applied, planned } from './recovery.ts';
 import { admit, newJournal, repair } from './repairs.ts';

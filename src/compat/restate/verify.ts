@@ -3,11 +3,11 @@ import type { RegisterSet } from '../../core/registerSet.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { logletName } from '../../core/restate/loglets.ts';
 import { type ClusterNode, EPOCH_PREFIX, lastReplicated, type Segment } from '../../core/restate/values.ts';
+import type { Verification, VerifyProblem } from '../../core/verification.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import type { Verification, VerifyProblem } from '../../verbs/verify/result.ts';
 import { capture, type Wrapper } from '../wrapper.ts';
 
 const LOGS_AT_A_TIME = 16;

@@ -201,3 +201,5 @@ export function toBuffer(bytes: Uint8Array): Buffer {
 export function toDataView(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
+
+export const verdictSchema = z.enum(['proven', 'unproven', 'contradiction']);

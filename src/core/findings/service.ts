@@ -1,5 +1,4 @@
-import type { Interval } from '../evidence.ts';
-import type { Position } from '../ids.ts';
+import type { Interval, Position } from '../ids.ts';
 import { capital, logsText } from '../logNames.ts';
 import type { Loss } from '../reconstruct/loss.ts';
 import { joined } from '../reconstruct/segments.ts';

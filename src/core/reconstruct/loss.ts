@@ -1,7 +1,6 @@
 import type { AcceptedLoss } from '../chain.ts';
 import { ascending, largest, least } from '../compare.ts';
-import type { Interval } from '../evidence.ts';
-import type { Position } from '../ids.ts';
+import type { Interval, Position } from '../ids.ts';
 import { endAfterLoss } from '../tail.ts';
 import type { BeyondEnd } from './backedUp.ts';
 import type { Branching } from './branch.ts';

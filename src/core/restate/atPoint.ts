@@ -1,6 +1,6 @@
 import { type Span, within, without } from '../archive.ts';
 import { largest } from '../compare.ts';
-import type { Interval } from '../evidence.ts';
+import type { Interval } from '../ids.ts';
 import type { RegisterSet } from '../registerSet.ts';
 import { fMajority, makeLogletId, membersOf, showsExistence, splitLogletId } from './loglets.ts';
 import { rebuildEpochs, rebuildTable } from './rebuildPartitions.ts';

@@ -1,5 +1,5 @@
 import { ascending } from '../compare.ts';
-import type { Interval } from '../evidence.ts';
+import type { Interval } from '../ids.ts';
 import type { NodeIncarnation } from './evidence.ts';
 import { logletName, makeLogletId, splitLogletId } from './loglets.ts';
 import {

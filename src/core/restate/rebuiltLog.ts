@@ -1,6 +1,6 @@
 import { ascending, largest, smallest } from '../compare.ts';
-import { type Interval, isWithin } from '../evidence.ts';
-import type { Position, ServerId } from '../ids.ts';
+import { isWithin } from '../evidence.ts';
+import type { Interval, Position, ServerId } from '../ids.ts';
 import { containsCommitQuorum, isSealQuorum, type QuorumSystem, setsThatWouldSeal } from '../quorum.ts';
 import type { NodeIncarnation, ScatteredCopy } from './evidence.ts';
 import { membersOf, sealSystem, showsExistence, writeSystem } from './loglets.ts';

@@ -1,5 +1,5 @@
 import type { Span } from '../archive.ts';
-import type { Interval } from '../evidence.ts';
+import type { Interval } from '../ids.ts';
 import type { RegisterValue } from '../registerSet.ts';
 import type {
   PartitionAnswer,

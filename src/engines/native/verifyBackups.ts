@@ -1,4 +1,3 @@
-import { z } from 'zod';
 import { type Chain, type RegisterState, registerState, rewrittenSegments } from '../../core/chain.ts';
 import { attempt, isPortError } from '../../core/errors.ts';
 import { type Generation, sameGeneration } from '../../core/generation.ts';
@@ -6,85 +5,11 @@ import type { LogId, Position } from '../../core/ids.ts';
 import type { DataManifest } from '../../repository/native/data/format.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { LogDocument, SnapshotDocument, SnapshotRef } from '../../repository/native/snapshots/format.ts';
-
 import { Semaphore } from '../../system/concurrency.ts';
+import type { BackupsVerifyResult, HistoryProblem, LogVerdict } from '../backupReports.ts';
 import { type BackupDeps, formatId, mapLogs } from '../backups.ts';
-import { archiveReportSchema } from '../restate/archive/summary.ts';
-import { branchReportSchema } from '../restate/backup/branchReport.ts';
 
 import { neededByPoints } from '../restorePoints.ts';
-import { sourceReportSchema } from './sourceReport.ts';
-
-const historyProblemSchema = z.object({
-  kind: z.enum([
-    'damaged',
-    'linkBroken',
-    'hole',
-    'pastFence',
-    'openingMissing',
-    'rewritten',
-    'differs',
-    'data',
-  ]),
-  id: z.string(),
-  message: z.string(),
-});
-
-const archiveVerdictSchema = archiveReportSchema
-  .omit({ histories: true })
-  .extend({ registerSets: z.number() });
-
-/** How much `backups verify --data` read of a log's entries. */
-export const dataVerdictSchema = z.object({
-  manifests: z.number(),
-  objects: z.number(),
-  bytes: z.number(),
-});
-
-const clusterVerdictSchema = z.object({
-  ok: z.boolean(),
-  repository: z.string(),
-  logs: z.array(
-    z.object({
-      logId: z.string(),
-      snapshots: z.number(),
-      /** The number of versions that were no longer available when their snapshots were due. */
-      gaps: z.number(),
-      newest: z.string().nullable(),
-      /**
-       * How the newest snapshot compares with the register. It is `unknown` if the MetaStore is unreachable.
-       */
-      register: z.enum(['same', 'behind', 'lost', 'backwards', 'differs', 'unknown']),
-      problems: z.array(historyProblemSchema),
-      /** With `--data`. */
-      data: dataVerdictSchema.exactOptional(),
-    }),
-  ),
-});
-
-export const backupsVerifyResultSchema = clusterVerdictSchema.extend({
-  /** Native only: the clusters that this one was restored from, newest first. */
-  sources: z.array(sourceReportSchema.extend({ logs: clusterVerdictSchema.shape.logs })).exactOptional(),
-  /**
-   * Restate only; `logs` is then empty. `restorable` leaves out the moments that need a damaged or missing
-   * object.
-   */
-  restate: archiveVerdictSchema
-    .extend({
-      /**
-       * Oldest first. Outside this list, `restorable` describes the current branch, and the other fields all
-       * of them.
-       */
-      branches: z.array(archiveVerdictSchema.extend(branchReportSchema.shape)).exactOptional(),
-    })
-    .exactOptional(),
-});
-
-export type BackupsVerifyResult = z.output<typeof backupsVerifyResultSchema>;
-
-export type HistoryProblem = z.output<typeof historyProblemSchema>;
-
-export type LogVerdict = BackupsVerifyResult['logs'][number];
 
 /**
  * Reads every document in the repository, and checks the documents against each other and against the

@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { plural } from '../../core/text.ts';
 import { openLog } from '../../engines/connection.ts';
+import { type AckedEntry, parseAcked, verifyAcked } from '../../engines/native/verifyAcked.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
-import { type AckedEntry, parseAcked, verifyAcked } from '../../verbs/verify/acked.ts';
 import { paths } from '../sandbox/layout.ts';
 import { runLoad } from '../sandbox/load.ts';
 import { accessSandbox } from '../sandbox/members.ts';

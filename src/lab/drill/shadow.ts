@@ -3,11 +3,10 @@ import type { Chain, Segment } from '../../core/chain.ts';
 import { type Frozen, logIdSchema, serverIdSchema } from '../../core/codec/common.ts';
 import { type LogId, recoveryId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
-import { folded } from '../../core/text.ts';
+import { folded, names } from '../../core/text.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
-import { names } from '../../plans/text.ts';
 import { planRebuild } from '../../verbs/rebuild-metastore/native/apply.ts';
 import type { RebuildPlan } from '../../verbs/rebuild-metastore/native/schema.ts';
 

@@ -1,7 +1,6 @@
 import { without } from '../../core/archive.ts';
 import { largest } from '../../core/compare.ts';
-import type { Interval } from '../../core/evidence.ts';
-import type { Position } from '../../core/ids.ts';
+import type { Interval, Position } from '../../core/ids.ts';
 
 /**
  * What a part of a picture stands for, with the words that its legend uses. If two parts share a spot, the

@@ -5,8 +5,8 @@ import { compareGenerations, describeGeneration, FIRST_GENERATION } from '../../
 import type { ServerId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { type GenerationsSeen, generationsSeen, storesNamed, storesRetired } from '../../core/membership.ts';
+import { names } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { names } from '../../plans/text.ts';
 
 /** `admit SERVER`: a new or re-formatted store joins at the highest generation of the cluster. */
 export const admitPlanSchema = z.strictObject({

@@ -1,9 +1,9 @@
 import { CUT_OFF, NOT_EXAMINED } from '../../core/findings/lastLoglet.ts';
 import { isHosted, LOGLET_TRAITS } from '../../core/logletKinds.ts';
-import { folded, inflect, listOf, plural } from '../../core/text.ts';
+import { folded, inflect, intervals, listOf, names, plural } from '../../core/text.ts';
 import { type ChainFacts, chainPicture, type Picture } from '../../plans/picture/picture.ts';
 import { pictureText } from '../../plans/picture/text.ts';
-import { elideSegments, intervals, names } from '../../plans/text.ts';
+import { elideSegments } from '../../plans/text.ts';
 import type { AssessedLog, Assessment } from './result.ts';
 
 type Segment = AssessedLog['segments'][number];

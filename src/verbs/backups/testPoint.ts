@@ -10,13 +10,13 @@ import { durationText } from '../../core/text.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observePoint } from '../../engines/native/observePoint.ts';
+import { verify } from '../../engines/native/verify.ts';
 import { openPoints, requireNative } from '../../engines/restorePoints.ts';
 import { memoryJournal } from '../../plans/runs/journal.ts';
 import { pointTitle } from '../../plans/text.ts';
 import { type NativePoint, pointNameSchema } from '../../repository/restorePoint.ts';
 import type { RestorePoints } from '../../repository/restorePoints.ts';
 import { applyRestorePoint, planRestorePoint } from '../restore/index.ts';
-import { verify } from '../verify/index.ts';
 import { runCheck, type TestOutcome } from './testRecord.ts';
 
 /**

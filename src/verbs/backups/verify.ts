@@ -1,18 +1,26 @@
 import type { Cli, Clusters, Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
+import { sumBy } from '../../core/compare.ts';
+import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
+import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import { listOf } from '../../core/text.ts';
+import type { BackupsVerifyResult, LogVerdict } from '../../engines/backupReports.ts';
 import { backupDeps, dataDeps } from '../../engines/backups.ts';
+import type { RestateConnection } from '../../engines/connection.ts';
+import { findSources } from '../../engines/native/listBackups.ts';
+import { verifyBackups } from '../../engines/native/verifyBackups.ts';
+import type { VerifiedBranch } from '../../engines/restate/backup/branches.ts';
 import {
-  type BackupsVerifyResult,
-  type LogVerdict,
-  verifyBackups,
-} from '../../engines/native/verifyBackups.ts';
+  findBranches,
+  findCurrentBranch,
+  openBranches,
+  verifyBranch,
+} from '../../engines/restate/backup/branches.ts';
 import { byLogs, truncateLines } from '../../plans/text.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
-import { verifyRestate } from './restate.ts';
-import { findSources, sourcesText } from './sources.ts';
+import { archiveText, branchesText, sourcesText } from './text.ts';
 
 /** Labels for how the MetaStore compares with the newest snapshot. */
 const REGISTER = {
@@ -80,4 +88,35 @@ function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'ba
   const next = 'The MetaStore has lost data that the backups contain. Run `vlog-dr guide` to recover it.';
   const verdicts = rows.length > MOST_ROWS ? byLogs(together) : [app.out.table(head, rows)];
   return [...verdicts, ...truncateLines(problems), ...(needed ? [next] : [])].join('\n');
+}
+
+/**
+ * `backups verify` on Restate: checks the register sets, the restore points, the bases and the record
+ * archive.
+ */
+async function verifyRestate(
+  app: Cli,
+  connection: RestateConnection,
+  options: Options<'backups verify'>,
+): Promise<ExitCode> {
+  if (options.texts('log').length > 0)
+    throw usageError('On Restate, all logs are verified together. Omit --log.');
+  const deps = openBranches(connection);
+  const { backups } = deps;
+  const branches: VerifiedBranch[] = [];
+  for (const branch of await findBranches(deps, await findCurrentBranch(deps)))
+    branches.push(await verifyBranch(backups, branch, options.flag('data')));
+  const registerSets = sumBy(branches, (branch) => branch.registerSets);
+  const problems = branches.flatMap((branch) => branch.problems);
+  const current = branches.find(({ state }) => state === 'current');
+  const restate = { registerSets, restorable: current?.restorable ?? [], problems, branches };
+  const ok = (current?.registerSets ?? 0) > 0 && problems.length === 0;
+  const result: BackupsVerifyResult = { ok, repository: backups.repository.url, logs: [], restate };
+  const depth = !options.flag('data') && 'Snapshots and records were listed, not read. --data reads them.';
+  const describe = (branch: VerifiedBranch): string[] => [
+    `${branch.registerSets} register sets, ${branch.problems.length} problems`,
+    ...archiveText({ ...branch, checkedAt: app.clock.now() }, branch.state),
+  ];
+  app.out.result(result, () => listOf(...branchesText(branches, describe), depth).join('\n'));
+  return ok ? EXIT.done : EXIT.attention;
 }

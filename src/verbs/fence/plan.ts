@@ -20,9 +20,9 @@ import {
 import type { LogletState } from '../../core/logletState.ts';
 import { generationsSeen, storesNamed, storesRetired } from '../../core/membership.ts';
 import { exportCommand } from '../../core/reconstruct/holdings.ts';
-import { listOf } from '../../core/text.ts';
+import { interval, listOf, names } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { endingText, interval, names, titleOf } from '../../plans/text.ts';
+import { endingText, titleOf } from '../../plans/text.ts';
 
 /**
  * `fence`: moves returning servers to the current generation, and quarantines their loglets that are not in

@@ -7,10 +7,12 @@ import type { ChainEvidence } from '../../core/evidence.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { fatalText } from '../../core/placement/text.ts';
-import { inflect, plural } from '../../core/text.ts';
+import type { LogResult } from '../../core/reconstruct/rebuild.ts';
+import { inflect, names, plural } from '../../core/text.ts';
 import type { MetaStoreAdmin, StartedMember } from '../../engines/metastore/admin.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../../engines/native/observe.ts';
+import { proveRegisters } from '../../engines/native/rebuild.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { type Applied, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import { listPlaced } from '../../plans/newMetaStore/plan.ts';
@@ -26,18 +28,16 @@ import {
 import type { Draft } from '../../plans/plan.ts';
 import { recapRebuild } from '../../plans/recap.ts';
 import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../plans/steps.ts';
-import { endingText, names, titleOf } from '../../plans/text.ts';
+import { endingText, titleOf } from '../../plans/text.ts';
 import {
   applyRebuild,
   exitOfRebuild,
   planRebuild,
-  proveRegisters,
   rebuildLines,
   rebuildSteps,
   refuseUnlessApplicable,
   resultLines,
 } from '../rebuild-metastore/index.ts';
-import type { LogResult } from '../rebuild-metastore/native/schema.ts';
 import { draftForceNewCluster, type ForceNewClusterInput, identifyRegisters } from './plan.ts';
 import { type ForceNewClusterPlan, healthSchema, logResultsSchema, survivorChainsSchema } from './schema.ts';
 

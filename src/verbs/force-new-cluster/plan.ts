@@ -19,8 +19,7 @@ import {
 } from '../../plans/newMetaStore/plan.ts';
 import type { Placement } from '../../plans/newMetaStore/schema.ts';
 import type { Draft } from '../../plans/plan.ts';
-import type { PlanInput } from '../rebuild-metastore/index.ts';
-import type { RebuildPlan } from '../rebuild-metastore/native/schema.ts';
+import type { PlanInput, RebuildPlan } from '../rebuild-metastore/index.ts';
 import type { Remains } from './observe.ts';
 import type { ForceNewClusterPlan, PlannedSurvivor } from './schema.ts';
 

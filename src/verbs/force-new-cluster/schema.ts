@@ -2,10 +2,11 @@ import { z } from 'zod';
 import { type Frozen, logIdSchema, versionSchema } from '../../core/codec/common.ts';
 import { chainIdentitySchema, chainSchema } from '../../core/codec/shapes.ts';
 import { memberPlacementSchema } from '../../core/placement/members.ts';
+import { logResultSchema } from '../../core/reconstruct/rebuild.ts';
 import { startedMemberSchema } from '../../engines/metastore/admin.ts';
 import { placementShape, plannedMemberSchema, survivorShape } from '../../plans/newMetaStore/schema.ts';
 import { planHead, plannedResult } from '../../plans/plan.ts';
-import { logResultSchema, planSchema, rebuildResultSchema } from '../rebuild-metastore/native/schema.ts';
+import { planSchema, rebuildResultSchema } from '../rebuild-metastore/native/schema.ts';
 
 const survivorSchema = z.strictObject({
   ...survivorShape,

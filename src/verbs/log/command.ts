@@ -10,7 +10,7 @@ import { usageError } from '../../core/errors.ts';
 import { logletId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import { appendCommand } from '../../core/reconstruct/holdings.ts';
-import { listOf, plural } from '../../core/text.ts';
+import { intervals, listOf, plural } from '../../core/text.ts';
 import { openLog } from '../../engines/connection.ts';
 import { newLogIn } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
@@ -18,7 +18,7 @@ import { openExport, type Written } from '../../engines/native/heldEntries.ts';
 import { assertOneCluster } from '../../engines/native/liveness.ts';
 import { type Unread, unreadText } from '../../log/client/checkTail.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { holdingText, intervals } from '../../plans/text.ts';
+import { holdingText } from '../../plans/text.ts';
 import { appendAll, exportedEntries, splitLines, untilInterrupted } from './appendLines.ts';
 import { dismissKind, planDismiss } from './dismissal.ts';
 

@@ -1,13 +1,8 @@
 export { consentFrom } from './command.ts';
-export {
-  applyRebuild,
-  exitOfRebuild,
-  planRebuild,
-  proveRegisters,
-  rebuildSteps,
-} from './native/apply.ts';
+export { applyRebuild, planRebuild, rebuildSteps } from './native/apply.ts';
 export { isRebuildNeeded, type PlanInput } from './native/plan.ts';
-export { refuseUnlessApplicable } from './native/refusals.ts';
+export { exitOfRebuild, refuseUnlessApplicable } from './native/refusals.ts';
+export type { RebuildPlan } from './native/schema.ts';
 export { rebuildLines, resultLines } from './native/text.ts';
 export { checkInvocations } from './restate/application.ts';
 export { describeApplication, needsAttention } from './restate/applicationText.ts';

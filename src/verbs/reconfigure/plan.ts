@@ -16,9 +16,9 @@ import { isHosted } from '../../core/logletKinds.ts';
 import { byName } from '../../core/logNames.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
 import { replicaGroups } from '../../core/stripes.ts';
-import { listOf } from '../../core/text.ts';
+import { anyOfText, listOf, names } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { anyOfText, endingText, names, settleText, titleOf } from '../../plans/text.ts';
+import { endingText, settleText, titleOf } from '../../plans/text.ts';
 import type { ReconfigureState } from './observe.ts';
 import { type Placement, placementSchema, placementText, toPlacement } from './placement.ts';
 

@@ -4,10 +4,10 @@ import { refusal } from '../../core/errors.ts';
 import { dataDeps, requireBackups } from '../../engines/backups.ts';
 import type { AnyConnection, RestateConnection } from '../../engines/connection.ts';
 import { extendLocks } from '../../engines/locks.ts';
+import { createNativePoint } from '../../engines/native/createPoint.ts';
 import { prepareDataBackup } from '../../engines/native/repairData.ts';
 import { openPoints, ownClusterKey } from '../../engines/restorePoints.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
-import { createNativePoint } from './native/create.ts';
 import { createRestatePoint } from './restate/create.ts';
 import type { PointCreated } from './results.ts';
 

@@ -4,7 +4,7 @@ import { DrError, refusal } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
-import { listOf } from '../../core/text.ts';
+import { intervals, listOf } from '../../core/text.ts';
 import { type Cluster, logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { assertNotAlive } from '../../engines/native/liveness.ts';
@@ -15,7 +15,7 @@ import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow
 import { encodeLogStep } from '../../plans/logSteps.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { applier, checkStep, type Procedure, planner, type Step } from '../../plans/steps.ts';
-import { endingText, intervals, titleOf } from '../../plans/text.ts';
+import { endingText, titleOf } from '../../plans/text.ts';
 import { draftRetire, losesMore, type RetireConsent, type RetirePlan, type RetirePlanInput } from './plan.ts';
 
 /**

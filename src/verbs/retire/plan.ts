@@ -28,9 +28,8 @@ import {
   separateStripes,
   storedStripes,
 } from '../../core/stripes.ts';
-import { listOf } from '../../core/text.ts';
+import { anyOfText, listOf, ranges } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { anyOfText, ranges } from '../../plans/text.ts';
 
 /** `retire SERVER`: takes a server out of service, so that later verdicts stay provable. */
 export const retirePlanSchema = z.strictObject({

@@ -8,6 +8,8 @@ import type { DigestRange } from '../../core/restate/evidence.ts';
 import { logletName, membersOf, writeSystem } from '../../core/restate/loglets.ts';
 import type { ClusterNode, Segment } from '../../core/restate/values.ts';
 import { EPOCH_PREFIX, lastReplicated, toServerId } from '../../core/restate/values.ts';
+import type { Verification, VerifyProblem } from '../../core/verification.ts';
+import { decideVerdict, heaviestFirst, problemsIn } from '../../core/verification.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';
@@ -16,8 +18,6 @@ import { extendLike } from '../../engines/restate/registers/extend.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { assessRestate } from '../assess/index.ts';
 import type { Assessment } from '../assess/result.ts';
-import type { Verification, VerifyProblem } from './result.ts';
-import { decideVerdict, heaviestFirst, problemsIn } from './result.ts';
 
 export interface RestateVerifyRequest extends RestateContext {
   /** Adds a new segment to every log, which is the only way to prove that this is possible. */

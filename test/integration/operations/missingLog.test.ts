@@ -3,7 +3,7 @@ import { EXIT } from '../../../src/core/errorCatalogue.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { applyAdmit, observeAdmit, planAdmit } from '../../../src/verbs/admit/apply.ts';
-import { exitOfRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
+import { exitOfRebuild } from '../../../src/verbs/rebuild-metastore/native/refusals.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { applyReconfigure, planReconfigure } from '../../../src/verbs/reconfigure/apply.ts';
 import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';

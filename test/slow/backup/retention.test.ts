@@ -1,8 +1,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import type { BackupsPruneResult } from '../../../src/engines/backupReports.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
-import type { BackupsPruneResult } from '../../../src/verbs/backups/results.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { DataFollowerProcess } from '../../support/restate/dataFollower.ts';
 import { keysWith } from '../../support/restateRecords.ts';

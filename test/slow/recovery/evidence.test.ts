@@ -1,7 +1,8 @@
 import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { LogPlan, RebuildPlan } from '../../../src/verbs/rebuild-metastore/native/schema.ts';
+import type { LogPlan } from '../../../src/core/reconstruct/rebuild.ts';
+import type { RebuildPlan } from '../../../src/verbs/rebuild-metastore/native/schema.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { OldMetaStore } from '../../support/oldMetaStore.ts';
 

@@ -17,6 +17,7 @@ import { serverId } from '../../../src/core/ids.ts';
 import { observeCluster } from '../../../src/engines/native/clusterState.ts';
 import { readInventory } from '../../../src/engines/native/inventories.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
+import { parseAcked } from '../../../src/engines/native/verifyAcked.ts';
 import { playbookCommands } from '../../../src/guide/library.ts';
 import { parseAnswers, parsePlaybook } from '../../../src/guide/parse.ts';
 import {
@@ -46,8 +47,8 @@ import { planFence } from '../../../src/verbs/fence/apply.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { planRepair } from '../../../src/verbs/repair/native/apply.ts';
 import { observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
-import { type AnyPlan, decodePlanFile } from '../../../src/verbs/savedPlans.ts';
-import { parseAcked } from '../../../src/verbs/verify/acked.ts';
+import type { AnyPlan } from '../../../src/verbs/savedPlans.ts';
+import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../cluster.ts';
 import { MemoryMetaStore } from '../memory/metaStore.ts';
 import { operationsOn, planned } from '../recovery.ts';

@@ -3,6 +3,7 @@ import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
+import { observeSeal } from '../../../src/engines/native/observeSeal.ts';
 import { encodePlanFile } from '../../../src/plans/file.ts';
 import { planAdmit } from '../../../src/verbs/admit/apply.ts';
 import { planFence } from '../../../src/verbs/fence/apply.ts';
@@ -12,7 +13,6 @@ import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { planRetire } from '../../../src/verbs/retire/apply.ts';
 import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { planSeal } from '../../../src/verbs/seal/native/apply.ts';
-import { observeSeal } from '../../../src/verbs/seal/native/observe.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn, planned } from '../../support/recovery.ts';
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { decodeConsent, encodeConsent, toArguments } from '../../../src/core/consent.ts';
+import { consentFlagSchema, decodeConsent, encodeConsent, toArguments } from '../../../src/core/consent.ts';
 import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { decodeSavedPlan, encodePlanFile } from '../../../src/plans/file.ts';
-import { consentFlagSchema, planHead, withPlanId } from '../../../src/plans/plan.ts';
+import { planHead, withPlanId } from '../../../src/plans/plan.ts';
 import { isGiven } from '../../../src/verbs/rebuild-metastore/restate/consent.ts';
 
 test.each([

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { type Chain, chainDigest, trimChain } from '../../../src/core/chain.ts';
 import { logId, recoveryId } from '../../../src/core/ids.ts';
+import { applyPrune, planPruneBackups } from '../../../src/engines/native/prune.ts';
 import { verifyBackups } from '../../../src/engines/native/verifyBackups.ts';
 import { documentKey, logsPrefix, partsPrefix } from '../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
@@ -10,7 +11,6 @@ import { EncryptedRepository } from '../../../src/repository/signed/encryptedRep
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
 import { withMethods } from '../../../src/system/ports.ts';
-import { applyPrune, planPruneBackups } from '../../../src/verbs/backups/prune.ts';
 import { CLUSTER } from '../../support/chains.ts';
 import { longChain, longer } from '../../support/longChains.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
+import { verify } from '../../../src/engines/native/verify.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { assessText } from '../../../src/verbs/assess/text.ts';
-import { verify } from '../../../src/verbs/verify/command.ts';
 import { CLUSTER_ID, payloads, seenThrough, TestCluster } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
 import { followAdvice, openFindings } from '../../support/followAdvice.ts';

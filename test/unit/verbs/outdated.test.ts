@@ -5,9 +5,9 @@ import { FIRST_GENERATION, type Generation } from '../../../src/core/generation.
 import { recoveryId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { currentRegister } from '../../../src/engines/native/currentRegister.ts';
+import { observeSeal } from '../../../src/engines/native/observeSeal.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
-import { observeSeal } from '../../../src/verbs/seal/native/observe.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';

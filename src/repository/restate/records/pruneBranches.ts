@@ -172,3 +172,16 @@ export async function applyBranchesPrune({ branches }: BranchesPrune): Promise<s
   for (const { archive, plan } of branches) deleted.push(await applyArchivePrune(archive, plan));
   return deleted;
 }
+
+export function listPrunedKeys({ archive, plan }: BranchPrune): string[] {
+  const bases = new Bases(archive.repository, archive.fingerprint);
+  return [
+    ...plan.bases.map(({ key }) => key),
+    ...plan.orphans.map((digest) => bases.chunkKey(digest)),
+    ...plan.histories.flatMap(({ keys, isExpired, number }) => [
+      ...keys,
+      ...(isExpired ? [archive.keys(number).checkpoint(0)] : []),
+    ]),
+    ...plan.sets,
+  ];
+}

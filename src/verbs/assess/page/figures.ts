@@ -1,7 +1,6 @@
 import { grouped } from '../../../core/compare.ts';
-import { durationText } from '../../../core/text.ts';
+import { durationText, interval } from '../../../core/text.ts';
 import { fractionOf, MARKS, marksIn, type Part, type Picture } from '../../../plans/picture/picture.ts';
-import { interval } from '../../../plans/text.ts';
 import type { AssessedServer, Assessment } from '../result.ts';
 import { html, inline, type Markup, type Tone } from './markup.ts';
 

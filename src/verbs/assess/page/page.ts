@@ -1,6 +1,6 @@
 import { describeService } from '../../../core/findings/service.ts';
-import { durationText, inflect, momentText } from '../../../core/text.ts';
-import { intervals, names, versionsText } from '../../../plans/text.ts';
+import { durationText, inflect, intervals, momentText, names } from '../../../core/text.ts';
+import { versionsText } from '../../../plans/text.ts';
 import { logPicture, takingText } from '../logText.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
 import { chainFigure, overviewFigure } from './figures.ts';

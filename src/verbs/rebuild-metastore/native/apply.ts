@@ -1,33 +1,58 @@
-import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
-import { DrError, isPortError, messageOf, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
+import { lastSegment } from '../../../core/chain.ts';
+import { chainSchema } from '../../../core/codec/shapes.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
+import { DrError, messageOf, NOTHING_CHANGED } from '../../../core/errors.ts';
 import { describeGeneration, greatestGeneration } from '../../../core/generation.ts';
 import { type LogId, recoveryId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
-import type { Cluster } from '../../../engines/native/cluster.ts';
+import type { LogPlan, LogResult, RestoredLog, WrittenFile } from '../../../core/reconstruct/rebuild.ts';
+import { readConsent, writtenFileSchema } from '../../../core/reconstruct/rebuild.ts';
+import { plural } from '../../../core/text.ts';
+import { awaitsSnapshot, extendLog, releaseLog, snapshotChain } from '../../../engines/native/finish.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import { observe } from '../../../engines/native/observe.ts';
-import { askAll, describeReplies } from '../../../log/askAll.ts';
-import type { MetaStore } from '../../../log/metaStore.ts';
-import type { Applied, PlanKind } from '../../../plans/flow.ts';
+import {
+  assertCanContinue,
+  claimGeneration,
+  LOGS_REBUILT_AT_A_TIME,
+  proveRegisters,
+  raiseFence,
+  withBatchedReplies,
+} from '../../../engines/native/rebuild.ts';
+import type { RebuildInput } from '../../../engines/native/restoreRegister.ts';
+import {
+  completeActivation,
+  fenceRepository,
+  installChain,
+  sealOrphans,
+  sealOtherSide,
+  sealTip,
+  setAsideLoglets,
+  writeOtherSide,
+} from '../../../engines/native/restoreRegister.ts';
+import type { Applied, Applying, PlanKind } from '../../../plans/flow.ts';
+import { encodeLogStep } from '../../../plans/logSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { recapRebuild } from '../../../plans/recap.ts';
-import { checkStep, type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
-import { limitRequests } from '../../../repository/limited.ts';
-import { answerTogether } from '../../../system/answerTogether.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
-import { readConsent } from './consent.ts';
-import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
-import { outOfDate, refuseUnlessApplicable } from './refusals.ts';
-import { type ApplyInput, logSteps, otherSideStep } from './restoreLog.ts';
+import type { Step, Steps } from '../../../plans/steps.ts';
 import {
-  type LogPlan,
-  type LogResult,
-  planSchema,
-  type RebuildPlan,
-  type WrittenFile,
-  writtenFileSchema,
-} from './schema.ts';
+  checkStep,
+  forLog,
+  type Procedure,
+  planner,
+  runProcedure,
+  StepResult,
+  stepResult,
+} from '../../../plans/steps.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import type { PlanInput } from './plan.ts';
+import { draftRebuild, fingerprintOf } from './plan.ts';
+import { exitOfRebuild, outOfDate, refuseUnlessApplicable } from './refusals.ts';
+import type { RebuildPlan } from './schema.ts';
+import { extendedStepSchema, planSchema } from './schema.ts';
 import { nextAfterRebuild, nextForRebuild, rebuildText, restoredText } from './text.ts';
+
+export type ApplyInput = RebuildInput & Applying<RebuildPlan>;
 
 export const rebuildKind: PlanKind<RebuildPlan> = {
   recap: ({ logs }) => recapRebuild(logs),
@@ -48,39 +73,6 @@ export const rebuildKind: PlanKind<RebuildPlan> = {
     };
   },
 };
-
-/**
- * Concurrent logs share their requests to the LogServers and the MetaStore, so this number sets the size of
- * the batches. It also bounds how many logs are sealed without a register if the MetaStore fails during the
- * run.
- */
-const AT_A_TIME = 350;
-/**
- * The limit on concurrent requests to the repository. Unlike requests to the servers, they cannot be batched.
- */
-const REPOSITORY_REQUESTS = 32;
-
-/**
- * Checks that the registers are writable before anything is sealed. Otherwise, if the MetaStore were down,
- * the recovery would take a healthy log down. Each existing register is tested, because it may be damaged or
- * full. One test is enough for all missing registers; it uses the longest chain.
- */
-export async function proveRegisters({ logs }: RebuildPlan, into: MetaStore): Promise<void> {
-  const written = logs.filter(({ decision }) => decision === 'install');
-  const [missing] = written
-    .filter(({ registerBefore }) => registerBefore === null)
-    .sort((a, b) => b.segments.length - a.segments.length);
-  const proven = written.filter((log) => log.registerBefore !== null || log === missing);
-  await TaskPool.each(proven, AT_A_TIME, (log) => proveRegister(into, log));
-}
-
-async function proveRegister(into: MetaStore, { logId, registerBefore, chain }: LogPlan): Promise<void> {
-  await into.proveWritable(logId, chain).catch((error: unknown) => {
-    // `corrupt` is reported only after the register has accepted a write, so a damaged register is still
-    // writable.
-    if (registerBefore !== null || !isPortError(error, 'corrupt')) throw error;
-  });
-}
 
 /**
  * Applies a reviewed plan (protocol §5). The order matters:
@@ -140,7 +132,7 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
             reviewed.get(log.logId)?.renewed ? { ...log, renewed: true as const } : log,
           );
           results = await restoreEach(
-            { ...inStep(input), plan: fenced.value },
+            { ...withBatchedReplies(input), plan: fenced.value },
             marked,
             new Map(forks.map(({ log, file }) => [log.logId, file.value])),
           );
@@ -149,19 +141,6 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
     ],
     result: () => results,
   };
-}
-
-/** Keeps the logs in step, although the repository and the MetaStore answer only a few of them at a time. */
-function inStep(input: ApplyInput): ApplyInput {
-  const { cluster } = input;
-  const into = answerTogether(input.into, ['get', 'compareAndSet', 'proveWritable'], cluster.clock);
-  const snapshots = cluster.snapshots?.through((repository) =>
-    answerTogether(limitRequests(repository, REPOSITORY_REQUESTS), ['get', 'putIfAbsent'], cluster.clock),
-  );
-  // Chains are cached only if they are written to the cluster's own MetaStore, so the two must stay the same
-  // object.
-  const metaStore = input.into === cluster.metaStore ? into : cluster.metaStore;
-  return { ...input, into, cluster: { ...cluster, metaStore, ...(snapshots && { snapshots }) } };
 }
 
 export async function applyRebuild(input: ApplyInput): Promise<readonly LogResult[]> {
@@ -198,62 +177,6 @@ async function planAgain(
   });
 }
 
-/**
- * Idempotent. Without a repository there is nowhere to record the claim, but the pair of number and recovery
- * id still orders any two recoveries.
- */
-async function claimGeneration(cluster: Cluster, { generation, logs }: RebuildPlan): Promise<void> {
-  if (cluster.snapshots === undefined) return;
-  const claim = await cluster.snapshots.claimGeneration(generation).catch((error: unknown) => {
-    // The next rebuild would treat a repository without this generation's claim as an old copy, and could not
-    // use it to prove the logs that are left out now.
-    const left = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
-    if (left.length > 0)
-      throw refusal('E_REPOSITORY_UNAVAILABLE', {
-        message:
-          `Could not claim generation ${describeGeneration(generation)} in the repository ` +
-          `(${messageOf(error)}), which may be needed later to prove ${logsText(left)}.`,
-        cause: error,
-      });
-    cluster.reporter.warn(
-      `Could not claim generation ${describeGeneration(generation)} in the repository ` +
-        `(${String(error)}). Fencing the servers does not depend on the claim.`,
-    );
-    return { outcome: 'claimed' } as const;
-  });
-  if (claim.outcome === 'claimed') return;
-  throw refusal('E_PLAN_OUT_OF_DATE', {
-    message: `Another recovery (${claim.by}) has claimed generation ${generation.number}.`,
-  });
-}
-
-/**
- * Calls `adopt` on every server that answered during planning, and requires all of them to accept. A server
- * that refuses is held by another recovery, and one that has become unreachable could still be used by the
- * old control plane.
- */
-export async function raiseFence(cluster: Cluster, plan: RebuildPlan): Promise<void> {
-  const wanted = plan.servers.filter((server) => server.state === 'answered').map((server) => server.id);
-  const replies = await askAll(cluster.logServers, wanted, (server) => server.adopt(plan.generation));
-  const refused = replies.filter((reply) => reply.kind === 'no' && reply.refusal.code === 'staleGeneration');
-  if (refused.length > 0) {
-    throw new DrError('E_STALE_GENERATION', {
-      message:
-        `${describeReplies(refused)}: another recovery has taken over the cluster. Servers that accepted ` +
-        `generation ${describeGeneration(plan.generation)} keep it; no log and no register was changed.`,
-    });
-  }
-  const missing = replies.filter((reply) => reply.kind !== 'yes');
-  if (missing.length > 0) {
-    throw new DrError('E_UNREACHABLE', {
-      message:
-        `${describeReplies(missing)}: the plan depends on these servers, but they were not fenced. ` +
-        'No log and no register was changed; appends continue.',
-      hint: 'Plan again without them, or bring them back and resume.',
-    });
-  }
-}
-
 async function planBehindFence(input: ApplyInput): Promise<RebuildPlan> {
   const { plan } = input;
   const stood = greatestGeneration(plan.servers.flatMap(({ generation }) => generation ?? []));
@@ -281,7 +204,7 @@ async function restoreEach(
     try {
       return await runProcedure(logSteps(log, otherSides.get(log.logId)), input);
     } catch (error) {
-      await assertCanContinue(input, log, error);
+      await assertCanContinue(input.into, log, error);
       failures.push(error);
       const code = error instanceof DrError ? { code: error.code } : {};
       const { logId, verdict } = log;
@@ -289,7 +212,7 @@ async function restoreEach(
     }
   };
   try {
-    const results = await TaskPool.each(logs, AT_A_TIME, restore, (count) =>
+    const results = await TaskPool.each(logs, LOGS_REBUILT_AT_A_TIME, restore, (count) =>
       stage.update(`${count} of ${logs.length}`),
     );
     if (failures.length > 0 && failures.length === results.length) throw failures[0];
@@ -301,33 +224,122 @@ async function restoreEach(
   }
 }
 
-/**
- * Throws if the MetaStore is down or another recovery has raised its fence, because each further log would be
- * sealed and then get no register.
- */
-async function assertCanContinue({ into }: ApplyInput, log: LogPlan, error: unknown): Promise<void> {
-  const isOfLog = isPortError(error) || (error instanceof DrError && !OVERTAKEN.has(error.code));
-  if (!isOfLog) throw error;
-  await proveRegister(into, log);
-}
-
-const OVERTAKEN: ReadonlySet<string> = new Set(['E_STALE_GENERATION', 'E_FENCED']);
-
-/**
- * A plan that needs a decision gives `attention` rather than `refused`, because only a plan was requested. A
- * contradiction gives `refused`, because no flag can override it.
- */
-export function exitOfRebuild(plan: RebuildPlan): ExitCode {
-  if (plan.logs.some(({ verdict, decision }) => verdict === 'contradiction' && decision !== 'left out'))
-    return EXIT.refused;
-  if (plan.missingLogs !== undefined) return EXIT.attention;
-  if (plan.logs.length === 0 && plan.unlistedLogsMayBeOn !== undefined) return EXIT.attention;
-  const open = plan.logs.filter((log) => log.decision !== 'nothing to do');
-  const isClear = open.every(
-    ({ decision, verdict, loss }) =>
-      decision === 'install' && verdict === 'proven' && loss.lost.length + loss.possiblyLost.length === 0,
-  );
-  return isClear ? EXIT.done : EXIT.attention;
-}
-
 export const planRebuild = planner(draftRebuild, rebuildSteps);
+
+/**
+ * The steps for one log, which run after the fence. Each step checks again the facts that it relies on:
+ *
+ *   - The last loglet and the orphans are sealed first, so that the plan's conclusions about them hold before
+ *     they are used.
+ *   - The chain is installed by compare-and-set over exactly the planned value, so a concurrent write is
+ *     never overwritten.
+ *   - The snapshot is written before the activation that it guards.
+ */
+function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyInput, RestoredLog> {
+  const [otherSide, installed] = [stepResult(writtenFileSchema), stepResult(chainSchema)];
+  const [extended, released] = [stepResult(extendedStepSchema), stepResult(chainSchema)];
+  const last = log.segments.at(-1);
+  const orphans = log.orphans.map(({ logletId }) => logletId);
+  const otherLoglets = setAsideLoglets(log).map(({ logletId }) => logletId);
+  const isActive = log.lastSegment === 'active';
+  const steps: Steps<ApplyInput> = [
+    log.endProof === 'repository fence' && {
+      name: 'fence the repository',
+      describe: 'Reserve the key of the next snapshot, so that a delayed writer cannot activate a loglet.',
+      run: (input) => fenceRepository(input, log),
+    },
+    !isActive &&
+      last && {
+        name: 'seal',
+        describe:
+          last.responders.length > 0
+            ? `Seal ${last.logletId} on ${last.responders.join(', ')}, ` +
+              'and copy any missing entries up to its tail to those servers.'
+            : `End loglet ${last.logletId}, of which no reachable server has any data.`,
+        run: (input) => sealTip(input, log),
+      },
+    log.setAsideIn !== undefined &&
+      otherSide.from({
+        name: 'seal the other side',
+        describe:
+          `Seal ${otherLoglets.join(', ')}: the other side takes no more appends. ` +
+          'What it took meanwhile is added to the file. Nothing of it is deleted.',
+        run: (input) => sealOtherSide(input, log, written),
+      }),
+    // A log with a correct register can still be reconfigured until the fence is raised, which can leave new
+    // orphans.
+    (orphans.length > 0 || log.renewed) && {
+      name: 'set aside',
+      describe:
+        `Seal ${orphans.join(', ') || 'any loglet that is'}` +
+        `${orphans.length > 0 ? ',' : ''} not part of the chain.`,
+      ...(orphans.length === 0 && { isNeeded: () => false }),
+      run: (input) => sealOrphans(input, log),
+    },
+    installed.from({
+      name: 'install',
+      describe: `Write the chain of ${plural(log.segments.length, 'segment')} as version ${log.version}.`,
+      run: (input) => installChain(input, log),
+    }),
+    {
+      name: 'snapshot',
+      describe: `Write version ${log.version} to the repository, if there is one.`,
+      run: async ({ cluster }) => {
+        const isAwaited = isActive && (await awaitsSnapshot(cluster, installed.value));
+        await snapshotChain(cluster, installed.value, { isAwaited });
+      },
+    },
+    extended.from(
+      isActive && !log.extend
+        ? {
+            name: 'activate',
+            describe: 'Activate the last segment on any server that missed the activation.',
+            run: (input) => completeActivation(input, installed.value),
+          }
+        : {
+            name: 'extend',
+            describe: log.extend
+              ? 'Seal the last loglet, and continue the chosen chain in a new loglet.'
+              : 'Install a new last segment on reachable servers, so that the log accepts appends again.',
+            run: ({ cluster, into }) => extendLog(cluster, into, installed.value),
+          },
+    ),
+    released.from({
+      name: 'verify',
+      describe: 'Read everything back, then allow trimming and garbage collection again.',
+      run: ({ cluster, into }) => releaseLog(cluster, into, extended.value.chain),
+    }),
+  ];
+  return {
+    steps: forLog(log.logId, steps),
+    result: () => ({
+      logId: log.logId,
+      verdict: log.verdict,
+      version: released.value.version,
+      segments: released.value.segments.length,
+      tail: lastSegment(released.value).start,
+      writable: extended.value.writable,
+      ...(otherSide.optional && { otherSide: otherSide.optional }),
+    }),
+  };
+}
+
+/**
+ * Handles the sides of a fork that are not kept (protocol §5), in this order:
+ *
+ *   1. Write their entries to a file before anything is changed. If this fails, nothing has happened.
+ *   2. Seal them after the fence, so that they accept no more appends.
+ *   3. Write the file again if they have accepted entries in the meantime, before a register leaves them out.
+ *
+ * None of their data is deleted. The file name is unique to this plan, so a killed run can safely write the
+ * file again.
+ */
+function otherSideStep(log: LogPlan, written: StepResult<WrittenFile>): Step<ApplyInput> {
+  return written.from({
+    name: encodeLogStep({ logId: log.logId, action: 'write the other side to a file' }),
+    describe:
+      `Write the entries of the other side of log ${log.logId} to ${log.setAsideIn}. ` +
+      'If that fails, nothing is changed.',
+    run: (input) => writeOtherSide(input, log),
+  });
+}

@@ -1,16 +1,26 @@
+import type { Chain } from '../../../core/chain.ts';
 import { grouped } from '../../../core/compare.ts';
 import { type ConsentFlag, encodeConsent, type Risk } from '../../../core/consent.ts';
+import { zoneOf } from '../../../core/durability.ts';
 import type { Observation, ObservedServer } from '../../../core/evidence.ts';
 import type { ServerId } from '../../../core/ids.ts';
 import { storesNamed, storesRetired } from '../../../core/membership.ts';
-import { mayHaveHosted, type RecordedLocations } from '../../../core/pastLocations.ts';
+import {
+  dependsOnLocations,
+  mayHaveHosted,
+  NO_LOCATIONS,
+  type RecordedLocations,
+  recordedLocations,
+} from '../../../core/pastLocations.ts';
 import { oldStores } from '../../../core/reconstruct/candidates.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import { type InstallEvidence, successorTerms } from '../../../core/reconstruct/logletInfo.ts';
-import { chainsOf, once } from '../../../core/reconstruct/order.ts';
-import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
+import { chainsOf, copiesOf, once } from '../../../core/reconstruct/order.ts';
+import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
+import type { Reconstruction, Recovery } from '../../../core/reconstruct/reconstruct.ts';
+import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
-import type { LogPlan, RebuildPlan } from './schema.ts';
+import type { RebuildPlan } from './schema.ts';
 
 /** The flags that an operator must give, each for its own risk; `--yes` implies none of them. */
 export function consentNeeded(
@@ -68,19 +78,6 @@ function oldControlPlaneCouldExtend(
     const rules = successorTerms(info, chains)?.nextRules;
     return rules === undefined || mayHaveHosted(rules, unfenced, known);
   });
-}
-
-/** Returns the consents that were given when the plan was made. */
-export function readConsent(plan: RebuildPlan): Consent {
-  return {
-    acceptLoss: new Set(plan.consent.acceptLoss),
-    acceptUnproven: new Set(plan.consent.acceptUnproven),
-    oldMetaStoreDestroyed: plan.consent.oldMetaStoreDestroyed,
-    repositoryDestroyed: plan.consent.repositoryDestroyed,
-    ...(plan.consent.chosenSides && {
-      chosenSides: new Map(plan.consent.chosenSides.map(({ logId, logletId }) => [logId, logletId])),
-    }),
-  };
 }
 
 export function describeServer({ serverId: id, answer }: ObservedServer): RebuildPlan['servers'][number] {
@@ -151,4 +148,38 @@ function evidenceLines(evidence: readonly InstallEvidence[]): string[] {
 
 export function distinctSets(sets: LogPlan['wouldSettle']): LogPlan['wouldSettle'] {
   return [...new Map(sets.map((set) => [set.join(), set])).values()];
+}
+
+/**
+ * A server can be moved without leaving a record. If a log would need another consent without the recorded
+ * locations, this returns the ones that the plan must assume, such as `s2 (eu/b)`.
+ */
+export function listAssumedZones(
+  { observation, consent }: { readonly observation: Observation; readonly consent: Consent },
+  rebuilt: Reconstruction,
+  recovery: Recovery,
+): string[] {
+  const { logId } = rebuilt;
+  const hasZoneRule = (terms: Pick<Chain, 'nextRules'>) => terms.nextRules.some(dependsOnLocations);
+  const mayMatter =
+    copiesOf(observation, logId).some(({ state }) => hasZoneRule(state.descriptor)) ||
+    chainsOf(observation, logId).some(({ chain }) => hasZoneRule(chain));
+  if (!mayMatter) return [];
+  const locations = recordedLocations(observation);
+  const unlocated = reconstructLog(observation, logId, consent, { ...recovery, locations: NO_LOCATIONS });
+  const needs = consentNeeded(rebuilt, observation, locations);
+  const isSame =
+    unlocated.reliesOnRepository === rebuilt.reliesOnRepository &&
+    consentNeeded(unlocated, observation, NO_LOCATIONS).join() === needs.join();
+  if (isSame) return [];
+  return observation.servers.flatMap(({ serverId, answer }) => {
+    const recorded = locations.get(serverId);
+    const isIntact =
+      answer.kind === 'answered' &&
+      !answer.offline &&
+      answer.damaged.length === 0 &&
+      recorded?.stores.size === 1 &&
+      recorded.stores.has(answer.status.storeId);
+    return recorded === undefined || isIntact ? [] : `${serverId} (${zoneOf(recorded.location)})`;
+  });
 }

@@ -12,13 +12,19 @@ import { isDeadOnArrival, liveMembers } from '../../../core/reconstruct/end.ts';
 import { listSides } from '../../../core/reconstruct/holdings.ts';
 import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
 import { registerOf } from '../../../core/reconstruct/order.ts';
+import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
 import { type Reconstruction, reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import { findRoomProblem } from '../../../core/registerSize.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { listAssumedZones } from './assumedZones.ts';
 import { type AssumingLog, assumptions, staleRepository, trustedTrim } from './assumptions.ts';
-import { consentNeeded, describeSegments, describeServer, distinctSets } from './consent.ts';
-import type { LogPlan, RebuildPlan } from './schema.ts';
+import {
+  consentNeeded,
+  describeSegments,
+  describeServer,
+  distinctSets,
+  listAssumedZones,
+} from './consent.ts';
+import type { RebuildPlan } from './schema.ts';
 
 /**
  * The amount by which the rebuilt version exceeds the highest version seen, so that no cached chain anywhere
@@ -89,7 +95,7 @@ export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
  * Returns the places that could hide a whole log, unless the MetaStore knows every log and the plan leaves it
  * unchanged. An outdated register shows that the MetaStore is an old copy, which may lack whole logs too.
  */
-function findUnseenPlaces(observation: Observation, planned: readonly Planned[]): MissingLogs | undefined {
+function findUnseenPlaces(observation: Observation, planned: readonly PlannedLog[]): MissingLogs | undefined {
   const missing = findMissingLogs(observation);
   const isInDoubt = missing.mayBeUnnamed || planned.length === 0 || planned.some(({ isOpen }) => isOpen);
   return isInDoubt && missing.unheard.length + missing.newDisks.length > 0 ? missing : undefined;
@@ -117,7 +123,7 @@ function* generationsSeen(observation: Observation): Iterable<Generation> {
   }
 }
 
-interface Planned extends AssumingLog {
+interface PlannedLog extends AssumingLog {
   /** True if the log's register is wrong, or gets a new value anyway. */
   readonly isOpen: boolean;
   readonly canWait: boolean;
@@ -126,19 +132,19 @@ interface Planned extends AssumingLog {
   readonly stale: readonly string[];
 }
 
-function planLogs(input: PlanInput, generation: Generation): Planned[] {
+function planLogs(input: PlanInput, generation: Generation): PlannedLog[] {
   const alone = planEach(input, generation, []);
   const forks = alone.flatMap(({ plan, isForked }) => (isForked ? plan : []));
   const all = forks.length === 0 ? alone : planEach(input, generation, forks);
   const hasWork = all.some(({ plan, isOpen }) => isOpen && plan.decision === 'install');
-  return all.map((log): Planned => {
+  return all.map((log): PlannedLog => {
     if (!hasWork) return log.isOpen ? log : { ...log, plan: nothingToDo(log.plan) };
     return log.canWait ? { ...log, plan: { ...log.plan, decision: 'left out' } } : log;
   });
 }
 
 /** Plans one log at a time, because a log's reconstruction takes many times the memory of its plan. */
-function planEach(input: PlanInput, generation: Generation, forks: readonly LogPlan[]): Planned[] {
+function planEach(input: PlanInput, generation: Generation, forks: readonly LogPlan[]): PlannedLog[] {
   const { observation, consent } = input;
   const now = { stood: stoodBefore(input), forked: forks.map(({ logId }) => logId) };
   const later = behindFence(observation, generation);

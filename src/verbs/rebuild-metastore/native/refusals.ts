@@ -1,8 +1,11 @@
 import { consentFlags } from '../../../core/commandLine.ts';
+import type { ExitCode } from '../../../core/errorCatalogue.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, type Effect, refusal } from '../../../core/errors.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
+import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
 import { settleText } from '../../../plans/text.ts';
-import type { LogPlan, RebuildPlan } from './schema.ts';
+import type { RebuildPlan } from './schema.ts';
 
 /**
  * Throws, without changing anything, if the plan refuses any log. A log that is left out does not block the
@@ -70,4 +73,21 @@ function whatChanged(before: RebuildPlan, after: RebuildPlan): string {
     return differences.length > 0 ? [`log ${log.logId}: ${differences.join(', ')}`] : [];
   });
   return changed.length > 0 ? changed.join('; ') : 'details of the evidence differ';
+}
+
+/**
+ * A plan that needs a decision gives `attention` rather than `refused`, because only a plan was requested. A
+ * contradiction gives `refused`, because no flag can override it.
+ */
+export function exitOfRebuild(plan: RebuildPlan): ExitCode {
+  if (plan.logs.some(({ verdict, decision }) => verdict === 'contradiction' && decision !== 'left out'))
+    return EXIT.refused;
+  if (plan.missingLogs !== undefined) return EXIT.attention;
+  if (plan.logs.length === 0 && plan.unlistedLogsMayBeOn !== undefined) return EXIT.attention;
+  const open = plan.logs.filter((log) => log.decision !== 'nothing to do');
+  const isClear = open.every(
+    ({ decision, verdict, loss }) =>
+      decision === 'install' && verdict === 'proven' && loss.lost.length + loss.possiblyLost.length === 0,
+  );
+  return isClear ? EXIT.done : EXIT.attention;
 }

@@ -4,28 +4,33 @@ import { within, without } from '../../../core/archive.ts';
 import { consentArgs } from '../../../core/commandLine.ts';
 import { grouped } from '../../../core/compare.ts';
 import { toArguments } from '../../../core/consent.ts';
-import type { Interval } from '../../../core/evidence.ts';
 import { describeGeneration } from '../../../core/generation.ts';
-import type { LogId } from '../../../core/ids.ts';
+import type { Interval, LogId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { appendCommand } from '../../../core/reconstruct/holdings.ts';
-import { type Advice, inflect, listOf, plural } from '../../../core/text.ts';
+import type { LogPlan, LogResult, WrittenFile } from '../../../core/reconstruct/rebuild.ts';
+import {
+  type Advice,
+  anyOfText,
+  inflect,
+  interval,
+  intervals,
+  listOf,
+  names,
+  plural,
+} from '../../../core/text.ts';
 import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
 import { pictureText } from '../../../plans/picture/text.ts';
 import {
   actionsText,
-  anyOfText,
   byLogs,
   elideSegments,
   holdingText,
-  interval,
-  intervals,
   MOST_IN_FULL,
-  names,
   nodesetText,
   truncateLines,
 } from '../../../plans/text.ts';
-import type { LogPlan, LogResult, RebuildPlan, WrittenFile } from './schema.ts';
+import type { RebuildPlan } from './schema.ts';
 
 type Segment = LogPlan['segments'][number];
 

@@ -1,36 +1,23 @@
 import type { Options } from '../../../cli/options.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
-import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
+import type { ExitCode } from '../../../core/errorCatalogue.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
-import { listOf } from '../../../core/text.ts';
-import { type RestateConnection } from '../../../engines/connection.ts';
+import { anyOfText, intervals, listOf, names } from '../../../core/text.ts';
+import type { RestateConnection } from '../../../engines/connection.ts';
 import type { EtcdRemains } from '../../../engines/metastore/survivors.ts';
 import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
 import { evidenceFrom } from '../../../plans/evidence.ts';
-import {
-  finishPlan,
-  nextByDecision,
-  type PlanApp,
-  type PlanKind,
-  refuseByDecision,
-} from '../../../plans/flow.ts';
-import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
+import type { PlanApp, PlanKind } from '../../../plans/flow.ts';
+import { finishPlan, nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
+import type { Picture } from '../../../plans/picture/picture.ts';
+import { chainPicture } from '../../../plans/picture/picture.ts';
 import { pictureText } from '../../../plans/picture/text.ts';
 import { recapLoss } from '../../../plans/recap.ts';
 import { runProcedure } from '../../../plans/steps.ts';
-import {
-  anyOfText,
-  byLogs,
-  endingText,
-  intervals,
-  MOST_IN_FULL,
-  names,
-  notJoined,
-  titleOf,
-  versionsText,
-} from '../../../plans/text.ts';
+import { byLogs, endingText, MOST_IN_FULL, notJoined, titleOf, versionsText } from '../../../plans/text.ts';
 import { describeApplication, describeLoss, needsAttention } from './applicationText.ts';
 import { planRegisters, registersSteps } from './apply.ts';
 import { observeForRebuild } from './observe.ts';

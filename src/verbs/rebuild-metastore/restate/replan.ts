@@ -1,7 +1,7 @@
 import { hasConsent, listSubjects, missingFlags } from '../../../core/consent.ts';
 import type { Effect } from '../../../core/errors.ts';
 import { DrError, NOTHING_CHANGED } from '../../../core/errors.ts';
-import type { Interval } from '../../../core/evidence.ts';
+import type { Interval } from '../../../core/ids.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';

@@ -7,6 +7,7 @@ import {
   positionSchema,
   serverIdSchema,
   spanSchema,
+  verdictSchema,
 } from '../../../core/codec/common.ts';
 import { STORE_KINDS } from '../../../core/restate/evidence.ts';
 import { UNKNOWN_CODES } from '../../../core/restate/rebuildSet.ts';
@@ -49,7 +50,7 @@ const applicationLossSchema = z.strictObject({
 
 const restateLogSchema = z.strictObject({
   logId: logIdSchema,
-  verdict: z.enum(['proven', 'unproven', 'contradiction']),
+  verdict: verdictSchema,
   /** The version of the register that holds the chains of all logs. */
   version,
   segments: z.array(segmentSchema),
@@ -122,7 +123,7 @@ export const registersPlanSchema = z.strictObject({
   ...restateHead,
   kind: z.literal('rebuild-registers'),
   command: z.enum(['rebuild-metastore', 'force-new-cluster']),
-  verdict: z.enum(['proven', 'unproven', 'contradiction']),
+  verdict: verdictSchema,
   store: z.strictObject({
     kind: z.enum(STORE_KINDS),
     /** `lost`: the store cannot be read at all, and a new one is created. */
@@ -220,7 +221,7 @@ export type PlannedRegister = RegistersPlan['registers'][number];
 
 export const restateLogResultSchema = z.object({
   logId: logIdSchema,
-  verdict: z.enum(['proven', 'unproven', 'contradiction']),
+  verdict: verdictSchema,
   version,
   segments: z.number(),
   tail: positionSchema.exactOptional(),

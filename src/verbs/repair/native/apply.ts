@@ -1,16 +1,22 @@
 import { positionsIn } from '../../../core/archive.ts';
-import { type Chain, findSegment } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { grouped, sumBy } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
-import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
+import { isPortError, messageOf } from '../../../core/errors.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
-import { inflect, listOf, plural } from '../../../core/text.ts';
-import type { Cluster } from '../../../engines/native/cluster.ts';
+import type { CopyRepair, LogRepair, RepairCounts, SegmentRepair } from '../../../core/repair.ts';
+import { listDeliveries, repairStepSchema } from '../../../core/repair.ts';
+import { inflect, listOf, names, plural } from '../../../core/text.ts';
 import { observeCluster } from '../../../engines/native/clusterState.ts';
-import { askAll, describeReplies } from '../../../log/askAll.ts';
-import { storesOf } from '../../../log/loglets/kinds.ts';
-import { stopIfFenced } from '../../../log/loglets/stores.ts';
+import type { LogRepairInput } from '../../../engines/native/repairCopies.ts';
+import {
+  closeCopies,
+  deliver,
+  giveDescriptor,
+  readRemainingWork,
+  recordCopies,
+  repairCopy,
+} from '../../../engines/native/repairCopies.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import { encodeLogStep } from '../../../plans/logSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
@@ -23,33 +29,18 @@ import {
   type StepResult,
   stepResult,
 } from '../../../plans/steps.ts';
-import { endingText, names, titleOf, truncateLines } from '../../../plans/text.ts';
-import { copyEntries, deliver, descriptorFrom, Pace, recordCopies } from './copies.ts';
+import { endingText, titleOf, truncateLines } from '../../../plans/text.ts';
+import { Pace } from '../../../system/pace.ts';
 import { draftRepair } from './plan.ts';
-import {
-  type CopyRepair,
-  type DescriptorRepair,
-  type LogRepair,
-  listDeliveries,
-  type Repaired,
-  type RepairPlan,
-  repairStepSchema,
-  type SegmentRepair,
-  untrimmed,
-} from './schema.ts';
+import type { RepairPlan, RepairResult } from './schema.ts';
 
 type Input = Applying<RepairPlan>;
 
 /** The context of the steps of one log. */
-interface LogInput extends Input {
-  readonly chain: Chain;
-  readonly pace: Pace;
-}
-
-type Amount = Pick<Repaired, 'added' | 'healed'>;
+type LogInput = Input & LogRepairInput;
 
 /** A failure of one server or log is part of the result; any other error ends the run. */
-function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
+function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairResult> {
   const failed: { step: string; message: string }[] = [];
   const results: StepResult<unknown>[] = [];
   const noteFailure =
@@ -63,7 +54,7 @@ function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
     return { ...step, onError: noteFailure(step.name) };
   };
   const repairLog = async (input: Input, planned: LogRepair): Promise<void> => {
-    const now = await stillDue(input.cluster, planned).catch(
+    const now = await readRemainingWork(input.cluster, planned).catch(
       noteFailure(encodeLogStep({ logId: planned.logId, action: 'check' })),
     );
     const pace = new Pace(input.cluster.clock, plan.bandwidthMiB);
@@ -84,7 +75,7 @@ function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
       ...plan.logs.map((log) => ({ inner: logSteps(log), run: (input: Input) => repairLog(input, log) })),
     ],
     result: async ({ cluster }) => {
-      const done = results.flatMap(({ optional }) => (optional as Amount | undefined) ?? []);
+      const done = results.flatMap(({ optional }) => (optional as RepairCounts | undefined) ?? []);
       const after = draftRepair({ ...plan, observed: await observeCluster(cluster) });
       return {
         added: sumBy(done, (one) => one.added),
@@ -128,7 +119,7 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
       copyStep(
         encodeLogStep({ logId, action: `copy to ${delivery.to}` }),
         `Copy ${listed(delivery.copies.map(({ segment }) => segment))} of log ${logId} to ${delivery.to}.`,
-        ({ cluster, chain, pace }, progress) => deliver(cluster, chain, delivery, { pace, progress }),
+        (input, progress) => deliver(input, delivery, progress),
       ),
     ),
     moved.length > 0 && {
@@ -145,9 +136,9 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
 function copyStep(
   name: string,
   describe: string,
-  copy: (input: LogInput, progress: (detail: string) => void) => Promise<Amount>,
+  copy: (input: LogInput, progress: (detail: string) => void) => Promise<RepairCounts>,
 ): Step<LogInput> {
-  const run = async (input: LogInput): Promise<Amount> => {
+  const run = async (input: LogInput): Promise<RepairCounts> => {
     const stage = input.cluster.reporter.stage(name);
     try {
       const result = await copy(input, (detail) => stage.update(detail));
@@ -159,61 +150,6 @@ function copyStep(
     }
   };
   return stepResult(repairStepSchema).from({ name, describe, run });
-}
-
-async function closeCopies({ cluster, chain }: LogInput, segment: SegmentRepair): Promise<void> {
-  const { close } = segment;
-  const inChain = findSegment(chain, segment.logletId);
-  if (close === undefined || inChain === undefined) return;
-  const { replies } = await storesOf(inChain, cluster.logServers).close(chain.generation, close.record);
-  const refused = replies.filter((reply) => reply.kind !== 'yes' && close.servers.includes(reply.serverId));
-  if (refused.length > 0)
-    throw new PortError('unavailable', { subject: 'close', message: describeReplies(refused) });
-}
-
-async function repairCopy(
-  { cluster: { logServers }, chain: { generation }, pace }: LogInput,
-  { logletId }: SegmentRepair,
-  { missing, damaged, sources, stripe, server: target }: CopyRepair,
-): Promise<Amount> {
-  const task = { generation, logletId, target, sources, stripe, pace };
-  // Seal the copy first. If no reachable server has the successor, no close record could be built, so a store
-  // that missed the end of the segment is still unsealed.
-  await logServers.get(target)?.seal(generation, [logletId]);
-  for (const span of damaged) await copyEntries(logServers, task, span);
-  if (missing !== undefined) await copyEntries(logServers, task, missing);
-  return {
-    added: missing === undefined ? 0 : Number(missing.to - missing.from),
-    healed: Number(positionsIn(damaged)),
-  };
-}
-
-async function stillDue(
-  { metaStore }: Cluster,
-  planned: LogRepair,
-): Promise<{ readonly chain: Chain; readonly log: LogRepair }> {
-  const chain = await metaStore.get(planned.logId);
-  if (chain !== undefined) {
-    const log = untrimmed(planned, chain);
-    if (log.segments.every((segment) => findSegment(chain, segment.logletId)?.end === segment.end))
-      return { chain, log };
-  }
-  throw new PortError('conflict', {
-    subject: 'the register',
-    message: 'it no longer holds the segments that the plan was based on. Nothing was changed in this log',
-  });
-}
-
-/** Restores a damaged descriptor. The store compares digests, and refuses any descriptor but the original. */
-async function giveDescriptor(
-  { logServers }: Pick<Cluster, 'logServers'>,
-  { server, logletId, generation, sources }: DescriptorRepair,
-): Promise<void> {
-  const known = await descriptorFrom(logServers, sources, logletId);
-  const given = await askAll(logServers, [server], (target) => target.provision(generation, known));
-  stopIfFenced(generation, given);
-  if (given.every((reply) => reply.kind === 'yes')) return;
-  throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(given) });
 }
 
 /** Formats a repair plan for the operator to review. */
@@ -240,7 +176,7 @@ function silentText({ left, replace }: RepairPlan): string[] {
   ];
 }
 
-function repairedText(result: Repaired): string {
+function repairedText(result: RepairResult): string {
   const { added, healed, failed, left } = result;
   return [
     `${failed.length === 0 ? 'OK' : 'WARN'}: ${added} entries added, ${healed} damaged entries replaced.`,

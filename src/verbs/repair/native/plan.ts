@@ -12,9 +12,10 @@ import { becomesWhole, planRedundancy, type Redundancy } from '../../../core/fin
 import type { ClusterId, ServerId } from '../../../core/ids.ts';
 import { liveMembers } from '../../../core/reconstruct/candidates.ts';
 import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
+import type { CopyRepair, NewCopy, SegmentRepair } from '../../../core/repair.ts';
 import { copiesOf } from '../../../core/stripes.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { CopyRepair, NewCopy, RepairPlan, SegmentRepair } from './schema.ts';
+import type { RepairPlan } from './schema.ts';
 
 interface RepairInput {
   readonly cluster: { readonly id: ClusterId; readonly name: string };

@@ -1,15 +1,11 @@
 import { z } from 'zod';
-import { type Chain, endOfSegment, type Segment } from '../../../core/chain.ts';
+import { endOfSegment } from '../../../core/chain.ts';
 import {
-  durabilitySchema,
   type Frozen,
-  generationSchema,
   logIdSchema,
   logletIdSchema,
-  nodesetSchema,
   positionSchema,
   serverIdSchema,
-  versionSchema,
 } from '../../../core/codec/common.ts';
 import { largest, smallest } from '../../../core/compare.ts';
 import { planConsents, type Risk } from '../../../core/consent.ts';
@@ -23,6 +19,8 @@ import {
   setsThatWouldSeal,
 } from '../../../core/quorum.ts';
 import { findRolledBackTail } from '../../../core/rollback.ts';
+import type { SealState } from '../../../core/seal.ts';
+import { findGaps, type Gap, gapSchema, logletSealSchema, peerTail } from '../../../core/seal.ts';
 import {
   committedLowerBound,
   contradictionText,
@@ -33,77 +31,16 @@ import {
   tailAcceptingLoss,
   tailAnswer,
 } from '../../../core/tail.ts';
-import { listOf } from '../../../core/text.ts';
+import { anyOfText, listOf } from '../../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
-import { anyOfText } from '../../../plans/text.ts';
-import { findGaps, type Gap, gapSchema, peerTail } from './gaps.ts';
 
 /** `seal LOG`: seals one loglet with the reachable servers. */
 export const sealPlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('seal'),
-  logId: logIdSchema,
-  logletId: logletIdSchema,
-  /**
-   * The loglet's place in its log. Only the tail of the last loglet is completed, because the end of an
-   * earlier one is fixed by its successor.
-   */
-  place: z.enum(['last', 'earlier', 'not in the chain']),
-  index: z.number().int().min(0),
-  start: positionSchema,
-  nodeset: nodesetSchema,
-  durability: durabilitySchema,
-  generation: generationSchema,
-  /** The version and the source of the chain that the plan is based on. */
-  chain: z.strictObject({
-    version: versionSchema,
-    from: z.enum(['the register', 'loglets and caches']),
-  }),
-  metaStore: z.strictObject({ writable: z.boolean(), detail: z.string().exactOptional() }),
-  members: z.array(
-    z.strictObject({
-      id: serverIdSchema,
-      state: z.enum(['open', 'sealed', 'silent', 'without a copy']),
-      localTail: positionSchema.exactOptional(),
-      /** For a sealed copy, its tail before any repair. */
-      tailAtSeal: positionSchema.exactOptional(),
-      knownCommitted: positionSchema.exactOptional(),
-      /** The tail of a partial copy, whose store has lost its journal. It counts toward no quorum. */
-      partialTail: positionSchema.exactOptional(),
-    }),
-  ),
-  sealable: z.boolean(),
-  /** How many more server failures would make the loglet unsealable. Absent if no failure can do that. */
-  lossesUntilUnsealable: z.number().int().min(0).exactOptional(),
-  wouldSettle: z.array(z.array(serverIdSchema)),
-  /**
-   * The position at which the log would continue if nothing more were appended. Without a seal quorum, this
-   * assumes that the loss is accepted.
-   */
-  tail: positionSchema,
-  committed: positionSchema,
-  /** The end of the loglet's entries in the repository, if it holds any. The log never continues below it. */
-  backedUp: positionSchema.exactOptional(),
-  /**
-   * The positions below `tail` that no reachable member holds. Present only if a loss is, or has to be,
-   * accepted.
-   */
-  gaps: z.array(gapSchema).exactOptional(),
+  ...logletSealSchema.shape,
 });
-
 export type SealPlan = Frozen<z.infer<typeof sealPlanSchema>>;
-
-/** The result of a step, as stored in the journal. */
-export const sealStepSchema = z.object({
-  tail: positionSchema,
-  committed: positionSchema,
-  whole: z.array(serverIdSchema),
-  underReplicated: z.boolean(),
-  /** The position from which the operator accepted a loss, if any. */
-  lossFrom: positionSchema.exactOptional(),
-  gaps: z.array(gapSchema).exactOptional(),
-});
-export type SealStep = Frozen<z.infer<typeof sealStepSchema>>;
 
 export const sealResultSchema = plannedResult(sealPlanSchema.shape, {
   result: z.object({
@@ -118,19 +55,6 @@ export const sealResultSchema = plannedResult(sealPlanSchema.shape, {
     gaps: z.array(gapSchema).optional(),
   }),
 });
-
-/** The loglet to seal, and its state. It is plain data, so that planning is a pure function of it. */
-export interface SealState extends Pick<SealPlan, 'place' | 'metaStore' | 'members'> {
-  readonly chain: Chain;
-  readonly from: SealPlan['chain']['from'];
-  readonly segment: Segment;
-  /** Whether the reachable servers can host the next loglet. */
-  readonly canGoOn: boolean;
-  /** The end of the loglet's entries in the repository. It is `unknown` if the repository cannot be read. */
-  readonly backedUp: Position | 'unknown';
-  /** The facts about the chain itself that could not be proven. */
-  readonly doubts: readonly string[];
-}
 
 export interface SealConsent {
   readonly acceptLoss: ReadonlySet<LogId>;

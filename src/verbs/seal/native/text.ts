@@ -1,8 +1,9 @@
 import { describeDurability } from '../../../core/durability.ts';
-import { inflect, listOf } from '../../../core/text.ts';
-import { endingText, names, settleText, titleOf } from '../../../plans/text.ts';
-import { gapsText } from './gaps.ts';
-import type { SealPlan, SealStep } from './plan.ts';
+import type { Gap, SealStep } from '../../../core/seal.ts';
+import { placeText } from '../../../core/seal.ts';
+import { inflect, listOf, names } from '../../../core/text.ts';
+import { endingText, settleText, titleOf } from '../../../plans/text.ts';
+import type { SealPlan } from './plan.ts';
 
 /** Formats a seal plan for the operator to review. */
 export function sealText(plan: SealPlan): string {
@@ -23,11 +24,6 @@ export function sealText(plan: SealPlan): string {
     `MetaStore: ${plan.metaStore.writable ? 'accepts writes' : 'ACCEPTS NO WRITES'}`,
     ...endingText(plan),
   ].join('\n');
-}
-
-export function placeText({ place }: Pick<SealPlan, 'place'>): string {
-  const texts = { last: 'the last loglet', earlier: 'an earlier loglet' };
-  return place === 'not in the chain' ? 'not part of the chain' : texts[place];
 }
 
 function memberText(member: SealPlan['members'][number]): string {
@@ -70,4 +66,13 @@ export function sealSummary(plan: SealPlan): string {
     );
   if (decision === 'apply' && needs.length > 0) return problems.join(' ');
   return decision === 'apply' ? 'can be sealed without loss.' : `NOT CHANGED. ${problems.join(' ')}`;
+}
+
+function gapsText(gaps: readonly Gap[]): string {
+  const texts = gaps.map(({ from, to, stripe }) =>
+    stripe === undefined
+      ? `positions ${from} to ${to}`
+      : `the positions of stripe ${stripe} from ${from} to ${to}`,
+  );
+  return texts.join(', and ');
 }

@@ -1,7 +1,7 @@
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
 import { toNodeId } from '../../../core/restate/values.ts';
-import { listOf } from '../../../core/text.ts';
+import { anyOfText, listOf, names } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import {
   describeUnconfirmed,
@@ -13,7 +13,7 @@ import { assertTakesChains, extendBehind } from '../../../engines/restate/regist
 import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
-import { anyOfText, endingText, names, titleOf } from '../../../plans/text.ts';
+import { endingText, titleOf } from '../../../plans/text.ts';
 import { draftEndLog, type EndLogPlan, endedStepSchema } from './plan.ts';
 
 /**

@@ -13,10 +13,9 @@ import {
   toNodeId,
   toServerId,
 } from '../../../core/restate/values.ts';
-import { listOf } from '../../../core/text.ts';
+import { anyOfText, listOf } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import { type Draft, replicationSchema, restateHead } from '../../../plans/plan.ts';
-import { anyOfText } from '../../../plans/text.ts';
 
 export const endLogPlanSchema = z.strictObject({
   ...restateHead,

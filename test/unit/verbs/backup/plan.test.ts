@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Chain, trimChain } from '../../../../src/core/chain.ts';
-import { diffChains } from '../../../../src/verbs/backups/list.ts';
-import { planPrune } from '../../../../src/verbs/backups/prune.ts';
+import { diffChains } from '../../../../src/core/chainDiff.ts';
+import { planPrune } from '../../../../src/engines/native/prune.ts';
 import { aChain, chainVersions } from '../../../support/chains.ts';
 
 describe('planPrune', () => {

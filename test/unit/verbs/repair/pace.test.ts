@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Pace } from '../../../../src/verbs/repair/native/copies.ts';
+import { Pace } from '../../../../src/system/pace.ts';
 
 const MIB = 1024 * 1024;
 

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { decodeConsent } from '../../../../src/core/consent.ts';
-import { consentFlagSchema } from '../../../../src/plans/plan.ts';
+import { consentFlagSchema, decodeConsent } from '../../../../src/core/consent.ts';
 import { isGiven } from '../../../../src/verbs/rebuild-metastore/restate/consent.ts';
 import { node } from '../../../support/restate/evidence.ts';
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { clusterId } from '../../../../src/core/ids.ts';
 import { backupData } from '../../../../src/engines/native/backupData.ts';
+import { createNativePoint } from '../../../../src/engines/native/createPoint.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
-import { createNativePoint } from '../../../../src/verbs/restore-point/native/create.ts';
 import { LOG, payloads, TestCluster } from '../../../support/cluster.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { operationsOn } from '../../../support/recovery.ts';

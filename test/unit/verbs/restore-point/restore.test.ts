@@ -3,7 +3,9 @@ import { canonicalJson } from '../../../../src/core/canonical.ts';
 import { chainProblems } from '../../../../src/core/chain.ts';
 import { clusterId, type LogId, logId } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
+import { type CreatedPoint, createNativePoint } from '../../../../src/engines/native/createPoint.ts';
 import { observePoint } from '../../../../src/engines/native/observePoint.ts';
+import { verify } from '../../../../src/engines/native/verify.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
@@ -13,8 +15,6 @@ import { assess } from '../../../../src/verbs/assess/native/assess.ts';
 import { newestPoint } from '../../../../src/verbs/assess/restorable.ts';
 import { testRestorePoint } from '../../../../src/verbs/backups/testPoint.ts';
 import { applyRestorePoint, planRestorePoint } from '../../../../src/verbs/restore/native/point/apply.ts';
-import { type CreatedPoint, createNativePoint } from '../../../../src/verbs/restore-point/native/create.ts';
-import { verify } from '../../../../src/verbs/verify/command.ts';
 import { payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { Killed, Life } from '../../../support/faults.ts';
 

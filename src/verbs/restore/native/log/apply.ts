@@ -5,7 +5,7 @@ import { deriveState } from '../../../../core/findings/clusterState.ts';
 import { barred, runChecks } from '../../../../core/findings/findings.ts';
 import type { LogId } from '../../../../core/ids.ts';
 import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
-import { listOf } from '../../../../core/text.ts';
+import { intervals, listOf } from '../../../../core/text.ts';
 import type { DataBackupDeps } from '../../../../engines/native/backupData.ts';
 import { requireRegister } from '../../../../engines/native/cluster.ts';
 import { observeCluster } from '../../../../engines/native/clusterState.ts';
@@ -18,11 +18,13 @@ import {
   writeManifest,
 } from '../../../../engines/native/restore/installArchives.ts';
 import { findFinalLoglets, findSegmentsInNeed } from '../../../../engines/native/restore/observeLog.ts';
-import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../../../plans/flow.ts';
+import type { Applying, PlanKind } from '../../../../plans/flow.ts';
+import { refuseByDecision, requireArchive } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { shortRanges } from '../../../../plans/recap.ts';
-import { applier, type Procedure, planner, stepResult } from '../../../../plans/steps.ts';
-import { endingText, intervals, titleOf } from '../../../../plans/text.ts';
+import type { Procedure } from '../../../../plans/steps.ts';
+import { applier, planner, stepResult } from '../../../../plans/steps.ts';
+import { endingText, titleOf } from '../../../../plans/text.ts';
 import { repositoryIdentity } from '../../../../repository/identity.ts';
 import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
 import { observeReconfigure } from '../../../reconfigure/index.ts';

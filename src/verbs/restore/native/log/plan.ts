@@ -1,9 +1,9 @@
 import { z } from 'zod';
 import { positionsIn, union, within, without } from '../../../../core/archive.ts';
 import type { Chain } from '../../../../core/chain.ts';
+import type { Frozen } from '../../../../core/codec/common.ts';
 import {
   digestSchema,
-  type Frozen,
   generationSchema,
   logIdSchema,
   spanSchema,
@@ -14,10 +14,11 @@ import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.
 import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
 import { restoredSegmentSchema } from '../../../../core/restoredSegment.ts';
 import { endAfterLoss } from '../../../../core/tail.ts';
-import { listOf } from '../../../../core/text.ts';
+import { listOf, ranges } from '../../../../core/text.ts';
 import type { SegmentInNeed } from '../../../../engines/native/restore/observeLog.ts';
-import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
-import { ranges, unsignedAssumption } from '../../../../plans/text.ts';
+import type { Draft } from '../../../../plans/plan.ts';
+import { planHead, plannedResult } from '../../../../plans/plan.ts';
+import { unsignedAssumption } from '../../../../plans/text.ts';
 
 /** `restore LOG`: makes the segments that no server can supply readable from the repository. */
 export const restorePlanSchema = z.strictObject({

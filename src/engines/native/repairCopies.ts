@@ -1,39 +1,48 @@
-import { holds, without } from '../../../core/archive.ts';
-import type { Chain, Segment } from '../../../core/chain.ts';
-import { omitUndefined, sumBy } from '../../../core/compare.ts';
-import type { Descriptor } from '../../../core/descriptor.ts';
-import { DrError, isPortError, PortError } from '../../../core/errors.ts';
-import type { Generation } from '../../../core/generation.ts';
-import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
-import type { LogletState } from '../../../core/logletState.ts';
-import { MIB } from '../../../core/quantities.ts';
-import { ownSpans } from '../../../core/stripes.ts';
-import type { Cluster } from '../../../engines/native/cluster.ts';
-import { compareCopies } from '../../../engines/native/compareCopies.ts';
-import { changeChain } from '../../../engines/native/currentRegister.ts';
-import { askAll, describeReplies, REFUSED } from '../../../log/askAll.ts';
-import { readCopy } from '../../../log/loglets/readCopy.ts';
-import { askStates, stopIfFenced } from '../../../log/loglets/stores.ts';
-import type { LogServer, Refusal } from '../../../log/logServer.ts';
-import type { Clock } from '../../../system/ports.ts';
-import type { Delivery, NewCopy, RepairPlan, SegmentRepair } from './schema.ts';
+import { holds, positionsIn, without } from '../../core/archive.ts';
+import type { Chain, Segment } from '../../core/chain.ts';
+import { findSegment } from '../../core/chain.ts';
+import { omitUndefined, sumBy } from '../../core/compare.ts';
+import type { Descriptor } from '../../core/descriptor.ts';
+import { DrError, isPortError, PortError } from '../../core/errors.ts';
+import type { Generation } from '../../core/generation.ts';
+import type { LogletId, Position, ServerId } from '../../core/ids.ts';
+import type { LogletState } from '../../core/logletState.ts';
+import type {
+  CopyRepair,
+  Delivery,
+  DescriptorRepair,
+  LogRepair,
+  NewCopy,
+  RepairCounts,
+  SegmentRepair,
+} from '../../core/repair.ts';
+import { untrimmed } from '../../core/repair.ts';
+import { ownSpans } from '../../core/stripes.ts';
+import { askAll, describeReplies, REFUSED } from '../../log/askAll.ts';
+import { storesOf } from '../../log/loglets/kinds.ts';
+import { readCopy } from '../../log/loglets/readCopy.ts';
+import { askStates, stopIfFenced } from '../../log/loglets/stores.ts';
+import type { LogServer, Refusal } from '../../log/logServer.ts';
+import { Pace } from '../../system/pace.ts';
+import type { Cluster } from './cluster.ts';
+import { compareCopies } from './compareCopies.ts';
+import { changeChain } from './currentRegister.ts';
 
 /**
  * Fills the new copies on one server. The store tracks its own progress, so an interrupted run resumes where
  * it stopped. If one segment cannot be copied, the others are still copied.
  */
 export async function deliver(
-  { logServers }: Cluster,
-  { generation }: Chain,
+  { cluster: { logServers }, chain: { generation }, pace }: LogRepairInput,
   { to, copies }: Delivery,
-  { pace, progress }: { readonly pace: Pace; readonly progress: (detail: string) => void },
-): Promise<{ added: number; healed: number }> {
+  progress: (detail: string) => void,
+): Promise<RepairCounts> {
   let added = 0;
   const failed: string[] = [];
   for (const [index, { segment, copy }] of copies.entries()) {
     const { logletId, end } = segment;
     try {
-      const from = await begin(logServers, generation, { logletId, copy });
+      const from = await provisionCopy(logServers, generation, { logletId, copy });
       const { sources } = copy;
       const task = { generation, logletId, target: to, sources, stripe: copy.to.stripe, pace };
       await copyEntries(logServers, task, { from, to: end });
@@ -74,7 +83,7 @@ async function assertEqual(
   });
 }
 
-export async function descriptorFrom(
+async function descriptorFrom(
   servers: Cluster['logServers'],
   sources: readonly ServerId[],
   logletId: LogletId,
@@ -85,14 +94,14 @@ export async function descriptorFrom(
 }
 
 /** Provisions the new copy, and returns the first position that it lacks. */
-async function begin(
+async function provisionCopy(
   servers: Cluster['logServers'],
   generation: Generation,
   { logletId, copy }: { readonly logletId: SegmentRepair['logletId']; readonly copy: NewCopy },
 ): Promise<bigint> {
   const { to, from, close, lost, sources } = copy;
   const descriptor = await descriptorFrom(servers, sources, logletId);
-  const begun = await askAll(servers, [to.serverId], (server) =>
+  const replies = await askAll(servers, [to.serverId], (server) =>
     server.provisionCopy(generation, {
       descriptor,
       close,
@@ -100,10 +109,10 @@ async function begin(
       ...omitUndefined({ lost, stripe: to.stripe }),
     }),
   );
-  stopIfFenced(generation, begun);
-  const [reply] = begun;
+  stopIfFenced(generation, replies);
+  const [reply] = replies;
   if (reply?.kind === 'yes') return reply.value.localTail;
-  throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(begun) });
+  throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(replies) });
 }
 
 /**
@@ -111,20 +120,17 @@ async function begin(
  * reliable only if it is complete and still on the store that it was written to. A copy that is already
  * listed stays listed if its server was unreachable during planning, or if it has lost an entry since.
  */
-export async function recordCopies(
-  cluster: Cluster,
-  { logId, segments }: RepairPlan['logs'][number],
-): Promise<void> {
+export async function recordCopies(cluster: Cluster, { logId, segments }: LogRepair): Promise<void> {
   const due = segments.filter((segment) => segment.laterCopies !== undefined);
   const dueById = new Map(due.map((segment) => [segment.logletId, segment]));
-  const sound = await soundCopies(cluster, due);
+  const stores = await readStoreStates(cluster, due);
   await changeChain(cluster, logId, {
     effect: 'The new copies exist, but are not used yet.',
     next: (chain) => {
       const changed = chain.segments.map((segment) => {
         const planned = dueById.get(segment.logletId);
         if (planned === undefined || planned.end !== segment.end) return segment;
-        return withCopies(chain, segment, { planned, sound });
+        return withCopies(chain, segment, { planned, stores });
       });
       const isSame = changed.every((segment, index) => segment === chain.segments[index]);
       return isSame ? undefined : { ...chain, segments: changed };
@@ -132,12 +138,12 @@ export async function recordCopies(
   });
 }
 
-type Sound = ReadonlyMap<
+type StoreStates = ReadonlyMap<
   ServerId,
   { readonly storeId: string; readonly states: ReadonlyMap<LogletId, LogletState> }
 >;
 
-async function soundCopies({ logServers }: Cluster, due: readonly SegmentRepair[]): Promise<Sound> {
+async function readStoreStates({ logServers }: Cluster, due: readonly SegmentRepair[]): Promise<StoreStates> {
   const targets = new Set(due.flatMap(({ laterCopies = [] }) => laterCopies.map((one) => one.serverId)));
   const replies = await askAll(logServers, targets, async (server) => {
     const mine = due.filter(({ laterCopies = [] }) =>
@@ -159,12 +165,12 @@ async function soundCopies({ logServers }: Cluster, due: readonly SegmentRepair[
 function withCopies(
   { trimPoint }: Chain,
   segment: Segment,
-  { planned, sound }: { readonly planned: SegmentRepair; readonly sound: Sound },
+  { planned, stores }: { readonly planned: SegmentRepair; readonly stores: StoreStates },
 ): Segment {
   const { copies: listed = [], ...rest } = segment;
   const from = segment.start > trimPoint ? segment.start : trimPoint;
   const retained = (planned.laterCopies ?? []).filter(({ serverId, storeId }) => {
-    const found = sound.get(serverId);
+    const found = stores.get(serverId);
     const isListed = listed.some((one) => one.storeId === storeId);
     if (found === undefined) return isListed;
     const state = found.states.get(segment.logletId);
@@ -217,7 +223,7 @@ export async function copyEntries(
     );
     stopIfFenced(task.generation, replies);
     const [reply] = replies;
-    if (reply?.kind === 'no') throw refused(task, reply.refusal);
+    if (reply?.kind === 'no') throw refusalError(task, reply.refusal);
     if (reply?.kind !== 'yes')
       throw new PortError('unavailable', {
         subject: `repair of ${task.logletId}`,
@@ -231,7 +237,7 @@ export async function copyEntries(
   }
 }
 
-function refused({ logletId, target }: CopyTask, refusal: Refusal): Error {
+function refusalError({ logletId, target }: CopyTask, refusal: Refusal): Error {
   if (refusal.code === 'conflict')
     return new DrError('E_CONTRADICTION', {
       message:
@@ -246,31 +252,63 @@ function refused({ logletId, target }: CopyTask, refusal: Refusal): Error {
   });
 }
 
-/** Measures the copy rate and keeps it below a limit. */
-export class Pace {
-  readonly #clock: Clock;
-  readonly #bytesPerSecond: number | undefined;
-  readonly #began: number;
-  #bytes = 0;
+export interface LogRepairInput {
+  readonly cluster: Cluster;
+  readonly chain: Chain;
+  readonly pace: Pace;
+}
 
-  constructor(clock: Clock, limitMiB: number | undefined) {
-    this.#clock = clock;
-    this.#bytesPerSecond = limitMiB === undefined ? undefined : limitMiB * MIB;
-    this.#began = clock.now();
-  }
+export async function closeCopies({ cluster, chain }: LogRepairInput, segment: SegmentRepair): Promise<void> {
+  const { close } = segment;
+  const inChain = findSegment(chain, segment.logletId);
+  if (close === undefined || inChain === undefined) return;
+  const { replies } = await storesOf(inChain, cluster.logServers).close(chain.generation, close.record);
+  const refused = replies.filter((reply) => reply.kind !== 'yes' && close.servers.includes(reply.serverId));
+  if (refused.length > 0)
+    throw new PortError('unavailable', { subject: 'close', message: describeReplies(refused) });
+}
 
-  /** Waits until these bytes and all earlier ones fit within the rate limit. */
-  async spend(bytes: number): Promise<void> {
-    this.#bytes += bytes;
-    if (this.#bytesPerSecond === undefined) return;
-    const due = this.#began + (this.#bytes / this.#bytesPerSecond) * 1_000;
-    const early = due - this.#clock.now();
-    if (early > 0) await this.#clock.sleep(early);
-  }
+export async function repairCopy(
+  { cluster: { logServers }, chain: { generation }, pace }: LogRepairInput,
+  { logletId }: SegmentRepair,
+  { missing, damaged, sources, stripe, server: target }: CopyRepair,
+): Promise<RepairCounts> {
+  const task = { generation, logletId, target, sources, stripe, pace };
+  // Seal the copy first. If no reachable server has the successor, no close record could be built, so a store
+  // that missed the end of the segment is still unsealed.
+  await logServers.get(target)?.seal(generation, [logletId]);
+  for (const span of damaged) await copyEntries(logServers, task, span);
+  if (missing !== undefined) await copyEntries(logServers, task, missing);
+  return {
+    added: missing === undefined ? 0 : Number(missing.to - missing.from),
+    healed: Number(positionsIn(damaged)),
+  };
+}
 
-  /** The average rate, such as `12.3 MiB/s`. */
-  get rate(): string {
-    const seconds = Math.max(0.001, (this.#clock.now() - this.#began) / 1_000);
-    return `${(this.#bytes / MIB / seconds).toFixed(1)} MiB/s`;
+export async function readRemainingWork(
+  { metaStore }: Cluster,
+  planned: LogRepair,
+): Promise<{ readonly chain: Chain; readonly log: LogRepair }> {
+  const chain = await metaStore.get(planned.logId);
+  if (chain !== undefined) {
+    const log = untrimmed(planned, chain);
+    if (log.segments.every((segment) => findSegment(chain, segment.logletId)?.end === segment.end))
+      return { chain, log };
   }
+  throw new PortError('conflict', {
+    subject: 'the register',
+    message: 'it no longer holds the segments that the plan was based on. Nothing was changed in this log',
+  });
+}
+
+/** Restores a damaged descriptor. The store compares digests, and refuses any descriptor but the original. */
+export async function giveDescriptor(
+  { logServers }: Pick<Cluster, 'logServers'>,
+  { server, logletId, generation, sources }: DescriptorRepair,
+): Promise<void> {
+  const known = await descriptorFrom(logServers, sources, logletId);
+  const given = await askAll(logServers, [server], (target) => target.provision(generation, known));
+  stopIfFenced(generation, given);
+  if (given.every((reply) => reply.kind === 'yes')) return;
+  throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(given) });
 }

@@ -1,26 +1,26 @@
-import { coverageOf, type Span } from '../../../core/archive.ts';
-import { type Chain, endOfSegment, lastSegment, type Segment } from '../../../core/chain.ts';
-import { attempt, DrError, isPortError, NotOffered } from '../../../core/errors.ts';
-import { listLoglets, type Observation } from '../../../core/evidence.ts';
-import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
-import { logsText } from '../../../core/logNames.ts';
-import { findCut, listSuccessors, type StateAfter } from '../../../core/restorePoint.ts';
-import { backupData } from '../../../engines/native/backupData.ts';
-import { type Cluster, logContext, requireRegister } from '../../../engines/native/cluster.ts';
-import { assertCurrent } from '../../../engines/native/currentRegister.ts';
-import { observe } from '../../../engines/native/observe.ts';
-import { mapLimit, readAllRegisters } from '../../../engines/native/observePoint.ts';
-import { askAll } from '../../../log/askAll.ts';
-import { metaStoreFailed } from '../../../log/client/chainView.ts';
-import { probeServers } from '../../../log/client/reconfigure/provision.ts';
-import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
-import { storesOf } from '../../../log/loglets/kinds.ts';
-import type { LogServer, PausedLoglet } from '../../../log/logServer.ts';
-import { type SegmentRef, segmentKey } from '../../../repository/native/data/format.ts';
-import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import type { NativePoint } from '../../../repository/restorePoint.ts';
-import type { NewPoint, RestorePoints } from '../../../repository/restorePoints.ts';
-import { backOffMs } from '../../../system/retry.ts';
+import { coverageOf, type Span } from '../../core/archive.ts';
+import { type Chain, endOfSegment, lastSegment, type Segment } from '../../core/chain.ts';
+import { attempt, DrError, isPortError, NotOffered } from '../../core/errors.ts';
+import { listLoglets, type Observation } from '../../core/evidence.ts';
+import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
+import { logsText } from '../../core/logNames.ts';
+import { findCut, listSuccessors, type StateAfter } from '../../core/restorePoint.ts';
+import { askAll } from '../../log/askAll.ts';
+import { metaStoreFailed } from '../../log/client/chainView.ts';
+import { probeServers } from '../../log/client/reconfigure/provision.ts';
+import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
+import { storesOf } from '../../log/loglets/kinds.ts';
+import type { LogServer, PausedLoglet } from '../../log/logServer.ts';
+import { type SegmentRef, segmentKey } from '../../repository/native/data/format.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
+import type { NativePoint } from '../../repository/restorePoint.ts';
+import type { NewPoint, RestorePoints } from '../../repository/restorePoints.ts';
+import { backOffMs } from '../../system/retry.ts';
+import { backupData } from './backupData.ts';
+import { type Cluster, logContext, requireRegister } from './cluster.ts';
+import { assertCurrent } from './currentRegister.ts';
+import { observe } from './observe.ts';
+import { mapLimit, readAllRegisters } from './observePoint.ts';
 
 interface PointDeps {
   readonly cluster: Cluster;
@@ -149,7 +149,7 @@ async function untilShown(cluster: Cluster): Promise<Moment> {
   }
 }
 
-interface Held {
+interface HeldRange {
   readonly from: Position;
   readonly segments: NativePoint['logs'][number]['segments'];
   /** The nearest segment before `from` that is incomplete in the repository. */
@@ -157,10 +157,10 @@ interface Held {
 }
 
 /** Finds the longest range without gaps that the repository holds and that ends at `end`. */
-async function heldBefore(archive: LogArchive, chain: Chain, end: Position): Promise<Held> {
+async function heldBefore(archive: LogArchive, chain: Chain, end: Position): Promise<HeldRange> {
   const { logId, trimPoint } = chain;
   const refs = await archive.segments(logId);
-  const segments: Held['segments'][number][] = [];
+  const segments: HeldRange['segments'][number][] = [];
   let from = end;
   for (const segment of chain.segments.toReversed()) {
     const first = segment.start > trimPoint ? segment.start : trimPoint;
@@ -183,7 +183,7 @@ async function ensureManifest(
   segment: Segment,
   span: Span,
   refs: readonly SegmentRef[],
-): Promise<Held['segments'][number]['manifest'] | undefined> {
+): Promise<HeldRange['segments'][number]['manifest'] | undefined> {
   const { logletId, end } = segment;
   const whole = refs.find((ref) => ref.logletId === logletId && ref.end === end && ref.from <= span.from);
   if (whole !== undefined) return { key: segmentKey(archive.clusterId, logId, whole), digest: whole.digest };

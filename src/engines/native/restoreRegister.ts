@@ -1,151 +1,40 @@
-import type { Files } from '../../../cli/app.ts';
-import { type Chain, chainDigest, identityOf, lastSegment } from '../../../core/chain.ts';
-import { chainSchema } from '../../../core/codec/shapes.ts';
-import { DrError, ignorePortError } from '../../../core/errors.ts';
-import { compareGenerations, sameGeneration } from '../../../core/generation.ts';
-import type { Position, ServerId } from '../../../core/ids.ts';
-import type { LogletState } from '../../../core/logletState.ts';
-import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
-import { type Holding, listSides } from '../../../core/reconstruct/holdings.ts';
-import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
-import { contradictionText, inferTail, tailAnswer } from '../../../core/tail.ts';
-import { plural } from '../../../core/text.ts';
-import {
-  awaitsSnapshot,
-  extendLog,
-  isWritable,
-  releaseLog,
-  snapshotChain,
-} from '../../../engines/native/finish.ts';
-import { heldLines, type Written } from '../../../engines/native/heldEntries.ts';
-import { type ExtraEvidence, observe } from '../../../engines/native/observe.ts';
-import { describeReplies, type Reply } from '../../../log/askAll.ts';
-import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
-import { sealOn } from '../../../log/loglets/stores.ts';
-import type { MetaStore } from '../../../log/metaStore.ts';
-import type { Applying } from '../../../plans/flow.ts';
-import { encodeLogStep } from '../../../plans/logSteps.ts';
-import {
-  forLog,
-  type Procedure,
-  type Step,
-  type StepResult,
-  type Steps,
-  stepResult,
-} from '../../../plans/steps.ts';
-import { readConsent } from './consent.ts';
-import {
-  extendedStepSchema,
-  type LogPlan,
-  type RebuildPlan,
-  type RestoredLog,
-  type WrittenFile,
-  writtenFileSchema,
-} from './schema.ts';
+import { type Chain, chainDigest, identityOf, lastSegment } from '../../core/chain.ts';
+import { DrError, ignorePortError } from '../../core/errors.ts';
+import { compareGenerations, sameGeneration } from '../../core/generation.ts';
+import type { Position, ServerId } from '../../core/ids.ts';
+import type { LogletState } from '../../core/logletState.ts';
+import { isSealQuorum, quorumSystem } from '../../core/quorum.ts';
+import { type Holding, listSides } from '../../core/reconstruct/holdings.ts';
+import type { LogPlan, Rebuild, WrittenFile } from '../../core/reconstruct/rebuild.ts';
+import { readConsent } from '../../core/reconstruct/rebuild.ts';
+import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
+import { contradictionText, inferTail, tailAnswer } from '../../core/tail.ts';
+import { describeReplies, type Reply } from '../../log/askAll.ts';
+import { openLoglet, storesOf } from '../../log/loglets/kinds.ts';
+import { sealOn } from '../../log/loglets/stores.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
+import type { Cluster } from './cluster.ts';
+import { isWritable } from './finish.ts';
+import { heldLines, type Written } from './heldEntries.ts';
+import type { ExtraEvidence } from './observe.ts';
+import { observe } from './observe.ts';
 
-/**
- * The steps for one log, which run after the fence. Each step checks again the facts that it relies on:
- *
- *   - The last loglet and the orphans are sealed first, so that the plan's conclusions about them hold before
- *     they are used.
- *   - The chain is installed by compare-and-set over exactly the planned value, so a concurrent write is
- *     never overwritten.
- *   - The snapshot is written before the activation that it guards.
- */
-export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyInput, RestoredLog> {
-  const [otherSide, installed] = [stepResult(writtenFileSchema), stepResult(chainSchema)];
-  const [extended, released] = [stepResult(extendedStepSchema), stepResult(chainSchema)];
-  const last = log.segments.at(-1);
-  const orphans = log.orphans.map(({ logletId }) => logletId);
-  const otherLoglets = setAsideLoglets(log).map(({ logletId }) => logletId);
-  const isActive = log.lastSegment === 'active';
-  const steps: Steps<ApplyInput> = [
-    log.endProof === 'repository fence' && {
-      name: 'fence the repository',
-      describe: 'Reserve the key of the next snapshot, so that a delayed writer cannot activate a loglet.',
-      run: (input) => fenceRepository(input, log),
-    },
-    !isActive &&
-      last && {
-        name: 'seal',
-        describe:
-          last.responders.length > 0
-            ? `Seal ${last.logletId} on ${last.responders.join(', ')}, ` +
-              'and copy any missing entries up to its tail to those servers.'
-            : `End loglet ${last.logletId}, of which no reachable server has any data.`,
-        run: (input) => sealTip(input, log),
-      },
-    log.setAsideIn !== undefined &&
-      otherSide.from({
-        name: 'seal the other side',
-        describe:
-          `Seal ${otherLoglets.join(', ')}: the other side takes no more appends. ` +
-          'What it took meanwhile is added to the file. Nothing of it is deleted.',
-        run: (input) => sealOtherSide(input, log, written),
-      }),
-    // A log with a correct register can still be reconfigured until the fence is raised, which can leave new
-    // orphans.
-    (orphans.length > 0 || log.renewed) && {
-      name: 'set aside',
-      describe:
-        `Seal ${orphans.join(', ') || 'any loglet that is'}` +
-        `${orphans.length > 0 ? ',' : ''} not part of the chain.`,
-      ...(orphans.length === 0 && { isNeeded: () => false }),
-      run: (input) => setAside(input, log),
-    },
-    installed.from({
-      name: 'install',
-      describe: `Write the chain of ${plural(log.segments.length, 'segment')} as version ${log.version}.`,
-      run: (input) => install(input, log),
-    }),
-    {
-      name: 'snapshot',
-      describe: `Write version ${log.version} to the repository, if there is one.`,
-      run: async ({ cluster }) => {
-        const isAwaited = isActive && (await awaitsSnapshot(cluster, installed.value));
-        await snapshotChain(cluster, installed.value, { isAwaited });
-      },
-    },
-    extended.from(
-      isActive && !log.extend
-        ? {
-            name: 'activate',
-            describe: 'Activate the last segment on any server that missed the activation.',
-            run: (input) => activate(input, installed.value),
-          }
-        : {
-            name: 'extend',
-            describe: log.extend
-              ? 'Seal the last loglet, and continue the chosen chain in a new loglet.'
-              : 'Install a new last segment on reachable servers, so that the log accepts appends again.',
-            run: ({ cluster, into }) => extendLog(cluster, into, installed.value),
-          },
-    ),
-    released.from({
-      name: 'verify',
-      describe: 'Read everything back, then allow trimming and garbage collection again.',
-      run: ({ cluster, into }) => releaseLog(cluster, into, extended.value.chain),
-    }),
-  ];
-  return {
-    steps: forLog(log.logId, steps),
-    result: () => ({
-      logId: log.logId,
-      verdict: log.verdict,
-      version: released.value.version,
-      segments: released.value.segments.length,
-      tail: lastSegment(released.value).start,
-      writable: extended.value.writable,
-      ...(otherSide.optional && { otherSide: otherSide.optional }),
-    }),
-  };
+export interface RebuildInput {
+  readonly cluster: Cluster;
+  readonly plan: Rebuild;
+  /** The MetaStore that receives the chains. */
+  readonly into: MetaStore;
+  /** The same extra evidence that the plan was made from. */
+  readonly extra: ExtraEvidence;
+  /** Required if a side of a fork is chosen, because the other side is written to a file. */
+  readonly writeLines?: (path: string, lines: AsyncIterable<string>) => Promise<void>;
 }
 
 /**
  * Fences the repository and reads the newest snapshot again. Its last loglet must be the one that the plan
  * expects.
  */
-async function fenceRepository({ cluster, plan }: ApplyInput, log: LogPlan): Promise<void> {
+export async function fenceRepository({ cluster, plan }: RebuildInput, log: LogPlan): Promise<void> {
   if (cluster.snapshots === undefined)
     throw new DrError('E_REPOSITORY_UNAVAILABLE', {
       message:
@@ -169,7 +58,7 @@ const MOST_TRIES = 5;
  * Writes the chain into an empty register, or over exactly the value on which the plan was based. Returns the
  * register's new value.
  */
-async function install({ into }: ApplyInput, log: LogPlan): Promise<Chain> {
+export async function installChain({ into }: RebuildInput, log: LogPlan): Promise<Chain> {
   const { chain: planned } = log;
   if (planned === undefined) throw new Error(`log ${log.logId} is to be installed but has no chain`);
   let chain = planned;
@@ -219,7 +108,10 @@ function isTrimOf({ generation, segments }: Chain, current: Chain): boolean {
 }
 
 /** Completes a half-finished activation under the new version, without disturbing appends in progress. */
-async function activate({ cluster }: ApplyInput, chain: Chain): Promise<{ chain: Chain; writable: boolean }> {
+export async function completeActivation(
+  { cluster }: RebuildInput,
+  chain: Chain,
+): Promise<{ chain: Chain; writable: boolean }> {
   const stores = storesOf(lastSegment(chain), cluster.logServers);
   const { copies } = await stores.states();
   if (copies.some((copy) => copy.state.activatedAt === undefined))
@@ -227,21 +119,12 @@ async function activate({ cluster }: ApplyInput, chain: Chain): Promise<{ chain:
   return { chain, writable: await isWritable(cluster, chain) };
 }
 
-export interface ApplyInput extends Applying<RebuildPlan> {
-  /** The MetaStore that receives the chains. */
-  readonly into: MetaStore;
-  /** The same extra evidence that the plan was made from. */
-  readonly extra: ExtraEvidence;
-  /** Required if a side of a fork is chosen, because the other side is written to a file. */
-  readonly writeLines?: Files['writeLines'];
-}
-
 /**
  * Seals the last loglet on every reachable server, infers its tail from the sealed copies, and repairs those
  * copies up to the tail.
  */
-async function sealTip(
-  { cluster, plan }: ApplyInput,
+export async function sealTip(
+  { cluster, plan }: RebuildInput,
   log: LogPlan,
 ): Promise<{ tail: Position; sealedOn: ServerId[] }> {
   if (log.chain === undefined) throw new Error(`log ${log.logId} has no chain to seal`);
@@ -278,7 +161,7 @@ async function sealTip(
  * and be sealed on a seal quorum. Otherwise a recovery that overtakes this one could activate it, and the
  * chain that this recovery then wrote would hide its acknowledged entries.
  */
-async function setAside({ cluster, plan }: ApplyInput, log: LogPlan): Promise<void> {
+export async function sealOrphans({ cluster, plan }: RebuildInput, log: LogPlan): Promise<void> {
   for (const orphan of log.orphans) {
     const copy = { generation: plan.generation, logletId: orphan.logletId };
     const replies = await sealOn(cluster.logServers, orphan.servers, copy);
@@ -316,28 +199,8 @@ function tookAppends(state: LogletState): boolean {
   return state.activatedAt !== undefined || state.localTail > state.descriptor.start;
 }
 
-/**
- * Handles the sides of a fork that are not kept (protocol §5), in this order:
- *
- *   1. Write their entries to a file before anything is changed. If this fails, nothing has happened.
- *   2. Seal them after the fence, so that they accept no more appends.
- *   3. Write the file again if they have accepted entries in the meantime, before a register leaves them out.
- *
- * None of their data is deleted. The file name is unique to this plan, so a killed run can safely write the
- * file again.
- */
-export function otherSideStep(log: LogPlan, written: StepResult<WrittenFile>): Step<ApplyInput> {
-  return written.from({
-    name: encodeLogStep({ logId: log.logId, action: 'write the other side to a file' }),
-    describe:
-      `Write the entries of the other side of log ${log.logId} to ${log.setAsideIn}. ` +
-      'If that fails, nothing is changed.',
-    run: (input) => write(input, log, leftIn(log.sides)),
-  });
-}
-
-async function sealOtherSide(
-  input: ApplyInput,
+export async function sealOtherSide(
+  input: RebuildInput,
   log: LogPlan,
   before: WrittenFile | undefined,
 ): Promise<WrittenFile> {
@@ -356,10 +219,10 @@ async function sealOtherSide(
   const observation = await observe(input.cluster, input.extra, input.into);
   const now = reconstructLog(observation, log.logId, readConsent(input.plan));
   const left = leftIn(listSides(now.branching));
-  return before !== undefined && isWhole(before, left) ? before : write(input, log, left);
+  return before !== undefined && isWhole(before, left) ? before : writeOtherSide(input, log, left);
 }
 
-function leftIn(sides: RebuildPlan['logs'][number]['sides']): Holding[] {
+function leftIn(sides: LogPlan['sides']): Holding[] {
   return sides.filter(({ kept }) => kept === false).flatMap(({ loglets }) => loglets);
 }
 
@@ -368,10 +231,10 @@ function isWhole({ loglets }: WrittenFile, left: readonly Holding[]): boolean {
   return left.every(({ logletId, from, to }) => from === to || upTo.get(logletId) === to);
 }
 
-async function write(
-  { writeLines, cluster }: ApplyInput,
-  { setAsideIn: file }: LogPlan,
-  loglets: readonly Holding[],
+export async function writeOtherSide(
+  { writeLines, cluster }: RebuildInput,
+  { setAsideIn: file, sides }: LogPlan,
+  loglets: readonly Holding[] = leftIn(sides),
 ): Promise<WrittenFile> {
   if (writeLines === undefined || file === undefined)
     throw new Error('a side of a fork was chosen, but there is no file for the other side');
@@ -381,7 +244,7 @@ async function write(
 }
 
 /** The loglets of the sides that are not kept, except the last common one, which stays in the chain. */
-function setAsideLoglets({ sides, segments }: LogPlan): Holding[] {
+export function setAsideLoglets({ sides, segments }: LogPlan): Holding[] {
   const inChain = new Set(segments.map(({ logletId }) => logletId));
   return leftIn(sides).filter(({ logletId }) => !inChain.has(logletId));
 }

@@ -2,16 +2,16 @@ import { z } from 'zod';
 import { sha256 } from '../../core/canonical.ts';
 import { decodeJson } from '../../core/codec/chain.ts';
 import type { Frozen } from '../../core/codec/common.ts';
+import { positionSchema } from '../../core/codec/common.ts';
 import { ascending, grouped } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, Position } from '../../core/ids.ts';
 import type { VirtualLog } from '../../log/client/virtualLog.ts';
-import type { ackedResultSchema } from './result.ts';
 
 export type AckedVerdict = Omit<Frozen<z.infer<typeof ackedResultSchema>>, 'ok'>;
 export type LostEntry = AckedVerdict['lost'][number];
 
-interface Acked {
+interface AckedPosition {
   readonly position: Position;
   readonly sha256: string;
 }
@@ -31,7 +31,7 @@ export async function verifyAcked(
   const lost: LostEntry[] = [];
   let trimmed = 0;
   let next = 0;
-  const lose = ({ position, sha256: expected }: Acked, problem: Problem) =>
+  const lose = ({ position, sha256: expected }: AckedPosition, problem: Problem) =>
     lost.push({ logId, position, expected, ...problem });
   /** Compares entries from `next` on until a position cannot be read. */
   const compareRun = async (): Promise<void> => {
@@ -107,3 +107,20 @@ export function parseAcked(text: string, file: string): Map<string, AckedEntry[]
   });
   return grouped(entries, ({ log }) => log ?? '1');
 }
+
+export const ackedResultSchema = z.object({
+  ok: z.boolean(),
+  checked: z.number(),
+  /** The number of positions below the trim point, which were deleted deliberately. */
+  trimmed: z.number(),
+  lost: z.array(
+    z.object({
+      logId: z.string(),
+      position: positionSchema,
+      /** The SHA-256 of the acknowledged payload. */
+      expected: z.string(),
+      problem: z.enum(['missing', 'different', 'unreadable']),
+      detail: z.string(),
+    }),
+  ),
+});

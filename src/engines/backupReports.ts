@@ -1,10 +1,10 @@
 import { z } from 'zod';
-import { generationSchema, positionSchema } from '../../core/codec/common.ts';
-import { sourceReportSchema } from '../../engines/native/sourceReport.ts';
-import { archiveReportSchema } from '../../engines/restate/archive/summary.ts';
-import { branchReportSchema } from '../../engines/restate/backup/branchReport.ts';
-import { registersBackupSchema } from '../../engines/restate/backup/registerSets.ts';
-import { retentionPolicySchema } from '../../repository/retentionPolicy.ts';
+import { chainChangeSchema } from '../core/chainDiff.ts';
+import { generationSchema, positionSchema } from '../core/codec/common.ts';
+import { retentionPolicySchema } from '../repository/retentionPolicy.ts';
+import { archiveReportSchema } from './restate/archive/summary.ts';
+import { branchReportSchema } from './restate/backup/branchReport.ts';
+import { registersBackupSchema } from './restate/backup/registerSets.ts';
 
 /**
  * Results of `backups …`, as printed. An `id` names one snapshot: `<log>:<generation>-<recovery>:<version>`.
@@ -15,6 +15,16 @@ const snapshot = {
   generation: generationSchema,
   version: z.number(),
 };
+
+/** A native cluster whose restore point a later cluster was restored from. */
+export const sourceReportSchema = z.object({
+  clusterId: z.string(),
+  /** The point that was restored. */
+  point: z.object({ id: z.string(), at: z.number() }),
+  restorePoints: z.number(),
+});
+
+export type SourceReport = z.output<typeof sourceReportSchema>;
 
 const branchListSchema = z.object({
   repository: z.string(),
@@ -69,26 +79,6 @@ export const backupsShowResultSchema = z.object({
   document: z.record(z.string(), z.unknown()),
 });
 
-const chainChangeSchema = z.object({
-  change: z.enum([
-    'generation',
-    'trimPoint',
-    'segmentAdded',
-    'segmentRemoved',
-    'segmentEnded',
-    'segmentChanged',
-    'storeRetired',
-    'storeReturned',
-    'rules',
-    'snapshots',
-    'frozen',
-    'dismissed',
-  ]),
-  /** Index of the segment. */
-  index: z.number().exactOptional(),
-  message: z.string(),
-});
-
 export const backupsDiffResultSchema = z.object({
   repository: z.string(),
   from: z.string(),
@@ -139,4 +129,73 @@ export type BackupsListResult = z.output<typeof backupsListResultSchema>;
 export type BackupsShowResult = z.output<typeof backupsShowResultSchema>;
 export type BackupsDiffResult = z.output<typeof backupsDiffResultSchema>;
 export type BackupsPruneResult = z.output<typeof backupsPruneResultSchema>;
-export type ChainChange = z.output<typeof chainChangeSchema>;
+const historyProblemSchema = z.object({
+  kind: z.enum([
+    'damaged',
+    'linkBroken',
+    'hole',
+    'pastFence',
+    'openingMissing',
+    'rewritten',
+    'differs',
+    'data',
+  ]),
+  id: z.string(),
+  message: z.string(),
+});
+
+const archiveVerdictSchema = archiveReportSchema
+  .omit({ histories: true })
+  .extend({ registerSets: z.number() });
+
+/** How much `backups verify --data` read of a log's entries. */
+export const dataVerdictSchema = z.object({
+  manifests: z.number(),
+  objects: z.number(),
+  bytes: z.number(),
+});
+
+const clusterVerdictSchema = z.object({
+  ok: z.boolean(),
+  repository: z.string(),
+  logs: z.array(
+    z.object({
+      logId: z.string(),
+      snapshots: z.number(),
+      /** The number of versions that were no longer available when their snapshots were due. */
+      gaps: z.number(),
+      newest: z.string().nullable(),
+      /**
+       * How the newest snapshot compares with the register. It is `unknown` if the MetaStore is unreachable.
+       */
+      register: z.enum(['same', 'behind', 'lost', 'backwards', 'differs', 'unknown']),
+      problems: z.array(historyProblemSchema),
+      /** With `--data`. */
+      data: dataVerdictSchema.exactOptional(),
+    }),
+  ),
+});
+
+export const backupsVerifyResultSchema = clusterVerdictSchema.extend({
+  /** Native only: the clusters that this one was restored from, newest first. */
+  sources: z.array(sourceReportSchema.extend({ logs: clusterVerdictSchema.shape.logs })).exactOptional(),
+  /**
+   * Restate only; `logs` is then empty. `restorable` leaves out the moments that need a damaged or missing
+   * object.
+   */
+  restate: archiveVerdictSchema
+    .extend({
+      /**
+       * Oldest first. Outside this list, `restorable` describes the current branch, and the other fields all
+       * of them.
+       */
+      branches: z.array(archiveVerdictSchema.extend(branchReportSchema.shape)).exactOptional(),
+    })
+    .exactOptional(),
+});
+
+export type BackupsVerifyResult = z.output<typeof backupsVerifyResultSchema>;
+
+export type HistoryProblem = z.output<typeof historyProblemSchema>;
+
+export type LogVerdict = BackupsVerifyResult['logs'][number];

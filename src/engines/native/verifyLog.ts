@@ -11,12 +11,11 @@ import { listed } from '../../core/logNames.ts';
 import { liveCopies, liveMembers } from '../../core/reconstruct/candidates.ts';
 import type { LogletInfo } from '../../core/reconstruct/logletInfo.ts';
 import { givenTail } from '../../core/reconstruct/segments.ts';
-import { inflect } from '../../core/text.ts';
-import type { Cluster } from '../../engines/native/cluster.ts';
-import { type Compared, type CopySpan, common, compareCopies } from '../../engines/native/compareCopies.ts';
-import { ranges } from '../../plans/text.ts';
+import { inflect, ranges } from '../../core/text.ts';
+import type { VerifyProblem } from '../../core/verification.ts';
 import { mapAhead } from '../../system/concurrency.ts';
-import type { VerifyProblem } from './result.ts';
+import type { Cluster } from './cluster.ts';
+import { type Compared, type CopySpan, common, compareCopies } from './compareCopies.ts';
 
 export type LogCheck = Awaited<ReturnType<typeof verifyLog>>;
 

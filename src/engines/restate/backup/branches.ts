@@ -1,0 +1,124 @@
+import { ignorePortError } from '../../../core/errors.ts';
+import { listVersions } from '../../../core/registerSet.ts';
+import { findOnlyTip, listFamily } from '../../../repository/restate/bases/branches.ts';
+import type { ArchiveProblem } from '../../../repository/restate/records/format.ts';
+import { listRetainedBranches } from '../../../repository/restate/records/pruneBranches.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { verifyArchive } from '../../../repository/restate/records/verify.ts';
+import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import { idOf } from '../../../repository/restate/registerSets.ts';
+import { RestorePoints } from '../../../repository/restorePoints.ts';
+import { readRetention } from '../../../repository/retentionPolicy.ts';
+import { unlessSigned } from '../../../repository/signed/keyless.ts';
+import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
+import { withMethods } from '../../../system/ports.ts';
+import type { BackupsListResult, BackupsVerifyResult } from '../../backupReports.ts';
+import { requireBackups } from '../../backups.ts';
+import type { RestateConnection } from '../../connection.ts';
+import { describeArchive, toProblemReport } from '../archive/summary.ts';
+import { withUnlistedOrigins } from '../moments/unlisted.ts';
+import type { BranchReport } from './branchReport.ts';
+import { type SetBackupDeps, theOnlyCluster } from './registerSets.ts';
+
+export interface BranchListing {
+  readonly fingerprint: bigint;
+  readonly report: BranchReport;
+  /** The damage to the branch's origin. */
+  readonly problems: readonly ArchiveProblem[];
+}
+
+/**
+ * For commands that only read. A restore with read-only keys leaves its origin in the snapshot destination
+ * until the next backup. That destination may be lost, so a failure to read it is ignored.
+ */
+export function openBranches(connection: RestateConnection): SetBackupDeps {
+  const deps = requireBackups(connection);
+  const { partitionSnapshots: destination } = connection;
+  if (destination === undefined) return deps;
+  const optional = withMethods(destination, { get: (key) => ignorePortError(() => destination.get(key)) });
+  const repository = withUnlistedOrigins(deps.backups.repository, optional);
+  return { ...deps, backups: withMethods(deps.backups, { repository }) };
+}
+
+/**
+ * The branch that the configuration names. If it names none, the repository must hold the history of one
+ * cluster.
+ */
+export async function findCurrentBranch({ backups, expected }: SetBackupDeps): Promise<bigint> {
+  return expected.fingerprint ?? (await findOnlyTip(backups)) ?? (await theOnlyCluster(backups));
+}
+
+/** Finds every branch of the cluster's history. A branch comes after the one that it has replaced. */
+export async function findBranches({ backups }: SetBackupDeps, current: bigint): Promise<BranchListing[]> {
+  const family = await listFamily(backups, current);
+  const retained = family.length === 1 ? family : await listRetainedBranches(backups, current);
+  const points = await unlessSigned(new RestorePoints(backups.repository).list());
+  return family.map(({ fingerprint, origin, damage }) => {
+    const name = String(fingerprint);
+    const isRetained = retained.some((branch) => branch.fingerprint === fingerprint);
+    const earlier = isRetained ? 'replaced' : 'separate';
+    const report: BranchReport = {
+      fingerprint: name,
+      state: fingerprint === current ? 'current' : earlier,
+      ...(origin && {
+        origin: { replaces: origin.replaces, source: { ...origin.source }, restoredAt: origin.restoredAt },
+      }),
+      restorePoints: points.filter(({ cluster }) => cluster === name).length,
+    };
+    return { fingerprint, report, problems: damage ? [{ ...damage, state: 'damaged' }] : [] };
+  });
+}
+
+const SETS_AT_A_TIME = 16;
+
+export type VerifiedBranch = NonNullable<NonNullable<BackupsVerifyResult['restate']>['branches']>[number];
+
+export async function verifyBranch(
+  backups: SetBackups,
+  { fingerprint, report, problems: ofOrigin }: BranchListing,
+  isDeep: boolean,
+): Promise<VerifiedBranch> {
+  const refs = await backups.list(fingerprint);
+  const sets = await TaskPool.each(refs, SETS_AT_A_TIME, async (ref): Promise<ArchiveProblem[]> => {
+    const item = await backups.read(ref);
+    return 'problem' in item ? [{ key: ref.key, state: 'damaged', problem: item.problem }] : [];
+  });
+  const { damage } = await readRetention(backups.repository, [String(fingerprint)]);
+  const ofRetention: ArchiveProblem[] = damage ? [{ ...damage, state: 'damaged' }] : [];
+  const verdict = await verifyArchive(new RecordArchive(backups.repository, fingerprint), isDeep);
+  return {
+    ...report,
+    registerSets: refs.length,
+    restorable: [...verdict.restorable],
+    problems: [...ofOrigin, ...ofRetention, ...sets.flat(), ...verdict.problems].map(toProblemReport),
+  };
+}
+
+/** Lists the backups oldest first, including damaged ones. */
+export async function listSets(
+  backups: SetBackups,
+  fingerprint: bigint,
+  now: number,
+): Promise<BackupsListResult> {
+  const snapshots: BackupsListResult['snapshots'] = [];
+  for await (const item of mapAhead(await backups.list(fingerprint), SETS_AT_A_TIME, (ref) =>
+    backups.read(ref),
+  )) {
+    const { ref } = item;
+    const head = { id: idOf(ref.key), takenAt: ref.takenAt, source: ref.source };
+    snapshots.push(
+      'problem' in item
+        ? { ...head, state: 'damaged', problem: item.problem }
+        : { ...head, state: 'sound', registers: listVersions(item.document.set) },
+    );
+  }
+  const archive = await describeArchive(new RecordArchive(backups.repository, fingerprint));
+  return {
+    repository: backups.repository.url,
+    fingerprint: String(fingerprint),
+    snapshots,
+    fences: [],
+    configSavedAt: null,
+    ...(archive && { archive: { ...archive, checkedAt: now } }),
+  };
+}

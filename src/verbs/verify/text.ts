@@ -1,0 +1,97 @@
+import { nextCommand } from '../../core/commandLine.ts';
+import { groupByCause } from '../../core/findings/causes.ts';
+import { capital, logsText } from '../../core/logNames.ts';
+import { type Advice, folded, intervals, listOf, plural } from '../../core/text.ts';
+import type { Verification, VerifyProblem } from '../../core/verification.ts';
+import { SEVERITY_WORD } from '../../plans/text.ts';
+
+type ProblemLine = Pick<
+  VerifyProblem,
+  'weighs' | 'kind' | 'message' | 'next' | 'code' | 'severity' | 'positions'
+>;
+
+const MARK: Readonly<Record<VerifyProblem['weighs'], string>> = { loss: 'LOST', risk: 'WARN', note: 'INFO' };
+
+/** The number of problems to print. A longer list of similar problems would not help the reader. */
+const LISTED = 50;
+
+/** Formats a summary of the data that was read, and the problems found. */
+export function verifyText(result: Verification): string {
+  const { problems, released, accepted, completed = [], cluster } = result;
+  const all = [...groupFindings(problems), ...problems.filter(({ code }) => code === undefined)];
+  const shown = all.slice(0, LISTED);
+  return listOf(
+    `${cluster.name}: ${headline(result)}`,
+    ...describeChecked(result),
+    ...shown.flatMap(problemText),
+    all.length > shown.length && `  … and ${all.length - shown.length} more (--json lists all)`,
+    ...completed.map((one) => `Log ${one.logId}: added ${intervals([one])} to the copy on ${one.server}.`),
+    released.length > 0 &&
+      `${capital(logsText(released))}: trimming and garbage collection are allowed again.`,
+    ...accepted.map(
+      ({ logId, positions }) =>
+        `Log ${logId}: its chain now records the accepted loss of ${intervals(positions)}.`,
+    ),
+    '',
+  ).join('\n');
+}
+
+function describeChecked({ cluster, checked }: Verification): string[] {
+  const places = `${checked.positions} positions of ${checked.segments} segments in ${plural(checked.logs, 'log')}`;
+  // Restate's log-servers report only which records they hold. Restate's own checksums protect the contents.
+  if (cluster.engine === 'restate') return [`Checked for every record on every reachable node: ${places}.`];
+  return [
+    `Read ${checked.entries} entries (${sizeText(checked.bytes)}) of ${checked.copies} copies: ${places}.`,
+    `Compared: ${checked.descriptors} descriptors, ${checked.snapshots} snapshots.`,
+  ];
+}
+
+/** Groups the findings by cause, with the same wording and severity as in `assess`. */
+function groupFindings(problems: readonly VerifyProblem[]): ProblemLine[] {
+  return (['loss', 'risk', 'note'] as const).flatMap((weighs) =>
+    groupByCause(
+      problems.flatMap(({ code, severity, ...one }) =>
+        one.weighs === weighs && code !== undefined && severity !== undefined
+          ? [{ ...one, code, severity, playbook: null }]
+          : [],
+      ),
+    ).map((cause): ProblemLine => ({ ...cause, weighs, kind: 'finding' })),
+  );
+}
+
+const HEADLINE: Readonly<Record<Verification['verdict'], string>> = {
+  ok: 'OK, everything that was read is intact',
+  risk: 'ATTENTION, nothing is lost, but action is needed',
+  loss: 'LOST, entries are missing or their copies conflict',
+  unreachable: 'UNKNOWN, no server is reachable; nothing was read',
+};
+
+function headline({ verdict, checked, problems }: Verification): string {
+  // We can claim that nothing is lost only if some log was checked.
+  if (verdict === 'risk' && checked.logs === 0) return 'UNKNOWN, no log is known; nothing was read';
+  if (verdict === 'ok' && problems.some(({ code }) => code === 'LOSS_RECORDED'))
+    return 'OK, everything is intact except for the accepted losses';
+  return HEADLINE[verdict];
+}
+
+function problemText({ weighs, severity, code, kind, message, positions }: ProblemLine): string[] {
+  const name = code ?? kind.toUpperCase();
+  const mark = severity === undefined ? MARK[weighs] : SEVERITY_WORD[severity];
+  const text = name === mark ? message : `${name}: ${message}`;
+  const where =
+    positions === undefined || positions.length === 0
+      ? ''
+      : ` (${intervals(positions.slice(0, 8))}${positions.length > 8 ? '; …' : ''})`;
+  return folded(`${text}${where}`, `  ${mark} `);
+}
+
+function sizeText(bytes: number): string {
+  if (bytes < 10_000) return `${bytes} B`;
+  return bytes < 10_000_000 ? `${Math.round(bytes / 1_000)} kB` : `${Math.round(bytes / 1_000_000)} MB`;
+}
+
+export function nextAfterVerify({ verdict, problems }: Verification): Advice {
+  if (verdict === 'unreachable') return nextCommand('assess');
+  const first = [...groupFindings(problems), ...problems].find((problem) => problem.next !== null);
+  return first?.next ?? (verdict === 'ok' ? 'nothing to do.' : nextCommand('assess'));
+}
