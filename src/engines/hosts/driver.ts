@@ -67,6 +67,8 @@ export interface MemberDriver extends HostDriver {
   /** Like `runScript`, but with the script's input or output connected to this machine. */
   transfer(server: HostedServer, script: string, streams: Streams): Promise<void>;
   describe(server: HostedServer): Promise<Service>;
+  /** Does the work of `stop(server, 'at once')` and `state` in one round trip. */
+  kill?(server: HostedServer): Promise<ServerState>;
   /**
    * Starts the server now and at every boot. It does not wait, because a member becomes ready only when a
    * majority has started.

@@ -1,7 +1,7 @@
 import type { SystemdControl } from '../../config/config.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { ignorePortError, PortError } from '../../core/errors.ts';
-import type { HostedServer, MemberDriver } from './driver.ts';
+import type { HostedServer, MemberDriver, ServerState } from './driver.ts';
 import type { StreamingRunner } from './runner.ts';
 import {
   describeScript,
@@ -11,6 +11,8 @@ import {
   parseState,
   readProperty,
 } from './systemdService.ts';
+
+const SHOW_STATE = ['show', '--property=LoadState,ActiveState,MainPID'];
 
 /** The `systemctl` command for a server's unit. */
 export function systemctl(control: SystemdControl, server: HostedServer, ...args: string[]): string[] {
@@ -34,15 +36,15 @@ export function systemdDriver(control: SystemdControl, run: StreamingRunner): Me
       message: `systemd has not loaded it (LoadState=${loadState})`,
     });
   };
-  const state: MemberDriver['state'] = async (server) => {
-    const output = await ask(server, 'show', '--property=LoadState,ActiveState,MainPID');
+  const readState = (server: HostedServer, output: string): ServerState => {
     // systemd reports a unit that does not exist as inactive.
     assertLoaded(server, output, ['loaded', 'masked']);
     return parseState(output);
   };
   return {
     name: 'systemd over ssh',
-    state,
+    state: async (server) => readState(server, await ask(server, ...SHOW_STATE)),
+    kill: async (server) => readState(server, await runScript(server, killScript(control, server))),
     async stop(server, how) {
       if (how === 'at once') {
         // Queue the stop job first, so that `Restart=always` does not apply to the kill.
@@ -72,6 +74,17 @@ export function systemdDriver(control: SystemdControl, run: StreamingRunner): Me
     },
     diagnose: async (server) => parseDiagnosis(await runScript(server, diagnoseScript(command(server)))),
   };
+}
+
+/** Takes the same steps as `stop`, unless the unit is stopped already. It prints the unit's state. */
+function killScript(control: SystemdControl, server: HostedServer): string {
+  const line = (...args: string[]) => shellText(systemctl(control, server, ...args));
+  return `state=$(${line(...SHOW_STATE)}) || exit
+has() { printf '%s\\n' "$state" | grep -Eqx "$1"; }
+if has 'ActiveState=(inactive|failed)' && has MainPID=0; then printf '%s\\n' "$state"; exit; fi
+${line('stop', '--no-block')} || exit
+${line('kill', '--signal=SIGKILL')} 2>/dev/null
+${line('stop')} && ${line(...SHOW_STATE)}`;
 }
 
 /** `enable --now` is not used, because it does not start a unit that wraps an init script. */

@@ -41,7 +41,7 @@ export async function withIsolated<T>(
     args: buildFlags(start, etcd.clientUrl, `http://127.0.0.1:${peerPort}`),
     env: cleanEnvironment(),
     stopSignal: 'SIGTERM',
-    starting: { forMs: 60_000, everyMs: 20 },
+    starting: { forMs: 60_000, everyMs: 10 },
     probe: () => calls.countAll(etcd).then(() => etcd, denied),
     explain: describePanic,
     spawnFailed: (error: unknown) => programFailed('etcd', error),
@@ -57,7 +57,7 @@ function buildFlags({ dataDir, name, peerUrl, token, forced }: IsolatedStart, cl
     ...['--initial-cluster-token', token, '--initial-cluster-state', 'new'],
     // With the default timeouts, the member would take one to two seconds to elect itself, for each copy that
     // is read.
-    ...['--heartbeat-interval', '10', '--election-timeout', '100'],
+    ...['--heartbeat-interval', '2', '--election-timeout', '20'],
     ...(forced === true ? ['--force-new-cluster'] : []),
     ...['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'error'],
   ];

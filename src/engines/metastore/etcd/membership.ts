@@ -12,7 +12,7 @@ import type { Run } from '../workDir.ts';
 import type { EtcdCalls } from './cluster.ts';
 import type { EtcdAdminOptions, MemberControl, SavedCluster } from './options.ts';
 
-const ASK_AGAIN_MS = 100;
+const ASK_AGAIN_MS = 50;
 /** After each change, etcd refuses the next one ("unhealthy cluster") until all members have reconnected. */
 const CHANGING = { forMs: 60_000 };
 

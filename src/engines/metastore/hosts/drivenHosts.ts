@@ -108,8 +108,9 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
 
   async #stop(server: HostedServer): Promise<void> {
     const driver = this.#driver;
-    if ((await driver.state(server)) === 'running') {
-      // The old member has nothing left to save, and a graceful stop would wait for its lost peers.
+    // The old member has nothing left to save, and a graceful stop would wait for its lost peers.
+    const state = (await driver.kill?.(server)) ?? (await driver.state(server));
+    if (state === 'running') {
       await driver.stop(server, 'at once');
       const reason = await waitFor(this.#context, {
         ...STOPPING,
