@@ -140,7 +140,8 @@ describeWith('hosts', 'Restate nodes on hosts with systemd, sudo and a separate 
       await eventually(`${name} to join`, async () => {
         return cachedNodes(await sandbox.cluster.observeNode(sandbox.address(name))) !== undefined;
       });
-    const { runId, ...plan } = await vlogDr([0], 'empty-nodes', '--apply', '--yes');
+    const consent = sandbox.names.flatMap((name) => ['--set-aside', name]);
+    const { runId, ...plan } = await vlogDr([0], 'empty-nodes', ...consent, '--apply', '--yes');
     expect(plan, JSON.stringify(plan)).toMatchObject({ applied: true });
     expect(await onAll('systemctl show --property=NRestarts,SubState --value restate-server')).toEqual(
       hosts.map(() => '0\nrunning'),
