@@ -42,6 +42,8 @@ interface ObserveRequest {
 /** Changes nothing: the survivors are copied, and only the copies are opened. */
 export async function observeRemains({ cluster, admin, given, extra }: ObserveRequest): Promise<Remains> {
   const members = await admin.observe();
+  // The LogServers are asked last. Connecting now lets their handshakes and timeouts overlap with the rest.
+  void Promise.allSettled([...cluster.logServers.values()].map((server) => server.status()));
   const serving = await servingCluster(cluster, admin, members);
   const { hosts, survivors } = await inspectRemains(admin, { members, serving }, given);
   const chosen = serving.length > 0 || admin.kind === 'file' ? undefined : chooseSurvivor(survivors);

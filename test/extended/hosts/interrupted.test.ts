@@ -4,11 +4,11 @@ import { describeWith } from '../../support/programs.ts';
 
 describeWith(['hosts', 'etcd', 'zookeeper'], 'force-new-cluster is repeated after it was killed', () => {
   const etcd = { settings: 'flags', survivor: 'runs', replacement: 'bare' } as const;
-  test.each([12, 17])('etcd, at ssh call %i', async (calls) => {
+  test.each([2, 7])('etcd, at ssh call %i', async (calls) => {
     await checkRecovery('etcd', 4, killedAfter(calls, 'repeat'), etcd);
   });
 
-  test.each([22, 26])('ZooKeeper, at ssh call %i', async (calls) => {
+  test.each([2, 6])('ZooKeeper, at ssh call %i', async (calls) => {
     await checkRecovery('zookeeper', 4, killedAfter(calls, 'repeat'), {
       survivor: 'runs',
       replacement: 'bare',

@@ -8,9 +8,9 @@ import {
 } from '../../support/hosts/recovery.ts';
 import { describeWith } from '../../support/programs.ts';
 
-/** With these settings, planning takes fewer ssh calls than `CHANGES_BEGIN`, and the run at least seven more. */
+/** With these settings, a run makes at least `CALLS` ssh calls. */
 const KILLED_SITE = { etcd: { settings: 'flags', survivor: 'runs' }, zookeeper: {} } as const;
-const CHANGES_BEGIN = { etcd: 11, zookeeper: 21 };
+const CALLS = { etcd: 9, zookeeper: 7 };
 
 describeWith(['hosts', 'etcd', 'zookeeper'], 'force-new-cluster on hosts with systemd', () => {
   describe.each(['etcd', 'zookeeper'] as const)('%s', (product) => {
@@ -25,7 +25,7 @@ describeWith(['hosts', 'etcd', 'zookeeper'], 'force-new-cluster on hosts with sy
       await checkRecovery(
         product,
         seed,
-        killedAfter(CHANGES_BEGIN[product] + (seed % 8), 'resume'),
+        killedAfter(1 + (seed % CALLS[product]), 'resume'),
         KILLED_SITE[product],
       );
     });

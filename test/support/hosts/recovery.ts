@@ -31,14 +31,17 @@ export const withPastedCommands: Recover = async (cluster, survivor) => {
 };
 
 /**
- * Kills the command as soon as its `calls`-th ssh call has begun, which may be in the middle of a step and
+ * Kills the command at the `calls`-th ssh call after its plan, which may be in the middle of a step and
  * while other hosts are being changed. Then it resumes the run, or repeats the command.
  */
 export function killedAfter(calls: number, then: 'resume' | 'repeat'): Recover {
   return async (cluster) => {
     const { dir, env } = cluster.lab;
     const script = `#!/bin/sh
-      echo >>${dir}/calls; [ $(wc -l <${dir}/calls) -lt ${calls} ] || kill -9 $PPID; exec ${REMOTE_BIN}/ssh "$@"`;
+      if grep -rqs force-new-cluster ${dir}/state/runs; then
+        echo >>${dir}/calls; [ $(wc -l <${dir}/calls) -lt ${calls} ] || kill -9 $PPID
+      fi
+      exec ${REMOTE_BIN}/ssh "$@"`;
     await mkdir(join(dir, 'bin'));
     await writeFile(join(dir, 'bin/ssh'), script, { mode: 0o755 });
     const killed = await run(cluster, FORCE, { env: { PATH: `${dir}/bin:${env.PATH}` } });

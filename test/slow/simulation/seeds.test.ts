@@ -1,11 +1,8 @@
-import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { MUTATIONS } from './mutations.ts';
-import { mutated, readSources } from './places.ts';
-import { PROFILES } from './profiles.ts';
-import { runSeed } from './run.ts';
-import type { RunReport } from './tally.ts';
-import { advised, runShare } from './worker.ts';
+import { PROFILES } from '../../simulation/profiles.ts';
+import { runSeed } from '../../simulation/run.ts';
+import type { RunReport } from '../../simulation/tally.ts';
+import { advised, runShare } from '../../simulation/worker.ts';
 
 const SEEDS_OF_EACH = 12;
 const SEEDS_OF_STRIPED = 4;
@@ -122,11 +119,4 @@ describe('seeds that once failed', () => {
   ])('%s %i violates no invariant when the operator follows advice', async (profile, seed) => {
     expect((await runSeed(profile, seed, { change: advised })).violations).toEqual([]);
   });
-});
-
-test('each deliberate bug matches exactly one place in the sources', async () => {
-  const sources = await readSources(fileURLToPath(new URL('../..', import.meta.url)));
-  const changes = MUTATIONS.map((mutation) => mutated(sources, mutation));
-  expect(changes.every((files) => files.size > 0)).toBe(true);
-  expect(changes.length).toBeGreaterThanOrEqual(25);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { differencesOfAKill } from './killed.ts';
+import { differencesOfAKill } from '../../simulation/killed.ts';
 
 const SEEDS = Number(process.env.VLOG_DR_SEEDS ?? 15);
 
