@@ -4,6 +4,7 @@ import { withEarlierSchemas } from './compat/schemas.ts';
 import { configJsonSchema } from './config/schema.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { usageError } from './core/errors.ts';
+import { assessmentSchema } from './core/findings/assessment.ts';
 import { placeResultSchema } from './core/placement/members.ts';
 import { verificationSchema } from './core/verification.ts';
 import {
@@ -40,7 +41,6 @@ import {
 import { plannedResult } from './plans/plan.ts';
 import { admitResultSchema } from './verbs/admit/plan.ts';
 import type { App } from './verbs/app.ts';
-import { assessmentSchema } from './verbs/assess/result.ts';
 import { backupResultSchema } from './verbs/backup/results.ts';
 import { pointTestedSchema } from './verbs/backups/testPoint.ts';
 import { restateTestedSchema } from './verbs/backups/testRestate.ts';

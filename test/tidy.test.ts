@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { expect, test } from 'vitest';
+import { EXPLAINED } from '../src/core/findings/finding.ts';
 
 /**
  * The layers of `src`, lowest first. A file may import only from its own layer and lower ones, and this
@@ -55,6 +56,7 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/log/loglets': ['zod'],
   'src/log/wire': ['zod'],
   'src/engines/native': ['zod', 'node:path'],
+  'src/engines/assess': [],
   'src/engines/follow': ['zod'],
   'src/engines/restate/follow': ['zod'],
   'src/plans/severalLogs': ['zod'],
@@ -209,6 +211,15 @@ test('only the step runner journals the steps of a plan, so no step can run unle
   );
   // `flow.ts` is allowed because it only adapts the journal of an earlier release and forwards each step.
   expect(journaling).toEqual(['src/plans/flow.ts', 'src/plans/steps.ts']);
+});
+
+test('only core/findings creates findings', () => {
+  const literal = `'(${Object.keys(EXPLAINED).join('|')})'`;
+  // A finding gets its code from a literal, or from a parameter of a function that builds findings.
+  const creation = new RegExp(`\\bcode: (FindingCode\\b|[^,;]*${literal})`);
+  const creators = files.filter((file) => creation.test(code(texts.get(file) ?? '')));
+  expect(creators.length).toBeGreaterThan(10);
+  expect(creators.filter((file) => !file.startsWith('src/core/findings/'))).toEqual([]);
 });
 
 test('plans depend only on pure modules', () => {

@@ -57,3 +57,8 @@ function sumTerms(text: string, units: Units): number {
     total += Number(count) * (units.find(([spelling]) => spelling.test(unit))?.[1] ?? Number.NaN);
   return total;
 }
+
+/** The age of a timestamp, which another machine's clock may have put in the future. */
+export function secondsSince(at: number, now: number): number {
+  return Math.max(0, Math.round((now - at) / 1_000));
+}

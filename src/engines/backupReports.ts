@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import { chainChangeSchema } from '../core/chainDiff.ts';
 import { generationSchema, positionSchema } from '../core/codec/common.ts';
+import { archiveReportSchema } from '../core/restate/archiveReport.ts';
 import { retentionPolicySchema } from '../repository/retentionPolicy.ts';
-import { archiveReportSchema } from './restate/archive/summary.ts';
 import { branchReportSchema } from './restate/backup/branchReport.ts';
 import { registersBackupSchema } from './restate/backup/registerSets.ts';
 

@@ -1,7 +1,7 @@
 import { decodeConsent, isConsentFlag } from '../core/consent.ts';
 import { DrError } from '../core/errors.ts';
+import type { Assessment } from '../core/findings/assessment.ts';
 import type { GuidedQuestion } from '../system/ports.ts';
-import type { Assessment } from '../verbs/assess/result.ts';
 import { unfit } from './choose.ts';
 import { holds } from './conditions.ts';
 import { type Context, gatherInput, Navigation } from './context.ts';

@@ -1,6 +1,6 @@
 import { type DrError, refusal } from '../core/errors.ts';
+import type { Assessment } from '../core/findings/assessment.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
-import type { Assessment } from '../verbs/assess/result.ts';
 import { codesIn, holds, unmet } from './conditions.ts';
 import type { Playbook } from './format.ts';
 

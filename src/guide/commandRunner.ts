@@ -3,13 +3,13 @@ import { type Invocation, parseCommandLine, runInvocation } from '../cli/program
 import { shellText } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { ignoreDrError } from '../core/errors.ts';
+import type { Assessment } from '../core/findings/assessment.ts';
 import { parseMoment } from '../core/moment.ts';
 import type { AnyConnection } from '../engines/connection.ts';
 import { toAbsoluteTime } from '../engines/restate/moments/relativeTime.ts';
 import type { Prompter } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
 import { assessAny } from '../verbs/assess/command.ts';
-import type { Assessment } from '../verbs/assess/result.ts';
 import { describeSavedPlan } from '../verbs/runs/command.ts';
 import { decodePlanFile, findRun } from '../verbs/savedPlans.ts';
 import type { Outcome, Runner } from './context.ts';

@@ -1,7 +1,7 @@
 import { grouped } from '../core/compare.ts';
-import { NOT_EXAMINED } from '../core/findings/lastLoglet.ts';
+import type { Assessment } from '../core/findings/assessment.ts';
+import { NOT_EXAMINED } from '../core/findings/margin.ts';
 import { isEnsemble } from '../core/logletKinds.ts';
-import type { Assessment } from '../verbs/assess/result.ts';
 import type { Condition } from './format.ts';
 import type { AnswerValue } from './progress.ts';
 

@@ -1,5 +1,5 @@
+import type { Assessment } from '../core/findings/assessment.ts';
 import type { Prompter } from '../system/ports.ts';
-import type { Assessment } from '../verbs/assess/result.ts';
 import type { AnyPlan } from '../verbs/savedPlans.ts';
 import { type ConditionInput, type FoundFile, filesIn, filled } from './conditions.ts';
 import type { Condition, Playbook } from './format.ts';

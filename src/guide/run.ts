@@ -1,6 +1,6 @@
 import { shellText } from '../core/commandLine.ts';
 import { DrError } from '../core/errors.ts';
-import type { Assessment } from '../verbs/assess/result.ts';
+import type { Assessment } from '../core/findings/assessment.ts';
 import { applyPlanned, assertSucceeded, nameOf, resumeEarlierRun } from './applyPlanned.ts';
 import { answerTo } from './ask.ts';
 import { unfit } from './choose.ts';

@@ -1,6 +1,6 @@
+import type { Assessment } from '../core/findings/assessment.ts';
 import type { FindingCode } from '../core/findings/finding.ts';
 import { describeService } from '../core/findings/service.ts';
-import type { Assessment } from '../verbs/assess/result.ts';
 import type { Guidance } from './results.ts';
 
 /**

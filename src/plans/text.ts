@@ -180,8 +180,3 @@ export function elideSegments<T>(
     return run.concat(describe(segment));
   });
 }
-
-/** The age of a timestamp, which another machine's clock may have put in the future. */
-export function secondsSince(at: number, now: number): number {
-  return Math.max(0, Math.round((now - at) / 1_000));
-}

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { z } from 'zod';
+import { assessmentSchema } from '../../src/core/findings/assessment.ts';
 import { verificationSchema } from '../../src/core/verification.ts';
-import { assessmentSchema } from '../../src/verbs/assess/result.ts';
 import { repairResultSchema } from '../../src/verbs/repair/native/schema.ts';
 import { CliSandbox } from '../support/cli.ts';
 

@@ -1,7 +1,7 @@
 import { nextCommand } from '../../src/core/commandLine.ts';
+import type { Assessment } from '../../src/core/findings/assessment.ts';
 import { logId } from '../../src/core/ids.ts';
 import { withNext } from '../../src/core/text.ts';
-import type { Assessment } from '../../src/verbs/assess/result.ts';
 import { assessText, nextAfterAssess } from '../../src/verbs/assess/text.ts';
 
 /** Returns an assessment that has this text in every field that can hold text from an external source. */

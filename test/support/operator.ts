@@ -1,7 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
+import type { Assessment } from '../../src/core/findings/assessment.ts';
 import type { AckedEntry, LostEntry } from '../../src/engines/native/verifyAcked.ts';
 import type { Random } from '../../src/system/ports.ts';
-import type { Assessment } from '../../src/verbs/assess/result.ts';
 import type { CliResult, CliSandbox } from './cli.ts';
 
 const MOST_LOOKS = 40;

@@ -1,4 +1,5 @@
 import { DrError } from '../../src/core/errors.ts';
+import type { Assessment } from '../../src/core/findings/assessment.ts';
 import { groupByCause } from '../../src/core/findings/causes.ts';
 import { logId } from '../../src/core/ids.ts';
 import type { Context, Planned, PlaybookOptions, Runner } from '../../src/guide/context.ts';
@@ -6,7 +7,6 @@ import type { Playbook } from '../../src/guide/format.ts';
 import { type PlaybookEvent, Progress } from '../../src/guide/progress.ts';
 import { type Ended, walk } from '../../src/guide/session.ts';
 import type { GuidedReply } from '../../src/system/ports.ts';
-import type { Assessment } from '../../src/verbs/assess/result.ts';
 import type { AnyPlan } from '../../src/verbs/savedPlans.ts';
 
 /** Returns an assessment of one log on three servers, with these findings. */

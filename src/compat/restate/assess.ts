@@ -1,4 +1,4 @@
-import type { AssessedLog, Assessment } from '../../verbs/assess/result.ts';
+import type { AssessedLog, Assessment } from '../../core/findings/assessment.ts';
 import { withDocuments } from '../wrapper.ts';
 
 /** Adds the fields that `assess --json` had for Restate in dda11f9d. */

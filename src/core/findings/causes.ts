@@ -3,8 +3,7 @@ import { type Frozen, logIdSchema } from '../codec/common.ts';
 import { commandOn, type NextCommand } from '../commandLine.ts';
 import { grouped, omitUndefined } from '../compare.ts';
 import { listed, logsText } from '../logNames.ts';
-import { EXPLAINED, type Finding, type FindingCode } from './finding.ts';
-import { severityOf } from './findings.ts';
+import { EXPLAINED, type Finding, type FindingCode, severityOf } from './finding.ts';
 
 /** A finding about one log or server, in the form in which it is reported. */
 export const findingSchema = z.object({
@@ -99,7 +98,7 @@ export function commandFor(finding: Finding): NextCommand | null {
 }
 
 export function playbookFor({ code, playbook }: Finding): string | null {
-  return playbook ?? EXPLAINED[code].playbook ?? null;
+  return playbook === undefined ? (EXPLAINED[code].playbook ?? null) : playbook;
 }
 
 export function reportFinding(finding: Finding): ReportedFinding {

@@ -1,7 +1,6 @@
 import { type NextCommand, nextCommand } from '../commandLine.ts';
-import type { LogId, LogletId, ServerId } from '../ids.ts';
+import type { LogId, LogletId } from '../ids.ts';
 import { capital } from '../logNames.ts';
-import type { ClusterState } from './clusterState.ts';
 
 /**
  * `critical`: entries or the chain are lost, or may be lost at any moment. `warning`: the next failure may
@@ -14,8 +13,8 @@ export interface Finding extends Subject {
   readonly code: FindingCode;
   /** Overrides the code's default severity. */
   readonly severity?: Severity;
-  /** Overrides the code's default playbook. */
-  readonly playbook?: string;
+  /** Overrides the code's default playbook. `null` means that none applies. */
+  readonly playbook?: string | null;
   /** Overrides the code's default command. `null` means that no command helps. */
   readonly next?: NextCommand | null;
   /** Full sentences that describe the problem and what it means for the data. */
@@ -25,12 +24,13 @@ export interface Finding extends Subject {
   readonly sides?: readonly string[];
 }
 
-/** A check is pure, and independent of all other checks. */
-export type Check = (state: ClusterState) => Finding | Finding[];
+/** A check is pure, and independent of all other checks. `State` is the part of a cluster that it reads. */
+export type Check<State> = (state: State) => Finding | Finding[];
 
 interface Subject {
   readonly logId?: LogId;
-  readonly serverIds?: readonly ServerId[];
+  /** The names by which operators know the servers. A Restate node without a name has its address. */
+  readonly serverIds?: readonly string[];
 }
 
 const REBUILD = nextCommand('rebuild-metastore', '--from-loglets');
@@ -402,3 +402,27 @@ const CODES = {
 
 export type FindingCode = keyof typeof CODES;
 export const EXPLAINED: Readonly<Record<FindingCode, Explanation>> = CODES;
+
+const WEIGHT: Readonly<Record<Severity, number>> = { critical: 0, warning: 1, info: 2 };
+
+const RANK = new Map(Object.keys(EXPLAINED).map((code, rank) => [code, rank]));
+
+type Weighed = Pick<Finding, 'code' | 'severity'>;
+
+/** By severity, then in the order of the catalogue. */
+export function worstFirst(a: Weighed, b: Weighed): number {
+  return WEIGHT[severityOf(a)] - WEIGHT[severityOf(b)] || rankOf(a) - rankOf(b);
+}
+
+export function severityOf(finding: Weighed): Severity {
+  return finding.severity ?? EXPLAINED[finding.code].severity;
+}
+
+function rankOf({ code }: Weighed): number {
+  return RANK.get(code) ?? RANK.size;
+}
+
+/** Whether any of the findings asks for action. */
+export function hasProblem(findings: readonly Finding[]): boolean {
+  return findings.some((finding) => severityOf(finding) !== 'info');
+}

@@ -1,10 +1,7 @@
-import type { Interval, Position } from '../ids.ts';
+import type { Position } from '../ids.ts';
 import { capital, logsText } from '../logNames.ts';
-import type { Loss } from '../reconstruct/loss.ts';
-import { joined } from '../reconstruct/segments.ts';
 import { inflect } from '../text.ts';
-import type { LogState } from './clusterState.ts';
-import { NOT_EXAMINED } from './lastLoglet.ts';
+import { NOT_EXAMINED } from './margin.ts';
 
 /** The fields of an assessed log that show what its users can do now. */
 interface ServedLog {
@@ -133,43 +130,4 @@ export function isWhole(log: ServedLog): boolean {
 function hasUnknownEnd({ loss, tail, tailKind }: ServedLog): boolean {
   const end = tailKind === 'acknowledged' && tail !== null ? tail : undefined;
   return loss.possiblyLost.some(({ from }) => end === undefined || from < end);
-}
-
-/**
- * Computes what would be lost if all unreachable servers never came back.
- *
- * A live register proves that nothing follows its last segment, so the servers need not prove that too.
- * Positions after a fork are still possibly lost, because the register holds only one side. Positions below
- * `known` are known to have been acknowledged.
- */
-export function lossNow({ register, rebuilt }: LogState, known: Position | undefined): Omit<Loss, 'safe'> {
-  const gaps = rebuilt.segments.flatMap((segment) => segment.missing);
-  const gone = gaps.flatMap(({ from, to, wouldReturn }) => (wouldReturn.length === 0 ? { from, to } : []));
-  const silent = gaps.flatMap(({ from, to, wouldReturn }) => (wouldReturn.length > 0 ? { from, to } : []));
-  const last = rebuilt.end?.last;
-  const beyond =
-    register === undefined
-      ? rebuilt.loss.possiblyLost.filter((one) => one.to === undefined)
-      : last?.state === 'unsealable'
-        ? [{ from: last.tailAcceptingLoss }]
-        : [];
-  const { found } = rebuilt.beyondEnd;
-  const rolledBack = found === undefined ? [] : [{ from: found }];
-  const forked = rebuilt.branching.forks.flat().map(({ start }) => ({ from: start }));
-  return {
-    lost: joined(gone),
-    possiblyLost: joined([...silent, ...beyond, ...rolledBack, ...forked]),
-    unknownOutcomeResolved: above(known, rebuilt.loss.unknownOutcomeResolved),
-  };
-}
-
-/**
- * Drops the positions below `known`. A store knows that they were acknowledged, even if the surviving copies
- * alone cannot prove it.
- */
-function above(known: Position | undefined, intervals: readonly Interval[]): Interval[] {
-  if (known === undefined) return [...intervals];
-  return intervals
-    .filter(({ to }) => to === undefined || known < to)
-    .map(({ from, to }) => ({ from: from < known ? known : from, ...(to !== undefined && { to }) }));
 }

@@ -196,3 +196,11 @@ export function decideVerdict(problems: readonly Problem[]): Verdict {
   if (problems.some((problem) => problem.weighs === 'contradiction')) return 'contradiction';
   return problems.length === 0 ? 'proven' : 'unproven';
 }
+
+export function formatReplication(replication: Replication): string {
+  const parts = SCOPES.flatMap((scope) => {
+    const copies = replication[scope];
+    return copies === undefined ? [] : [`${scope}: ${copies}`];
+  });
+  return `{${parts.join(', ')}}`;
+}

@@ -2,11 +2,11 @@ import { z } from 'zod';
 import { type Frozen, generationSchema } from '../../core/codec/common.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
-import { testRestoreSchema } from '../../repository/checks/documents.ts';
+import { archiveReportSchema, logRangeSchema } from '../../core/restate/archiveReport.ts';
+import { testRestoreSchema } from '../../core/testRestore.ts';
 import type { SnapshotDocument } from '../../repository/native/snapshots/format.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import type { Cluster } from '../native/cluster.ts';
-import { archiveReportSchema, logRangeSchema } from '../restate/archive/summary.ts';
 import { registersBackupSchema } from '../restate/backup/registerSets.ts';
 
 /** The follower's status of one log. */

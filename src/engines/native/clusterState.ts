@@ -1,16 +1,16 @@
 import { lastSegment } from '../../core/chain.ts';
 import { attempt, isPortError, PortError } from '../../core/errors.ts';
 import type { AccessFailure, Observation } from '../../core/evidence.ts';
+import type { Finding } from '../../core/findings/finding.ts';
 import {
   type ClusterObservation,
   type ClusterState,
   deriveState,
   type MetaStoreStatus,
   withProbes,
-} from '../../core/findings/clusterState.ts';
-import type { Finding } from '../../core/findings/finding.ts';
-import { runChecks } from '../../core/findings/findings.ts';
-import type { LastLoglet } from '../../core/findings/lastLoglet.ts';
+} from '../../core/findings/native/clusterState.ts';
+import { runChecks } from '../../core/findings/native/findings.ts';
+import type { LastLoglet } from '../../core/findings/native/lastLoglet.ts';
 import type { LogId, LogletId, Position, StoreId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
 import { askAll } from '../../log/askAll.ts';

@@ -2,7 +2,7 @@ import type { Chain } from '../../core/chain.ts';
 import { jsonBytes } from '../../core/codec/plainSize.ts';
 import { DrError, type Effect, refusal } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
-import { outdated } from '../../core/findings/outdated.ts';
+import { outdated } from '../../core/findings/native/outdated.ts';
 import type { LogId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { chainsOf } from '../../core/reconstruct/order.ts';

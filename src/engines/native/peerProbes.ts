@@ -1,7 +1,7 @@
 import { attempt, isPortError, NotOffered } from '../../core/errors.ts';
-import type { ClusterState } from '../../core/findings/clusterState.ts';
-import { pathsToProbe } from '../../core/findings/lastLoglet.ts';
-import type { PathProblem, PeerReport } from '../../core/findings/paths.ts';
+import type { ClusterState } from '../../core/findings/native/clusterState.ts';
+import { pathsToProbe } from '../../core/findings/native/lastLoglet.ts';
+import type { PathProblem, PeerReport } from '../../core/findings/native/paths.ts';
 import type { ServerId } from '../../core/ids.ts';
 import type { ServerStatus } from '../../core/logletState.ts';
 import type { LogServer, ProbedPeer, ReachedPeer } from '../../log/logServer.ts';

@@ -1,15 +1,15 @@
 import type { Chain } from '../../core/chain.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import type { ClusterState, LogState } from '../../core/findings/clusterState.ts';
 import type { Finding } from '../../core/findings/finding.ts';
-import { isUsable } from '../../core/findings/findings.ts';
-import type { LastLoglet } from '../../core/findings/lastLoglet.ts';
+import type { ClusterState, LogState } from '../../core/findings/native/clusterState.ts';
+import { isUsable } from '../../core/findings/native/findings.ts';
+import type { LastLoglet } from '../../core/findings/native/lastLoglet.ts';
 import {
   findLaggingCopies,
   planRefill,
   type Refill,
   type ShortCopy,
-} from '../../core/findings/shortCopies.ts';
+} from '../../core/findings/native/shortCopies.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
 import { readCopy } from '../../log/loglets/readCopy.ts';

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { Options } from '../../cli/options.ts';
 import { unattendedPrompter } from '../../cli/terminal/prompter.ts';
+import type { Assessment } from '../../core/findings/assessment.ts';
 import { NO_ANSWERS } from '../../guide/choose.ts';
 import { createRunner } from '../../guide/commandRunner.ts';
 import { unmet } from '../../guide/conditions.ts';
@@ -11,7 +12,6 @@ import { beginPlaybook } from '../../guide/session.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
 import type { App } from '../../verbs/app.ts';
-import type { Assessment } from '../../verbs/assess/result.ts';
 import { type AnyPlan, decodePlanFile } from '../../verbs/savedPlans.ts';
 import { paths } from '../sandbox/layout.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';

@@ -4,7 +4,7 @@ import { commandOn, consentFlags } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, isFailure, usageError } from '../../core/errors.ts';
 import { commandFor, verbFor } from '../../core/findings/causes.ts';
-import { severityOf } from '../../core/findings/findings.ts';
+import { severityOf } from '../../core/findings/finding.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { ServerStatus } from '../../core/logletState.ts';
 import type { Connection } from '../../engines/connection.ts';

@@ -1,11 +1,11 @@
 import { grouped } from '../../core/compare.ts';
+import type { AssessedServer, Assessment } from '../../core/findings/assessment.ts';
 import { isEnsemble } from '../../core/logletKinds.ts';
 import { logsText } from '../../core/logNames.ts';
 import { describeRates } from '../../core/restate/restoreTime.ts';
 import { durationText, folded, inflect, listOf, momentText, names, plural } from '../../core/text.ts';
 import { SEVERITY_WORD, versionsText } from '../../plans/text.ts';
 import { bytesText } from '../../system/progress.ts';
-import type { AssessedServer, Assessment } from './result.ts';
 
 /**
  * Summarizes the infrastructure: one line each for the MetaStore, the servers in each state, and the backup.

@@ -1,16 +1,18 @@
 import type { Cli, Clusters, Command, Endpoints, Files } from '../../cli/app.ts';
-import { type Options } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import { openWebhook } from '../../cli/webhook.ts';
-import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import type { ExitCode } from '../../core/errorCatalogue.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
+import type { Assessment } from '../../core/findings/assessment.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
-import { type AnyConnection } from '../../engines/connection.ts';
+import { assessRestate } from '../../engines/assess/restate/assess.ts';
+import type { AnyConnection } from '../../engines/connection.ts';
 import { limitProbes } from '../../repository/limited.ts';
-import { assess } from './native/assess.ts';
-import { assessRestate } from './restate/assess.ts';
-import type { Assessment } from './result.ts';
+import { assess } from './native.ts';
 import { assessLine, assessTexts, nextAfterAssess } from './text.ts';
-import { seenSince, type Watched, watchTexts } from './watch.ts';
+import type { Watched } from './watch.ts';
+import { seenSince, watchTexts } from './watch.ts';
 
 type AssessApp = Cli & Files & Clusters & Endpoints;
 

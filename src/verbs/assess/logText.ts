@@ -1,10 +1,12 @@
-import { CUT_OFF, NOT_EXAMINED } from '../../core/findings/lastLoglet.ts';
+import type { AssessedLog, Assessment } from '../../core/findings/assessment.ts';
+import { NOT_EXAMINED } from '../../core/findings/margin.ts';
+import { CUT_OFF } from '../../core/findings/native/lastLoglet.ts';
 import { isHosted, LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import { folded, inflect, intervals, listOf, names, plural } from '../../core/text.ts';
-import { type ChainFacts, chainPicture, type Picture } from '../../plans/picture/picture.ts';
+import type { ChainFacts, Picture } from '../../plans/picture/picture.ts';
+import { chainPicture } from '../../plans/picture/picture.ts';
 import { pictureText } from '../../plans/picture/text.ts';
 import { elideSegments } from '../../plans/text.ts';
-import type { AssessedLog, Assessment } from './result.ts';
 
 type Segment = AssessedLog['segments'][number];
 type Status = 'OK' | 'WARN' | 'DOWN' | 'LOST';

@@ -1,11 +1,11 @@
-import { CUT_OFF } from '../../core/findings/lastLoglet.ts';
+import type { Assessment } from '../../core/findings/assessment.ts';
+import { CUT_OFF } from '../../core/findings/native/lastLoglet.ts';
 import { describeService } from '../../core/findings/service.ts';
 import { capital, logsText } from '../../core/logNames.ts';
 import { folded, listOf } from '../../core/text.ts';
 import { MOST_IN_FULL, SEVERITY_WORD } from '../../plans/text.ts';
 import { clusterText } from './clusterText.ts';
 import { logText } from './logText.ts';
-import type { Assessment } from './result.ts';
 
 /**
  * How much detail to show. A few logs are always shown in full; if there are many, only the requested ones

@@ -1,6 +1,6 @@
 import type { AlarmMessage } from '../../cli/webhook.ts';
 import { sumBy } from '../../core/compare.ts';
-import type { Assessment } from './result.ts';
+import type { Assessment } from '../../core/findings/assessment.ts';
 import { assessTexts } from './text.ts';
 
 /**

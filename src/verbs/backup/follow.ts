@@ -1,21 +1,25 @@
 import type { Cli, Clusters, Endpoints, Files, Servers } from '../../cli/app.ts';
-import { type Options } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import { openWebhook } from '../../cli/webhook.ts';
 import { omitUndefined, sumBy } from '../../core/compare.ts';
-import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import type { ExitCode } from '../../core/errorCatalogue.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
 import { isPortError, messageOf, usageError } from '../../core/errors.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
+import { assessNative } from '../../engines/assess/native.ts';
 import { backupDeps, requireBackups } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
 import type { Alarms } from '../../engines/follow/alarms.ts';
 import { CountedRepository } from '../../engines/follow/checks/countedRepository.ts';
 import type { Inspector } from '../../engines/follow/checks/inspection.ts';
-import { type BackupFollower, Follower, type FollowStatus } from '../../engines/follow/follow.ts';
+import type { BackupFollower, FollowStatus } from '../../engines/follow/follow.ts';
+import { Follower } from '../../engines/follow/follow.ts';
 import { followLocks } from '../../engines/follow/locks.ts';
 import { retryPauseMs } from '../../engines/follow/loop.ts';
 import { listMetrics } from '../../engines/follow/metrics.ts';
 import { PointKeeper } from '../../engines/follow/points.ts';
-import { FOLLOW_DEFAULTS, type FollowDeps, type FollowEvent } from '../../engines/follow/status.ts';
+import type { FollowDeps, FollowEvent } from '../../engines/follow/status.ts';
+import { FOLLOW_DEFAULTS } from '../../engines/follow/status.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { NativeInspector } from '../../engines/native/follow/nativeInspector.ts';
 import { ownRepository, readRequirements } from '../../engines/native/ownRepository.ts';
@@ -31,7 +35,6 @@ import { FollowerRetention } from '../../engines/retention.ts';
 import type { Repository, RepositoryGuarantees } from '../../repository/repository.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { rest } from '../../system/retry.ts';
-import { assess } from '../assess/index.ts';
 import { createPoint } from '../restore-point/index.ts';
 import { formatEvent } from './eventText.ts';
 import { BASE_EVERY_MS } from './restateData.ts';
@@ -352,7 +355,7 @@ async function whenReady<T>(
 }
 
 async function assessMargins(cluster: Cluster): ReturnType<FollowDeps['assess']> {
-  const { logs } = await assess(cluster);
+  const { logs } = await assessNative(cluster);
   return logs.map(({ logId, segments, ifMetaStoreLost }) => ({
     logId,
     margin: segments.at(-1)?.lossesUntilUnsealable ?? null,

@@ -1,9 +1,9 @@
 import { DrError } from '../../core/errors.ts';
+import { toLogRange } from '../../core/restate/archiveReport.ts';
 import { archiveNow } from '../../engines/restate/archive/archiveNow.ts';
 import { repairArchive } from '../../engines/restate/archive/repairArchive.ts';
-import { toLogRange } from '../../engines/restate/archive/summary.ts';
 import { takeContinuedBase } from '../../engines/restate/backup/continuedBase.ts';
-import { type BackedUpRestate } from '../../engines/restate/context.ts';
+import type { BackedUpRestate } from '../../engines/restate/context.ts';
 import { KnownDamage } from '../../repository/checks/knownDamage.ts';
 import type { BaseRef } from '../../repository/restate/bases/bases.ts';
 import { ArchiveCheck, findUsableBase } from '../../repository/restate/records/check.ts';

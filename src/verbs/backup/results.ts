@@ -1,6 +1,6 @@
 import { z } from 'zod';
+import { logRangeSchema } from '../../core/restate/archiveReport.ts';
 import { logDataBackupSchema } from '../../engines/native/backupData.ts';
-import { logRangeSchema } from '../../engines/restate/archive/summary.ts';
 import { registersBackupSchema } from '../../engines/restate/backup/registerSets.ts';
 
 export const backupResultSchema = z.object({

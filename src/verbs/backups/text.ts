@@ -1,9 +1,9 @@
 import { type ClusterId } from '../../core/ids.ts';
 import { DAY_MS } from '../../core/quantities.ts';
+import type { ArchiveReport } from '../../core/restate/archiveReport.ts';
+import { describeGaps } from '../../core/restate/archiveReport.ts';
 import { listOf, momentText } from '../../core/text.ts';
 import type { SourceReport } from '../../engines/backupReports.ts';
-import type { ArchiveReport } from '../../engines/restate/archive/summary.ts';
-import { describeGaps } from '../../engines/restate/archive/summary.ts';
 import type { BranchReport } from '../../engines/restate/backup/branchReport.ts';
 import { describeRetention, formatDuration } from '../../engines/retention.ts';
 import { truncateLines } from '../../plans/text.ts';

@@ -1,13 +1,17 @@
 import type { Cli, Command, Endpoints } from '../../cli/app.ts';
-import { type AnyConfig, clusterIdIn } from '../../config/config.ts';
+import type { AnyConfig } from '../../config/config.ts';
+import { clusterIdIn } from '../../config/config.ts';
 import { describeDegraded } from '../../core/ensemble.ts';
-import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import type { ExitCode } from '../../core/errorCatalogue.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
 import { asFailure, attempt, DrError, isFailure, isPortError, reasonOf } from '../../core/errors.ts';
+import type { Assessment } from '../../core/findings/assessment.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
 import { folded, inflect, momentText, plural } from '../../core/text.ts';
-import { type AnyConnection, type Connection } from '../../engines/connection.ts';
+import { assessNative } from '../../engines/assess/native.ts';
+import type { AnyConnection, Connection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { heldLog, mapLimit } from '../../engines/native/observePoint.ts';
 import { openPoints, requireNative, restatePoint } from '../../engines/restorePoints.ts';
@@ -17,14 +21,13 @@ import type { RunSummary } from '../../plans/runs/journal.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { RestorePoint } from '../../repository/restorePoint.ts';
-import { assess } from '../assess/index.ts';
-import type { Assessment } from '../assess/result.ts';
 import { verifyRestatePoint } from '../restore/index.ts';
 import { checkLifecycle, checkRestorable, findStoredProblems } from './backups.ts';
 import { clockChecks } from './clocks.ts';
 import { checkMemberHosts } from './members.ts';
 import { examineRestate } from './restate.ts';
-import { type DoctorCheck, failed, passed, warned } from './result.ts';
+import type { DoctorCheck } from './result.ts';
+import { failed, passed, warned } from './result.ts';
 
 /** `doctor`: checks whether a recovery could be run from this machine now. */
 export const doctorCommand: Command<PlanApp & Endpoints> = async (app) => {
@@ -131,7 +134,7 @@ async function examineCluster(app: Cli & Endpoints, { cluster, config }: Connect
     ),
     // Reachability alone is not enough: a server may have missed a recovery, and a reachable MetaStore may
     // have lost chains. Servers that belong to another cluster are reported individually, by `checkServer`.
-    assess(cluster).catch((error: unknown) => asFailure(error).message),
+    assessNative(cluster).catch((error: unknown) => asFailure(error).message),
     checkRepository(cluster),
     app.clocks(config),
   ]);

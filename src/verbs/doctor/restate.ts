@@ -1,5 +1,5 @@
 import { isPortError } from '../../core/errors.ts';
-import { fillingFound } from '../../core/findings/checks/metaStore.ts';
+import { findFilling } from '../../core/findings/metaStore.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts';
@@ -121,7 +121,7 @@ async function checkStore({ cluster }: RestateDoctorRequest): Promise<DoctorChec
     const { health, members } = await registers.health();
     const down = members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
     if (health === 'lost') return failed(check, 'it has no working majority');
-    const [filling] = fillingFound({ kind: registers.description.kind, members });
+    const [filling] = findFilling({ kind: registers.description.kind, members });
     if (filling !== undefined) return warned(check, filling.message);
     const nonVoters = describeNonVoters({ kind: registers.description.kind, members });
     if (health === 'degraded' && down.length === 0 && nonVoters !== undefined)

@@ -1,7 +1,7 @@
 import type { Chain } from '../../core/chain.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { NOTHING_CHANGED } from '../../core/errors.ts';
-import { findEntriesBeyondEnds } from '../../core/findings/checks/rollback.ts';
+import { findEntriesBeyondEnds } from '../../core/findings/native/checks/rollback.ts';
 import type { LogId, LogletId } from '../../core/ids.ts';
 import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';

@@ -1,6 +1,7 @@
 import type { Span } from '../../core/archive.ts';
 import { ascending, sumBy } from '../../core/compare.ts';
 import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
+import type { Assessment } from '../../core/findings/assessment.ts';
 import { logId as asLogId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { containsCommitQuorum } from '../../core/quorum.ts';
@@ -10,14 +11,13 @@ import type { ClusterNode, Segment } from '../../core/restate/values.ts';
 import { EPOCH_PREFIX, lastReplicated, toServerId } from '../../core/restate/values.ts';
 import type { Verification, VerifyProblem } from '../../core/verification.ts';
 import { decideVerdict, heaviestFirst, problemsIn } from '../../core/verification.ts';
+import { assessRestate } from '../../engines/assess/restate/assess.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';
 import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
 import { extendLike } from '../../engines/restate/registers/extend.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { assessRestate } from '../assess/index.ts';
-import type { Assessment } from '../assess/result.ts';
 
 export interface RestateVerifyRequest extends RestateContext {
   /** Adds a new segment to every log, which is the only way to prove that this is possible. */

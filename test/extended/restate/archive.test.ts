@@ -1,10 +1,10 @@
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
+import type { Assessment } from '../../../src/core/findings/assessment.ts';
+import type { ArchiveReport } from '../../../src/core/restate/archiveReport.ts';
 import { NODES } from '../../../src/core/restate/values.ts';
-import type { ArchiveReport } from '../../../src/engines/restate/archive/summary.ts';
 import { decodeNodes } from '../../../src/engines/restate/format/decode.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { RecordArchive } from '../../../src/repository/restate/records/recordArchive.ts';
-import type { Assessment } from '../../../src/verbs/assess/result.ts';
 import type { BackupResult } from '../../../src/verbs/backup/results.ts';
 import { needs } from '../../support/programs.ts';
 import { DataFollowerProcess } from '../../support/restate/dataFollower.ts';

@@ -3,9 +3,9 @@ import { chainDigest, extendChain, identityOf } from '../../../src/core/chain.ts
 import { toJson } from '../../../src/core/codec/common.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { PortError } from '../../../src/core/errors.ts';
+import { assessmentSchema } from '../../../src/core/findings/assessment.ts';
 import { serverId } from '../../../src/core/ids.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
-import { assessmentSchema } from '../../../src/verbs/assess/result.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { LOG, payloads, TestCluster, type World } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { spanAt } from '../../../src/core/archive.ts';
 import { dataFile } from '../../../src/log/server/lmdb/open.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { all, entries, openLoglet, value } from '../../contract/logServerWorld.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { HttpCluster } from '../../support/logserver/httpCluster.ts';

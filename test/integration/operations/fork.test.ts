@@ -9,7 +9,7 @@ import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
 import { memoryJournal } from '../../../src/plans/runs/journal.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { applyDismiss, planDismiss } from '../../../src/verbs/log/dismissal.ts';
 import { applyRebuild, planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { nextForRebuild } from '../../../src/verbs/rebuild-metastore/native/text.ts';

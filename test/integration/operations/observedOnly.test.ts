@@ -1,12 +1,12 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { identityOf } from '../../../src/core/chain.ts';
 import { PortError, type PortFailure } from '../../../src/core/errors.ts';
+import type { Assessment } from '../../../src/core/findings/assessment.ts';
 import { serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import type { MetaStoreHealth } from '../../../src/log/metaStore.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { assessmentPage } from '../../../src/verbs/assess/page/page.ts';
-import type { Assessment } from '../../../src/verbs/assess/result.ts';
 import { assessText } from '../../../src/verbs/assess/text.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { around, failingWith } from '../../support/faults.ts';

@@ -5,7 +5,7 @@ import { backupData } from '../../../src/engines/native/backupData.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { VirtualLog } from '../../../src/log/client/virtualLog.ts';
 import { LogArchive } from '../../../src/repository/native/data/logArchive.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { followAdvice, runCommand } from '../../support/followAdvice.ts';
 import { planned } from '../../support/recovery.ts';
 import { admit } from '../faults.ts';

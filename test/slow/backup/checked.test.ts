@@ -1,6 +1,6 @@
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { Assessment } from '../../../src/verbs/assess/result.ts';
+import type { Assessment } from '../../../src/core/findings/assessment.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { validated } from '../../support/inProcess.ts';
 import { DataFollowerProcess } from '../../support/restate/dataFollower.ts';

@@ -1,7 +1,7 @@
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { Assessment } from '../../../src/core/findings/assessment.ts';
 import { freePorts } from '../../../src/system/network.ts';
-import type { Assessment } from '../../../src/verbs/assess/result.ts';
 import { eventually, isDone, RestateSandbox } from '../../support/restate.ts';
 
 let sandbox: RestateSandbox;

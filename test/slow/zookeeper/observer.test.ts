@@ -1,8 +1,8 @@
 import { writeFile } from 'node:fs/promises';
 import { afterAll, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
+import type { Assessment } from '../../../src/core/findings/assessment.ts';
 import type { PlaceReport } from '../../../src/core/placement/members.ts';
-import type { Assessment } from '../../../src/verbs/assess/result.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { describeWith } from '../../support/programs.ts';
 import { ZooKeeper } from '../../support/zookeeper.ts';

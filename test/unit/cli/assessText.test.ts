@@ -7,7 +7,7 @@ import { withNext } from '../../../src/core/text.ts';
 import { observeCluster } from '../../../src/engines/native/clusterState.ts';
 import { verify } from '../../../src/engines/native/verify.ts';
 import type { MetaStore } from '../../../src/log/metaStore.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { assessLine, assessTexts, nextAfterAssess } from '../../../src/verbs/assess/text.ts';
 import { planRepair, repairText } from '../../../src/verbs/repair/native/apply.ts';
 import { nextAfterVerify, verifyText } from '../../../src/verbs/verify/text.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { comesBefore, fitting } from '../../../src/guide/choose.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { payloads, TestCluster } from '../../support/cluster.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
 import { operationsOn } from '../../support/recovery.ts';

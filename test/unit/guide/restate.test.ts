@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { DrError } from '../../../src/core/errors.ts';
+import type { Assessment } from '../../../src/core/findings/assessment.ts';
 import type { FindingCode } from '../../../src/core/findings/finding.ts';
 import { assertFits, fitting } from '../../../src/guide/choose.ts';
 import { unmet } from '../../../src/guide/conditions.ts';
 import { summarize } from '../../../src/guide/summary.ts';
-import type { Assessment } from '../../../src/verbs/assess/result.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
 import { seen } from '../../support/scriptedRunner.ts';
 

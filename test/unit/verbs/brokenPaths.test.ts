@@ -8,7 +8,7 @@ import { NO_ANSWERS } from '../../../src/guide/choose.ts';
 import { holds } from '../../../src/guide/conditions.ts';
 import { openLoglet } from '../../../src/log/loglets/kinds.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { assessText, nextAfterAssess } from '../../../src/verbs/assess/text.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';

@@ -1,9 +1,11 @@
 import { expect, it } from 'vitest';
-import { type Chain, lastSegment } from '../../../src/core/chain.ts';
+import type { Chain } from '../../../src/core/chain.ts';
+import { lastSegment } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
-import { logId, type ServerId } from '../../../src/core/ids.ts';
+import type { ServerId } from '../../../src/core/ids.ts';
+import { logId } from '../../../src/core/ids.ts';
 import { proveRegisters } from '../../../src/engines/native/rebuild.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
 import { CLUSTER_ID, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';

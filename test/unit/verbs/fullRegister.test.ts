@@ -5,7 +5,7 @@ import { changeChain } from '../../../src/engines/native/currentRegister.ts';
 import { storesOf } from '../../../src/log/loglets/kinds.ts';
 import type { MetaStore } from '../../../src/log/metaStore.ts';
 import { withMethods } from '../../../src/system/ports.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { rebuildText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';

@@ -1,12 +1,13 @@
 import { expect, it, vi } from 'vitest';
 import type { Output } from '../../../src/cli/app.ts';
-import { type LogId, logId, serverId } from '../../../src/core/ids.ts';
+import type { LogId } from '../../../src/core/ids.ts';
+import { logId, serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { proveRegisters } from '../../../src/engines/native/rebuild.ts';
 import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { applySeveral, logsThatNeed, planEach } from '../../../src/plans/severalLogs/flow.ts';
 import { planSeveral, severalDoneText, severalLogsText } from '../../../src/plans/severalLogs/plan.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { planReconfigure, reconfigureKind } from '../../../src/verbs/reconfigure/apply.ts';
 import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { lastSegment } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { summarize } from '../../../src/guide/summary.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 

@@ -12,7 +12,7 @@ import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';
 import { EncryptedRepository } from '../../../src/repository/signed/encryptedRepository.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { applyRestore, observeAndPlan } from '../../../src/verbs/restore/native/log/apply.ts';
 import { printedAssessment } from '../../support/assessment.ts';

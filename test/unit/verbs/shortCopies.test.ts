@@ -3,7 +3,7 @@ import type { Durability } from '../../../src/core/durability.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { serverId } from '../../../src/core/ids.ts';
 import { verify } from '../../../src/engines/native/verify.ts';
-import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
 import { assessText } from '../../../src/verbs/assess/text.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';

@@ -1,6 +1,7 @@
 import { causeOf, ignorePortError, isPortError } from '../../../core/errors.ts';
+import type { TestRestore } from '../../../core/testRestore.ts';
 import { durationText } from '../../../core/text.ts';
-import type { CheckResults, TestRestore } from '../../../repository/checks/documents.ts';
+import type { CheckResults } from '../../../repository/checks/documents.ts';
 import { rest } from '../../../system/retry.ts';
 import type { Exited } from '../../../system/subprocess.ts';
 import { runTask, type TaskDeps } from '../loop.ts';

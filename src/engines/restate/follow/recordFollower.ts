@@ -1,11 +1,16 @@
 import { isFailure, isPortError } from '../../../core/errors.ts';
+import {
+  describeGaps,
+  describeRollback,
+  MAX_LAG_MS,
+  toLogRange,
+} from '../../../core/restate/archiveReport.ts';
 import type { History } from '../../../core/restate/history.ts';
 import { durationText } from '../../../core/text.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { type Clock, MAX_SKEW_MS, steadyClock } from '../../../system/ports.ts';
 import { runTask, type TaskDeps } from '../../follow/loop.ts';
 import { Archiver, type ArchiverDeps, type Round } from '../archive/archiver.ts';
-import { describeGaps, describeRollback, MAX_LAG_MS, toLogRange } from '../archive/summary.ts';
 import { RoundPacer } from './roundPacer.ts';
 
 /** The state of the record archive, for the metrics and the final event. */

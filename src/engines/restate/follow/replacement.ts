@@ -1,5 +1,5 @@
 import { isFailure } from '../../../core/errors.ts';
-import { momentText } from '../../../core/text.ts';
+import { describePromotion } from '../../../core/findings/restate/checks/standby.ts';
 import { type Promotion, readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import { rest } from '../../../system/retry.ts';
 import type { RestateConnection } from '../../connection.ts';
@@ -37,13 +37,6 @@ export async function runUntilReplaced(
   await check();
   if (!ended.signal.aborted) await Promise.all([runTasks(either).finally(() => ended.abort()), watch()]);
   while (!signal.aborted) await rest(deps.clock, CHECK_MS, signal);
-}
-
-export function describePromotion({ fingerprint, successor, promotedAt }: Promotion): string {
-  return (
-    `A standby replaced cluster ${fingerprint} at ${momentText(promotedAt)}, and is now cluster ` +
-    `${successor}. Keep the old nodes stopped, because both clusters would call the same deployments.`
-  );
 }
 
 /** The other tasks report a repository that cannot be read. */

@@ -11,13 +11,13 @@ import type {
   StorageState,
   Value,
 } from '../../../core/restate/values.ts';
+import { formatReplication } from '../../../core/restate/values.ts';
 import { decodeChains } from './decode.ts';
 import {
   decodeValue,
   encodeValue,
   type Fields,
   formatIncarnation,
-  formatReplication,
   listOf,
   recordIn,
   withVersion,

@@ -1,6 +1,5 @@
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { toBuffer } from '../../../core/codec/common.ts';
-import { SCOPES } from '../../../core/durability.ts';
 import type { NodeIncarnation } from '../../../core/restate/evidence.ts';
 import type { Replication, Value } from '../../../core/restate/values.ts';
 import { readFlexbuffer, withNumber } from './flexbufferReader.ts';
@@ -133,14 +132,6 @@ export function parseReplication(text: string): Replication | undefined {
   const parts = inner.split(',').map((part) => /^\s*(node|zone|region)\s*:\s*(\d{1,9})\s*$/.exec(part));
   if (parts.some((part) => part === null)) return undefined;
   return Object.fromEntries(parts.map((part) => [part?.[1], Number(part?.[2])]));
-}
-
-export function formatReplication(replication: Replication): string {
-  const parts = SCOPES.flatMap((scope) => {
-    const copies = replication[scope];
-    return copies === undefined ? [] : [`${scope}: ${copies}`];
-  });
-  return `{${parts.join(', ')}}`;
 }
 
 /** Parses a name such as `N1:2`, which means node 1 after its second start. */

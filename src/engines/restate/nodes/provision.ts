@@ -1,7 +1,7 @@
 import { attempt, PortError } from '../../../core/errors.ts';
 import type { Replication } from '../../../core/restate/values.ts';
+import { formatReplication } from '../../../core/restate/values.ts';
 import type { RestateClient } from '../client/client.ts';
-import { formatReplication } from '../format/flexbuffers.ts';
 
 const METHOD = 'node_ctl_svc.NodeCtlSvc/ProvisionCluster';
 const TIMEOUT_MS = 60_000;

@@ -1,17 +1,11 @@
 import { z } from 'zod';
 import { tryDecodeJson } from '../../../core/codec/chain.ts';
 import { DrError } from '../../../core/errors.ts';
+import type { SnapshotDefect } from '../../../core/findings/restate/clusterState.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { PartitionSnapshot } from '../format/partitionSnapshots.ts';
 import { readNewest } from './partitionSnapshots.ts';
-
-/** Why a new replica of a partition could not start from the snapshot repository. */
-export interface SnapshotDefect {
-  readonly partitionId: number;
-  /** A clause, such as "the repository has no snapshot of it". */
-  readonly reason: string;
-}
 
 const PARTITIONS_AT_A_TIME = 16;
 const METADATA = 'metadata.json';

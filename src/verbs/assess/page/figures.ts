@@ -1,8 +1,10 @@
 import { grouped } from '../../../core/compare.ts';
+import type { AssessedServer, Assessment } from '../../../core/findings/assessment.ts';
 import { durationText, interval } from '../../../core/text.ts';
-import { fractionOf, MARKS, marksIn, type Part, type Picture } from '../../../plans/picture/picture.ts';
-import type { AssessedServer, Assessment } from '../result.ts';
-import { html, inline, type Markup, type Tone } from './markup.ts';
+import type { Part, Picture } from '../../../plans/picture/picture.ts';
+import { fractionOf, MARKS, marksIn } from '../../../plans/picture/picture.ts';
+import type { Markup, Tone } from './markup.ts';
+import { html, inline } from './markup.ts';
 
 const SERVER_TONES: Readonly<Record<AssessedServer['state'], Tone>> = {
   ok: 'good',

@@ -1,8 +1,8 @@
+import type { AssessedLog, Assessment } from '../../../core/findings/assessment.ts';
 import { describeService } from '../../../core/findings/service.ts';
 import { durationText, inflect, intervals, momentText, names } from '../../../core/text.ts';
 import { versionsText } from '../../../plans/text.ts';
 import { logPicture, takingText } from '../logText.ts';
-import type { AssessedLog, Assessment } from '../result.ts';
 import { chainFigure, overviewFigure } from './figures.ts';
 import { html, inline, Markup, type Tone } from './markup.ts';
 import { STYLE } from './style.ts';

@@ -2,7 +2,7 @@ import { digestOf } from '../../../core/canonical.ts';
 import { chainDigest, endOfSegment, identityOf, type SnapshotPolicy } from '../../../core/chain.ts';
 import { listGiven, missingFlags } from '../../../core/consent.ts';
 import type { Observation } from '../../../core/evidence.ts';
-import { outdated } from '../../../core/findings/outdated.ts';
+import { outdated } from '../../../core/findings/native/outdated.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../core/generation.ts';
 import type { LogId, RecoveryId } from '../../../core/ids.ts';
 import { findMissingLogs, listLogsWithEvidence, type MissingLogs } from '../../../core/missingLogs.ts';

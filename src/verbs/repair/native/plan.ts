@@ -1,14 +1,14 @@
 import { type Chain, findSegment } from '../../../core/chain.ts';
 import type { NodesetMember } from '../../../core/durability.ts';
-import { damagedDescriptors } from '../../../core/findings/checks/servers.ts';
+import { damagedDescriptors } from '../../../core/findings/native/checks/servers.ts';
 import {
   type ClusterObservation,
   type ClusterState,
   deriveState,
   type LogState,
-} from '../../../core/findings/clusterState.ts';
-import { barred, isUsable, runChecks } from '../../../core/findings/findings.ts';
-import { becomesWhole, planRedundancy, type Redundancy } from '../../../core/findings/redundancy.ts';
+} from '../../../core/findings/native/clusterState.ts';
+import { barred, isUsable, runChecks } from '../../../core/findings/native/findings.ts';
+import { becomesWhole, planRedundancy, type Redundancy } from '../../../core/findings/native/redundancy.ts';
 import type { ClusterId, ServerId } from '../../../core/ids.ts';
 import { liveMembers } from '../../../core/reconstruct/candidates.ts';
 import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';

@@ -1,8 +1,8 @@
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
+import { formatReplication } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
-import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { PlanKind } from '../../../plans/flow.ts';
 import { setDataAsideStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';

@@ -6,6 +6,7 @@ import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
 import { fMajority, membersOf } from '../../../core/restate/loglets.ts';
 import {
   type Chains,
+  formatReplication,
   isReplicated,
   type Loglet,
   lastReplicated,
@@ -16,7 +17,6 @@ import {
 } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import type { ExtendRequest } from '../../../engines/restate/cluster.ts';
-import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { CopiesState } from './observe.ts';
 
 export const copiesResultSchema = z.object({

@@ -1,4 +1,5 @@
 import { attempt, type DrError, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
+import type { SnapshotDefect } from '../../../core/findings/restate/clusterState.ts';
 import {
   listJoined,
   type NodeSettings,
@@ -17,7 +18,7 @@ import { assertOneRestateCluster } from '../../../engines/restate/observe/identi
 import { detectStoreKind } from '../../../engines/restate/observe/observe.ts';
 import { decodeSet } from '../../../engines/restate/observe/observeLogs.ts';
 import { watchReplicas } from '../../../engines/restate/observe/replicaProgress.ts';
-import { findSnapshotDefects, type SnapshotDefect } from '../../../engines/restate/observe/snapshotHealth.ts';
+import { findSnapshotDefects } from '../../../engines/restate/observe/snapshotHealth.ts';
 import { pollUntil } from '../../../system/retry.ts';
 
 export interface CopiesState {

@@ -3,12 +3,12 @@ import { type Frozen, serverIdSchema } from '../../../core/codec/common.ts';
 import { canExtend, configuredReplication, copiesIn, mostCopies } from '../../../core/restate/endLog.ts';
 import {
   type ClusterNode,
+  formatReplication,
   type Replication,
   sameReplication,
   toServerId,
 } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
-import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../plans/plan.ts';
 import { copiesOf, copiesResultSchema, isStoring, listIncompleteLogs, withoutNodes } from './copies.ts';
 import { type NodeChanges, type NodeRequest, planNodeChanges } from './nodeChanges.ts';

@@ -1,20 +1,18 @@
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
-import { toNodeId } from '../../../core/restate/values.ts';
+import { formatReplication, toNodeId } from '../../../core/restate/values.ts';
 import { anyOfText, listOf, names } from '../../../core/text.ts';
-import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
-import {
-  describeUnconfirmed,
-  findTail,
-  type LogTail,
-  logTailSchema,
-} from '../../../engines/restate/observe/tails.ts';
+import type { LogTail } from '../../../engines/restate/observe/tails.ts';
+import { describeUnconfirmed, findTail, logTailSchema } from '../../../engines/restate/observe/tails.ts';
 import { assertTakesChains, extendBehind } from '../../../engines/restate/registers/extend.ts';
-import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../plans/flow.ts';
+import type { PlanKind, RestateApplying } from '../../../plans/flow.ts';
+import { refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
+import type { Procedure } from '../../../plans/steps.ts';
+import { planner, runProcedure, stepResult } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
-import { draftEndLog, type EndLogPlan, endedStepSchema } from './plan.ts';
+import type { EndLogPlan } from './plan.ts';
+import { draftEndLog, endedStepSchema } from './plan.ts';
 
 /**
  * Seals a log and continues it in a new segment. Restate seals first and writes the chain second, so a log

@@ -1,21 +1,16 @@
 import { z } from 'zod';
-import { type Frozen, logIdSchema, positionSchema, serverIdSchema } from '../../../core/codec/common.ts';
+import type { Frozen } from '../../../core/codec/common.ts';
+import { logIdSchema, positionSchema, serverIdSchema } from '../../../core/codec/common.ts';
 import { logId as asLogId } from '../../../core/ids.ts';
-import { canExtend, type EndOfLog } from '../../../core/restate/endLog.ts';
+import type { EndOfLog } from '../../../core/restate/endLog.ts';
+import { canExtend } from '../../../core/restate/endLog.ts';
 import type { PartitionStatus } from '../../../core/restate/evidence.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
-import {
-  type Chains,
-  type ClusterNode,
-  type Loglet,
-  type Replication,
-  type Segment,
-  toNodeId,
-  toServerId,
-} from '../../../core/restate/values.ts';
+import type { Chains, ClusterNode, Loglet, Replication, Segment } from '../../../core/restate/values.ts';
+import { formatReplication, toNodeId, toServerId } from '../../../core/restate/values.ts';
 import { anyOfText, listOf } from '../../../core/text.ts';
-import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
-import { type Draft, replicationSchema, restateHead } from '../../../plans/plan.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { replicationSchema, restateHead } from '../../../plans/plan.ts';
 
 export const endLogPlanSchema = z.strictObject({
   ...restateHead,

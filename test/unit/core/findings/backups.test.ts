@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Observation, RejectedEvidence } from '../../../../src/core/evidence.ts';
-import { unsignedText } from '../../../../src/core/findings/checks/backups.ts';
-import { severityOf } from '../../../../src/core/findings/findings.ts';
+import { findUnsigned } from '../../../../src/core/findings/backups.ts';
+import { severityOf } from '../../../../src/core/findings/finding.ts';
 import { FENCEABLE, healthyWorld, REQUIRED, type World } from '../../../support/evidence.ts';
 import { found, foundAs, look, observing, saidAs, wrong } from './look.ts';
 
@@ -37,10 +37,10 @@ test('does not report a repository as unreachable because of a damaged snapshot'
 
 test('names the first unsigned object and counts the others', () => {
   const said = (...names: string[]) =>
-    unsignedText(
+    findUnsigned(
       names.map((name) => ({ name })),
       repositoryUrl,
-    );
+    )[0]?.message;
   expect(said('a')).toContain('signed a in s3://backups.');
   expect(said('a', 'b', 'c')).toContain('signed a and 2 more in s3://backups.');
 });

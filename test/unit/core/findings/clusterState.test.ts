@@ -4,7 +4,7 @@ import {
   findLaterCopies,
   findResponders,
   withoutMetaStore,
-} from '../../../../src/core/findings/clusterState.ts';
+} from '../../../../src/core/findings/native/clusterState.ts';
 import { logletId } from '../../../../src/core/ids.ts';
 import { FENCEABLE, healthyWorld, REQUIRED, type World } from '../../../support/evidence.ts';
 import { look } from './look.ts';

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { deriveState } from '../../../../src/core/findings/clusterState.ts';
 import type { Finding, FindingCode } from '../../../../src/core/findings/finding.ts';
-import { barred, isUsable, worstFirst } from '../../../../src/core/findings/findings.ts';
+import { worstFirst } from '../../../../src/core/findings/finding.ts';
+import { deriveState } from '../../../../src/core/findings/native/clusterState.ts';
+import { barred, isUsable } from '../../../../src/core/findings/native/findings.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import { healthyWorld, LOG, type World } from '../../../support/evidence.ts';
 import { look, observing, wrong } from './look.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
-import { deriveState, withProbes } from '../../../../src/core/findings/clusterState.ts';
-import { severityOf } from '../../../../src/core/findings/findings.ts';
+import { severityOf } from '../../../../src/core/findings/finding.ts';
+import { deriveState, withProbes } from '../../../../src/core/findings/native/clusterState.ts';
 import { logletId, serverId } from '../../../../src/core/ids.ts';
 import { healthyWorld, rule, type World } from '../../../support/evidence.ts';
 import { found, foundAs, look, observing, saidAs, wrong } from './look.ts';

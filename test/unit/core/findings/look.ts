@@ -1,7 +1,8 @@
 import type { Observation } from '../../../../src/core/evidence.ts';
-import { type ClusterObservation, deriveState } from '../../../../src/core/findings/clusterState.ts';
 import type { FindingCode } from '../../../../src/core/findings/finding.ts';
-import { runChecks, severityOf } from '../../../../src/core/findings/findings.ts';
+import { severityOf } from '../../../../src/core/findings/finding.ts';
+import { type ClusterObservation, deriveState } from '../../../../src/core/findings/native/clusterState.ts';
+import { runChecks } from '../../../../src/core/findings/native/findings.ts';
 import { LOG, type World } from '../../../support/evidence.ts';
 
 /**

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { deriveState } from '../../../../src/core/findings/clusterState.ts';
+import { deriveState } from '../../../../src/core/findings/native/clusterState.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import { FENCEABLE, healthyWorld, LOG, REQUIRED, type World } from '../../../support/evidence.ts';
 import { found, foundAs, look, observing, saidAs, wrong } from './look.ts';

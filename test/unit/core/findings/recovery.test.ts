@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { severityOf } from '../../../../src/core/findings/findings.ts';
+import { severityOf } from '../../../../src/core/findings/finding.ts';
 import { FENCEABLE, generation, healthyWorld, type World } from '../../../support/evidence.ts';
 import { found, foundAs, wrong } from './look.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { spanAt } from '../../../../src/core/archive.ts';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
-import { acceptingLosses } from '../../../../src/core/findings/checks/segments.ts';
-import { deriveState } from '../../../../src/core/findings/clusterState.ts';
+import { acceptingLosses } from '../../../../src/core/findings/native/checks/segments.ts';
+import { deriveState } from '../../../../src/core/findings/native/clusterState.ts';
 import { logId, logletId, serverId } from '../../../../src/core/ids.ts';
 import { planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { CLUSTER, generation, healthyWorld, type World } from '../../../support/evidence.ts';

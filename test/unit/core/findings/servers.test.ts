@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
-import { damagedDescriptors } from '../../../../src/core/findings/checks/servers.ts';
-import { type ClusterObservation, deriveState } from '../../../../src/core/findings/clusterState.ts';
-import { severityOf } from '../../../../src/core/findings/findings.ts';
+import { severityOf } from '../../../../src/core/findings/finding.ts';
+import { damagedDescriptors } from '../../../../src/core/findings/native/checks/servers.ts';
+import { type ClusterObservation, deriveState } from '../../../../src/core/findings/native/clusterState.ts';
 import { logletId, serverId } from '../../../../src/core/ids.ts';
 import { generation, healthyWorld, type World } from '../../../support/evidence.ts';
 import { foundAs, look, observing, saidAs, wrong } from './look.ts';

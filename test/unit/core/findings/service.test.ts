@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { deriveState } from '../../../../src/core/findings/clusterState.ts';
-import { describeService, lossNow, type Served } from '../../../../src/core/findings/service.ts';
+import { deriveState } from '../../../../src/core/findings/native/clusterState.ts';
+import { lossNow } from '../../../../src/core/findings/native/report.ts';
+import { describeService, type Served } from '../../../../src/core/findings/service.ts';
 import { healthyWorld, type World } from '../../../support/evidence.ts';
 import { look } from './look.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { deriveState } from '../../../../src/core/findings/clusterState.ts';
-import { runChecks } from '../../../../src/core/findings/findings.ts';
-import { planRedundancy } from '../../../../src/core/findings/redundancy.ts';
+import { deriveState } from '../../../../src/core/findings/native/clusterState.ts';
+import { runChecks } from '../../../../src/core/findings/native/findings.ts';
+import { planRedundancy } from '../../../../src/core/findings/native/redundancy.ts';
 import { recoveryId } from '../../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
 import { draftRebuild } from '../../../../src/verbs/rebuild-metastore/native/plan.ts';

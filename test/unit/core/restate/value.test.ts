@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Chains, NodesConfiguration, Value } from '../../../../src/core/restate/values.ts';
+import { formatReplication } from '../../../../src/core/restate/values.ts';
 import {
   decodeChains,
   decodeEpoch,
@@ -17,7 +18,6 @@ import { readFlexbuffer, withNumber } from '../../../../src/engines/restate/form
 import {
   decodeValue,
   encodeValue,
-  formatReplication,
   parseReplication,
   withVersion,
 } from '../../../../src/engines/restate/format/flexbuffers.ts';

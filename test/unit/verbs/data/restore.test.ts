@@ -17,7 +17,7 @@ import { objectKey } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
-import { assess } from '../../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRestore, observeAndPlan } from '../../../../src/verbs/restore/native/log/apply.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, texts } from '../../../support/cluster.ts';
 import { around, Killed, Life } from '../../../support/faults.ts';

@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest';
+import { findUnrestorable } from '../../../../src/core/findings/backups.ts';
+import type { TestRestore } from '../../../../src/core/testRestore.ts';
+import { lastTestRestore } from '../../../../src/engines/assess/backups.ts';
 import { Alarms } from '../../../../src/engines/follow/alarms.ts';
 import { TestRestorer } from '../../../../src/engines/follow/checks/testRestorer.ts';
-import { openTestRestores, type TestRestore } from '../../../../src/repository/checks/documents.ts';
+import { openTestRestores } from '../../../../src/repository/checks/documents.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { runSubprocess } from '../../../../src/system/subprocess.ts';
-import { findUnrestorable, lastTestRestore } from '../../../../src/verbs/assess/restorable.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { keysWith } from '../../../support/restateRecords.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

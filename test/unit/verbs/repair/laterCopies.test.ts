@@ -6,7 +6,7 @@ import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { verify } from '../../../../src/engines/native/verify.ts';
 import type { LogServer } from '../../../../src/log/logServer.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
-import { assess } from '../../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { applyRetire, observeRetire, planRetire } from '../../../../src/verbs/retire/apply.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts, type World } from '../../../support/cluster.ts';

@@ -3,7 +3,7 @@ import { logId, serverId } from '../../../../src/core/ids.ts';
 import { observeCluster } from '../../../../src/engines/native/clusterState.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { applyAdmit, observeAdmit, planAdmit } from '../../../../src/verbs/admit/apply.ts';
-import { assess } from '../../../../src/verbs/assess/native/assess.ts';
+import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../../support/cluster.ts';
 import { operationsOn } from '../../../support/recovery.ts';

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
+import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import { readSequencers } from '../../../../src/engines/restate/client/sql.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 import { observeRestate } from '../../../../src/engines/restate/observe/observe.ts';
-import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { copy } from '../../../support/restate/evidence.ts';
 import { ManySegments, NODE_IDS, nodesetOf } from '../../../support/restate/manySegments.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { toJson } from '../../../../src/core/codec/common.ts';
+import { assessmentSchema } from '../../../../src/core/findings/assessment.ts';
 import type { RegisterSet } from '../../../../src/core/registerSet.ts';
 import type { NodeEvidence, ReplicaStatus } from '../../../../src/core/restate/evidence.ts';
 import { CHAINS, NODES } from '../../../../src/core/restate/values.ts';
+import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes } from '../../../../src/engines/restate/format/encode.ts';
 import { encodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { assertOneRestateCluster } from '../../../../src/engines/restate/observe/identity.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
-import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
-import { assessmentSchema } from '../../../../src/verbs/assess/result.ts';
 import { assessText } from '../../../../src/verbs/assess/text.ts';
 import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
-import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { RegisterSet, RegisterValue } from '../../../../src/core/registerSet.ts';
 import { CHAINS, EPOCH_PREFIX, NODES, PARTITIONS } from '../../../../src/core/restate/values.ts';
+import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import { readRegisters } from '../../../../src/engines/restate/backup/registerSets.ts';
 import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import {
@@ -8,7 +9,6 @@ import {
   encodeEpoch,
   encodePartitionTable,
 } from '../../../../src/engines/restate/format/encode.ts';
-import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
 import { planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
 import { observeEnd } from '../../../../src/verbs/seal/restate/observe.ts';

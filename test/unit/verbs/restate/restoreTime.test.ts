@@ -1,14 +1,15 @@
 import { expect, test } from 'vitest';
 import { parseConfigText } from '../../../../src/config/parse.ts';
 import { PortError } from '../../../../src/core/errors.ts';
+import { findSlowRestore } from '../../../../src/core/findings/restate/checks/backups.ts';
 import type { RestoreMeasurement } from '../../../../src/core/restate/restoreTime.ts';
+import { assessRestoreTime } from '../../../../src/engines/assess/restate/repository.ts';
 import { describeArchive } from '../../../../src/engines/restate/archive/summary.ts';
 import type { PlanKind } from '../../../../src/plans/flow.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { addMeasurement, readMeasurements } from '../../../../src/repository/restate/bases/measurements.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
-import { assessRestoreTime, findSlowRestore } from '../../../../src/verbs/assess/restate/restoreTime.ts';
 import { RestoreTimer } from '../../../../src/verbs/restore/restate/repository/measure.ts';
 import type { RestoreClusterPlan } from '../../../../src/verbs/restore/restate/repository/plan.ts';
 import { World } from '../../../model/world.ts';

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { compareWithBackups } from '../../../../src/core/restate/backedUp.ts';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
+import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 import type { DepsFor } from '../../../../src/plans/flow.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
-import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { emptyNodesKind, planEmptyNodes } from '../../../../src/verbs/empty-nodes/apply.ts';
 import { observeForEmptying } from '../../../../src/verbs/empty-nodes/observe.ts';
 import type { EmptyNodesPlan } from '../../../../src/verbs/empty-nodes/plan.ts';

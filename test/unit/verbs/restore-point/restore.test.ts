@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { canonicalJson } from '../../../../src/core/canonical.ts';
 import { chainProblems } from '../../../../src/core/chain.ts';
 import { clusterId, type LogId, logId } from '../../../../src/core/ids.ts';
+import { newestPoint } from '../../../../src/engines/assess/backups.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { type CreatedPoint, createNativePoint } from '../../../../src/engines/native/createPoint.ts';
 import { observePoint } from '../../../../src/engines/native/observePoint.ts';
@@ -11,8 +12,7 @@ import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts
 import type { Repository } from '../../../../src/repository/repository.ts';
 import type { NativePoint } from '../../../../src/repository/restorePoint.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
-import { assess } from '../../../../src/verbs/assess/native/assess.ts';
-import { newestPoint } from '../../../../src/verbs/assess/restorable.ts';
+import { assess } from '../../../../src/verbs/assess/native.ts';
 import { testRestorePoint } from '../../../../src/verbs/backups/testPoint.ts';
 import { applyRestorePoint, planRestorePoint } from '../../../../src/verbs/restore/native/point/apply.ts';
 import { payloads, TestCluster, texts } from '../../../support/cluster.ts';

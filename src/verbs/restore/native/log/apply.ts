@@ -1,8 +1,8 @@
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
-import { deriveState } from '../../../../core/findings/clusterState.ts';
-import { barred, runChecks } from '../../../../core/findings/findings.ts';
+import { deriveState } from '../../../../core/findings/native/clusterState.ts';
+import { barred, runChecks } from '../../../../core/findings/native/findings.ts';
 import type { LogId } from '../../../../core/ids.ts';
 import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
 import { intervals, listOf } from '../../../../core/text.ts';

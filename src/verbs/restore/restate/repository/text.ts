@@ -1,5 +1,5 @@
+import { formatReplication } from '../../../../core/restate/values.ts';
 import { durationText, listOf } from '../../../../core/text.ts';
-import { formatReplication } from '../../../../engines/restate/format/flexbuffers.ts';
 import { describeUnconfirmed } from '../../../../engines/restate/observe/tails.ts';
 import { endingText, pointTitle, titleOf, truncateLines } from '../../../../plans/text.ts';
 import { bytesText } from '../../../../system/progress.ts';

@@ -1,0 +1,56 @@
+import { nextCommand } from '../../../commandLine.ts';
+import type { AccessFailure, ObservedServer } from '../../../evidence.ts';
+import { listed } from '../../../logNames.ts';
+import type { Check, Finding } from '../../finding.ts';
+import type { ClusterState } from '../clusterState.ts';
+import { eachServer } from './each.ts';
+
+const ADVICE: Readonly<Record<AccessFailure, string>> = {
+  credentials: 'Check the token or password, and its role.',
+  tls: 'Check the CA file, the certificates and the clocks.',
+};
+
+/**
+ * Reports a server that is running but that this machine cannot use. It is not reported as down, because the
+ * remedies differ.
+ */
+export function findAccessProblem({ serverId, answer }: ObservedServer): Finding | undefined {
+  if (answer.kind !== 'silent') return undefined;
+  const { accessFailure, sighting, detail } = answer;
+  const serverIds = [serverId];
+  const unexamined = 'Its copies were not examined.';
+  if (accessFailure !== undefined) {
+    const message = `${describeFailure(accessFailure, serverId)} (${detail}). ${unexamined} ${ADVICE[accessFailure]}`;
+    return { code: accessFailure === 'tls' ? 'TLS_FAILED' : 'CREDENTIALS_REFUSED', serverIds, message };
+  }
+  if (sighting === undefined) return undefined;
+  return {
+    code: 'SERVER_UNREACHABLE_FROM_HERE',
+    next: nextCommand('doctor'),
+    serverIds,
+    message:
+      `This machine cannot reach ${serverId} (${detail}), but ${listed(sighting.seenBy)} can. ` +
+      `${unexamined} Do not give it up. ` +
+      'Correct its address in the configuration, or the network path to it.',
+  };
+}
+
+function describeFailure(failure: AccessFailure, name: string, subject = name): string {
+  if (failure === 'tls') return `The TLS handshake with ${name} failed`;
+  return `${subject} is running, but rejects this machine's credentials`;
+}
+
+const metaStoreAccessFailed: Check<ClusterState> = ({
+  observation,
+  metaStore: { accessFailure, problem },
+}) => {
+  if (observation.registerReadable || accessFailure === undefined) return [];
+  const cause = describeFailure(accessFailure, 'the MetaStore', 'The MetaStore');
+  const message = `${cause} (${problem}). Its chains were not examined. Do not rebuild it. ${ADVICE[accessFailure]}`;
+  return { code: 'METASTORE_ACCESS_FAILED', message };
+};
+
+export const accessChecks: readonly Check<ClusterState>[] = [
+  eachServer(({ server, state }) => (state === 'unreachable' && findAccessProblem(server)) || []),
+  metaStoreAccessFailed,
+];

@@ -1,0 +1,151 @@
+import { nextCommand } from '../../../commandLine.ts';
+import { isRunningUnseen, listLoglets } from '../../../evidence.ts';
+import type { LogId, ServerId } from '../../../ids.ts';
+import { listed, logsText } from '../../../logNames.ts';
+import { isRestoredFrom } from '../../../restorePoint.ts';
+import { inflect, listOf, momentText } from '../../../text.ts';
+import type { Assessment } from '../../assessment.ts';
+import type { Finding, FindingCode } from '../../finding.ts';
+import type { ClusterState } from '../clusterState.ts';
+
+interface TotalLoss {
+  /** The servers that could not be examined. */
+  readonly unheard: readonly ServerId[];
+  /** The repository's URL. */
+  readonly url: string;
+  readonly point: Assessment['restorePoint'];
+  /** The logs with backed-up entries that the point lacks. */
+  readonly later: readonly LogId[];
+}
+
+/**
+ * Recommends the repository if the MetaStore is empty and no server holds a loglet. A restore point is
+ * consistent across logs, but entries that were backed up after it can be restored only log by log, so both
+ * may be reported.
+ */
+export function reportTotalLoss({ unheard, point, later, url }: TotalLoss): Finding[] {
+  const mayReturn =
+    unheard.length === 0 ? '' : ` ${listed(unheard)} did not answer, and may still hold entries.`;
+  const lost = `The MetaStore is empty, and no reachable server holds an entry.${mayReturn}`;
+  const held =
+    point === undefined
+      ? `${lost} The repository has backed-up entries of ${logsText(later)}.`
+      : `The repository also has entries of ${logsText(later)} that are later than the restore point.`;
+  return listOf<Finding>(
+    point && {
+      code: 'CLUSTER_LOST',
+      message:
+        `${lost} The repository has restore point ${point.name ?? point.id}. ` +
+        'If the old disks are gone, give the cluster a new id with ' +
+        `\`vlog-dr init --from-repository ${url} --new --out new.yaml\`, ` +
+        'start the servers with that id, and restore the point: ' +
+        `\`vlog-dr restore --to ${point.id} --config new.yaml\`. ` +
+        'Entries appended after the point are not in it.',
+    },
+    later.length > 0 && {
+      code: 'ENTRIES_ONLY_IN_REPOSITORY',
+      message:
+        `${held} If the old disks are gone, \`vlog-dr playbook run restore-in-place\` restores each log ` +
+        'as far as it was backed up. The logs may then end at different moments.',
+    },
+  );
+}
+
+/** Returns the servers that could not be examined, or `undefined` unless everything else is empty. */
+export function listUnheardIfLost({
+  observation,
+  unreadable,
+  servers,
+}: ClusterState): ServerId[] | undefined {
+  if (!observation.registerReadable || observation.registers.length > 0 || unreadable.size > 0)
+    return undefined;
+  const answers = observation.servers.map(({ answer }) => answer);
+  const holdsData = answers.some(
+    (answer) => answer.kind === 'answered' && answer.loglets.length + answer.damaged.length > 0,
+  );
+  if (holdsData || observation.servers.some((server) => isRunningUnseen(server))) return undefined;
+  const unheard = [...servers].flatMap(([id, { state }]) =>
+    state === 'unreachable' || state === 'foreign' ? id : [],
+  );
+  // The reachable servers may just be spares, which hold no loglets. So if some servers are unreachable, a
+  // total loss is reported only if the reachable ones have new disks.
+  const hasOnlyNewDisks =
+    answers.some(({ kind }) => kind === 'unadmitted') && answers.every(({ kind }) => kind !== 'answered');
+  return unheard.length > 0 && !hasOnlyNewDisks ? undefined : unheard;
+}
+
+/**
+ * Recommends the restore to a cluster without logs, if the repository has a point of an earlier one with its
+ * name.
+ */
+export function reportPredecessor(point: { readonly id: string; readonly at: number }): Finding {
+  const message =
+    `This cluster has no logs. The repository has restore point ${point.id} of ${momentText(point.at)}, ` +
+    'from an earlier cluster with the same name. ' +
+    'If this cluster replaces that one, restore the point before you create any log.';
+  return { code: 'RESTORE_AVAILABLE', message, next: nextCommand('restore', '--to', point.id) };
+}
+
+/** Recommends `restore` for the lost positions of these logs, before the operator gives them up. */
+export function adviseRestore(findings: readonly Finding[], restorable: ReadonlySet<LogId>): Finding[] {
+  return findings.map((finding) => {
+    const { code, logId } = finding;
+    const isHeld = code === 'SEGMENT_LOST' && logId !== undefined && restorable.has(logId);
+    return isHeld ? { ...finding, next: nextCommand('restore', logId) } : finding;
+  });
+}
+
+/**
+ * Lists the points whose restore may be unfinished. There are none while a server is unreachable, because
+ * that server may hold the missing logs.
+ */
+export function listRestoredPoints({ observation, servers }: ClusterState): Set<string> {
+  if ([...servers.values()].some(({ state }) => state === 'unreachable')) return new Set();
+  return new Set(listLoglets(observation).flatMap((one) => one.descriptor.restored?.point ?? []));
+}
+
+/** Findings on a log that the restore has begun. Resuming the restore clears them. */
+const HALF_DONE: ReadonlySet<FindingCode> = new Set(['LOG_STUCK_SEALED', 'LOG_NOT_ACTIVATED']);
+
+/**
+ * Detects an interrupted restore. It leaves a cluster with a few healthy logs, and only the restore point
+ * shows that others are missing. Findings that the restore will fix are suppressed.
+ */
+export function withUnfinishedRestores(
+  state: ClusterState,
+  findings: readonly Finding[],
+  logsOfPoints: ReadonlyMap<string, readonly LogId[]>,
+): { readonly state: ClusterState; readonly findings: readonly Finding[] } {
+  const open: Finding[] = [];
+  const missing = new Set<LogId>();
+  const mended = new Set<LogId>();
+  for (const [point, all] of logsOfPoints) {
+    const logs = all.filter((logId) => !isThere(state, point, logId));
+    if (logs.length === 0) continue;
+    for (const logId of logs) missing.add(logId);
+    for (const logId of all) mended.add(logId);
+    open.push({
+      code: 'RESTORE_UNFINISHED',
+      message:
+        `The restore of point ${point} is not finished: ${logsText(logs)} ` +
+        `${inflect(logs.length, 'is', 'are')} still missing. The logs that exist are complete.`,
+      next: nextCommand('restore', '--to', point),
+    });
+  }
+  if (open.length === 0) return { state, findings };
+  const others = findings.filter(
+    ({ logId, code }) =>
+      logId === undefined || !(missing.has(logId) || (mended.has(logId) && HALF_DONE.has(code))),
+  );
+  const logs = state.logs.filter(({ logId }) => !missing.has(logId));
+  return { state: { ...state, logs }, findings: [...open, ...others] };
+}
+
+/**
+ * A log that has continued since the restore is not missing, even without a register: the register was lost.
+ */
+function isThere({ logs }: ClusterState, point: string, logId: LogId): boolean {
+  const log = logs.find((one) => one.logId === logId);
+  if (log?.register !== undefined) return true;
+  return log?.rebuilt.segments.some(({ logletId }) => !isRestoredFrom(point, logId, logletId)) ?? false;
+}

@@ -1,0 +1,366 @@
+import { type Span, within, without } from '../../archive.ts';
+import { type Chain, findSegment } from '../../chain.ts';
+import { largest, sumBy } from '../../compare.ts';
+import { type Location, type NodesetMember, zoneOf } from '../../durability.ts';
+import { isOnEnsemble } from '../../ensemble.ts';
+import type { Copy } from '../../evidence.ts';
+import type { Position, ServerId } from '../../ids.ts';
+import { LIMITS } from '../../limits.ts';
+import { isEnsemble } from '../../logletKinds.ts';
+import { type CloseRecord, toCloseRecord } from '../../logletState.ts';
+import { containsCommitQuorum, quorumSystem } from '../../quorum.ts';
+import { liveCopies, liveMembers } from '../../reconstruct/candidates.ts';
+import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
+import {
+  copiesOffEnsemble,
+  givenTail,
+  hasPositions,
+  type StripeInfo,
+  splitByStripe,
+  toLaterCopy,
+  uncovered,
+} from '../../reconstruct/segments.ts';
+import { ownPart, ownSpans } from '../../stripes.ts';
+import { type ClusterState, findLoglet, findVerdict, type LogState } from './clusterState.ts';
+
+/**
+ * The plan that restores the copies of one ended segment, and the number of copies that are still missing
+ * afterwards.
+ */
+export interface Redundancy extends Ended {
+  /** The current start of the segment. Positions below it were trimmed. */
+  readonly from: Position;
+  /** The copies that can serve entries now. */
+  readonly live: readonly Copy[];
+  /** Tells a store where the segment ends. Absent while only unreachable servers know the successor. */
+  readonly record?: CloseRecord;
+  /** The entries that live copies lack and that other copies can supply. */
+  readonly completions: readonly Completion[];
+  /** Servers that do not hold the segment, and get a copy of it. */
+  readonly newCopies: readonly NodesetMember[];
+  /**
+   * Positions that no server holds and that an operator gave up. New copies are made without them. The key is
+   * the stripe of the copies, if they have one.
+   */
+  readonly lost: ReadonlyMap<number | undefined, readonly Span[]>;
+  /** The later copies that the chain lists once the plan is applied. */
+  readonly laterCopies: readonly NodesetMember[];
+  /**
+   * The number of complete copies still missing afterwards, because their servers are awaited or no copy can
+   * be made. A segment that is read from the repository needs none.
+   */
+  readonly short: number;
+}
+
+interface Completion {
+  readonly copy: Copy;
+  /** The positions to append at the copy's tail. */
+  readonly missing?: { readonly from: Position; readonly to: Position };
+  /** The positions to replace, because they failed their checksum. */
+  readonly damaged: readonly Span[];
+}
+
+/**
+ * Plans the copies of all ended segments of a log. This function is pure.
+ *
+ * A copy is replaced if it cannot return, because its disk was replaced or its store was retired. An
+ * unreachable server may return soon, so the plan waits for it unless it is in `replace`. A server in
+ * `replace` that answers is still used as a source.
+ */
+export function planRedundancy(
+  state: ClusterState,
+  log: LogState,
+  replace: ReadonlySet<ServerId> = new Set(),
+): Redundancy[] {
+  const { register } = log;
+  if (register === undefined) return [];
+  const segments = endedSegments(log, register);
+  const held = copiesHeld(segments);
+  return segments.map((ended) => {
+    // A store has one copy of a loglet, so a server that holds one stripe cannot take another.
+    const taken = new Set<ServerId>();
+    const stripes = splitByStripe(ended.info).map((info) => {
+      const plan = planStripe({ state, log, register, replace, held, taken }, { ...ended, info }, ended.info);
+      for (const { serverId } of plan.newCopies) taken.add(serverId);
+      return plan;
+    });
+    return combine(ended.info, stripes);
+  });
+}
+
+function combine(info: LogletInfo, stripes: readonly Redundancy[]): Redundancy {
+  const [first] = stripes;
+  if (first === undefined) throw new Error(`loglet ${info.logletId} has no nodeset`);
+  if (stripes.length === 1) return first;
+  return {
+    ...first,
+    info,
+    live: stripes.flatMap(({ live }) => live),
+    completions: stripes.flatMap(({ completions }) => completions),
+    newCopies: stripes.flatMap(({ newCopies }) => newCopies),
+    lost: new Map(stripes.flatMap(({ lost }) => [...lost])),
+    laterCopies: stripes.flatMap(({ laterCopies }) => laterCopies).sort(byServer),
+    short: sumBy(stripes, ({ short }) => short),
+  };
+}
+
+interface Planning {
+  readonly state: ClusterState;
+  readonly log: LogState;
+  readonly register: Chain;
+  readonly replace: ReadonlySet<ServerId>;
+  readonly held: Map<ServerId, number>;
+  /** The servers that already get a copy of another stripe. */
+  readonly taken: ReadonlySet<ServerId>;
+}
+
+/**
+ * Plans the copies of one stripe of `loglet`, or of the whole loglet unless its stripes have separate
+ * nodesets.
+ */
+function planStripe(
+  { state, log, register, replace, held, taken }: Planning,
+  ended: Ended & { readonly info: StripeInfo },
+  loglet: LogletInfo,
+): Redundancy {
+  const { info, end } = ended;
+  const from = info.start > register.trimPoint ? info.start : register.trimPoint;
+  // A later copy that ends below the trim point is started again, because a copy cannot have holes.
+  const live = liveCopies(info).filter(({ state }) => state.later !== true || state.localTail >= from);
+  const completions = live.flatMap((copy) => planCompletion(copy, { live, from, end }) ?? []);
+  const whole = live.filter((copy) => becomesWhole(copy, { completions, from, end, info }));
+  const awaited = mayReturn(state, log, info).filter(({ serverId }) => !replace.has(serverId));
+  const retained = whole.filter(({ serverId }) => !replace.has(serverId));
+  const there = [...retained.map(({ serverId }) => locationOf(state, serverId)), ...awaited.map(located)];
+  const isLeavingEnsemble = isOnEnsemble(info) && info.nodeset.some(({ serverId }) => replace.has(serverId));
+  const wanted = isLeavingEnsemble
+    ? copiesOffEnsemble(info)
+    : (findVerdict(log, info.logletId)?.copiesWanted ?? 0);
+  const record = findCloseRecord(state, log, { ended, register });
+  const lost = givenUp(live, { from, end, info });
+  // Without a close record, a new store cannot learn where the segment ends.
+  const isEmpty = !hasPositions(info, { from, to: end });
+  const canCopy = !isEmpty && record !== undefined && lost !== undefined && info.descriptor !== undefined;
+  const stripe = info.stripe?.index;
+  const holding = [...live, ...liveCopies(loglet).filter((copy) => copy.state.stripe?.index !== stripe)];
+  const free = canCopy ? candidates(state, log, { info: loglet, live: holding, replace }) : [];
+  const newCopies = place(
+    free.filter(({ serverId }) => !taken.has(serverId)),
+    { there, wanted, held },
+  ).map((member) => (stripe === undefined ? member : { ...member, stripe }));
+  // A listed copy that has lost an entry stays listed, because it still serves its other entries.
+  const isListed = ({ storeId }: Copy) => info.laterCopies?.some((one) => one.storeId === storeId);
+  const later = live.filter((copy) => copy.state.later && (whole.includes(copy) || isListed(copy)));
+  const laterCopies = [
+    ...later.map((copy) => toLaterCopy(copy, locationOf(state, copy.serverId))),
+    ...awaited.filter((member) => info.laterCopies?.includes(member)),
+    ...newCopies,
+  ].sort(byServer);
+  const short =
+    (isEmpty && info.stripe !== undefined) || isArchived(info, { from, to: end })
+      ? 0
+      : Math.max(0, wanted - retained.length - newCopies.length);
+  return {
+    ...ended,
+    from,
+    live,
+    completions,
+    newCopies,
+    lost: new Map([[stripe, lost ?? []]]),
+    laterCopies,
+    short,
+    ...(record && { record }),
+  };
+}
+
+/**
+ * Reports whether readers get all of these positions from the repository, apart from those that were given
+ * up.
+ */
+function isArchived({ archive, lost = [] }: LogletInfo, span: Span): boolean {
+  return archive !== undefined && without(span, [...archive.spans, ...lost]).length === 0;
+}
+
+function byServer(a: NodesetMember, b: NodesetMember): number {
+  return a.serverId < b.serverId ? -1 : 1;
+}
+
+function findCloseRecord(
+  state: ClusterState,
+  log: LogState,
+  { ended: { info, next, end }, register }: { readonly ended: Ended; readonly register: Chain },
+): CloseRecord | undefined {
+  const inRegister = findSegment(register, info.logletId);
+  if (next.descriptor !== undefined) return toCloseRecord(inRegister, next.descriptor);
+  // A copy's close record may name a successor that is not in the chain, so check the successor.
+  if (info.close?.successor.logletId === next.logletId) return info.close;
+  if (mayReturn(state, log, next).length > 0) return undefined;
+  // The successor's disks were lost, so the chain version that installed it is unknown. Use the register's
+  // version, which is at least as high.
+  return toCloseRecord(inRegister, { ...next, start: end, chainVersion: register.version });
+}
+
+/**
+ * Plans how to complete a copy from the other copies. Returns `undefined` if they have no entry that it
+ * lacks.
+ */
+function planCompletion(
+  copy: Copy,
+  { live, from, end }: { readonly live: readonly Copy[]; readonly from: Position; readonly end: Position },
+): Completion | undefined {
+  const { localTail, firstHeld, corrupt = [] } = copy.state;
+  const others = live.filter((one) => one !== copy);
+  const damaged = within({ from: largest(firstHeld, from), to: end }, corrupt).flatMap((span) =>
+    without(span, uncovered(span, others)),
+  );
+  // The copy can grow only up to the first position that no other copy holds. Positions that were already
+  // lost when the copy was created do not stop it.
+  const gaps = localTail < end ? uncovered({ from: localTail, to: end }, others) : [];
+  const [gap] = gaps.flatMap((one) => without(one, corrupt));
+  const reach = gap === undefined ? end : gap.from;
+  // A copy never accepts entries beyond its close record, even if a recovery left out the successor that
+  // closed it.
+  const { close } = copy.state;
+  const to = close !== undefined && close.end < reach ? close.end : reach;
+  if (localTail >= to) return damaged.length === 0 ? undefined : { copy, damaged };
+  return { copy, missing: { from: localTail, to }, damaged };
+}
+
+/** Reports whether a copy holds the whole segment, or will once it is completed. */
+export function becomesWhole(
+  copy: Copy,
+  segment: Pick<Redundancy, 'completions' | 'from' | 'end' | 'info'>,
+): boolean {
+  const planned = segment.completions.find((one) => one.copy === copy);
+  const reaches = planned?.missing?.to ?? givenTail(copy.state);
+  const { from, end, info } = segment;
+  const unhealed = within({ from, to: end }, copy.state.corrupt ?? []).flatMap((span) =>
+    without(span, [...(planned?.damaged ?? []), ...(info.lost ?? [])]),
+  );
+  return reaches >= segment.end && ownSpans(unhealed, copy.state).length === 0;
+}
+
+/**
+ * Returns the gaps in these copies. Returns `undefined` if a gap was not given up, or if there are more gaps
+ * than a store can list.
+ */
+function givenUp(
+  live: readonly Copy[],
+  { from, end, info }: Pick<Redundancy, 'from' | 'end'> & { readonly info: StripeInfo },
+): Span[] | undefined {
+  const gaps = uncovered({ from, to: end }, live);
+  const isAccepted = gaps
+    .flatMap((gap) => without(gap, info.lost ?? []))
+    .every((gap) => ownPart(gap, info.start, info.stripe).length === 0);
+  return isAccepted && gaps.length <= LIMITS.corruptPerCopy ? gaps : undefined;
+}
+
+/** Returns the holders that are unreachable and not retired, with one entry for each server. */
+function mayReturn({ servers }: ClusterState, { rebuilt }: LogState, info: LogletInfo): NodesetMember[] {
+  const silent = [...(info.laterCopies ?? []), ...info.nodeset].filter(({ serverId, storeId }) => {
+    const state = servers.get(serverId)?.state ?? 'unreachable';
+    return (state === 'unreachable' || state === 'foreign') && !rebuilt.retired.includes(storeId);
+  });
+  return [...new Map(silent.reverse().map((member) => [member.serverId, member])).values()];
+}
+
+/** Returns the servers that can take a copy now: they are in service, are fenced, and hold no copy yet. */
+function candidates(
+  { servers }: ClusterState,
+  { rebuilt }: LogState,
+  of: {
+    readonly info: LogletInfo;
+    readonly live: readonly Copy[];
+    readonly replace: ReadonlySet<ServerId>;
+  },
+): NodesetMember[] {
+  const holders = new Set(of.live.map(({ serverId }) => serverId));
+  return [...servers.values()].flatMap(({ server: { serverId, location, answer, configured }, state }) => {
+    if (state !== 'ok' || answer.kind !== 'answered' || !configured) return [];
+    if (isEnsemble(answer.status)) return [];
+    if (holders.has(serverId) || of.replace.has(serverId)) return [];
+    const { storeId } = answer.status;
+    const isMember = of.info.nodeset.some((member) => member.storeId === storeId);
+    return isMember || rebuilt.retired.includes(storeId) ? [] : [{ serverId, storeId, location }];
+  });
+}
+
+/**
+ * Counts the segments that each server holds, so that an empty replacement disk takes over the copies of its
+ * predecessor.
+ */
+function copiesHeld(segments: readonly Ended[]): Map<ServerId, number> {
+  const held = new Map<ServerId, number>();
+  for (const { serverId } of segments.flatMap(({ info }) => liveCopies(info)))
+    held.set(serverId, (held.get(serverId) ?? 0) + 1);
+  return held;
+}
+
+/**
+ * Places each copy in the zone with the fewest copies, and within that zone on the server with the fewest.
+ */
+function place(
+  candidates: readonly NodesetMember[],
+  need: {
+    readonly there: readonly Location[];
+    readonly wanted: number;
+    /** Updated by each call, so that the counts carry over from segment to segment. */
+    readonly held: Map<ServerId, number>;
+  },
+): NodesetMember[] {
+  const chosen: NodesetMember[] = [];
+  const inZone = (location: Location): number =>
+    [...need.there, ...chosen.map(located)].filter((one) => zoneOf(one) === zoneOf(location)).length;
+  const load = ({ serverId }: NodesetMember): number => need.held.get(serverId) ?? 0;
+  while (need.there.length + chosen.length < need.wanted) {
+    const [next] = candidates
+      .filter((one) => !chosen.includes(one))
+      .sort((a, b) => inZone(a.location) - inZone(b.location) || load(a) - load(b) || byServer(a, b));
+    if (next === undefined) break;
+    chosen.push(next);
+    need.held.set(next.serverId, load(next) + 1);
+  }
+  return chosen;
+}
+
+function located({ location }: NodesetMember): Location {
+  return location;
+}
+
+function locationOf({ servers }: ClusterState, serverId: ServerId): Location {
+  return servers.get(serverId)?.server.location ?? '';
+}
+
+interface Ended {
+  readonly info: LogletInfo;
+  readonly end: Position;
+  readonly next: LogletInfo;
+}
+
+/**
+ * Returns the segments that are not entirely trimmed and whose end is final. An end is final once the segment
+ * or a later one was closed, or a later one was activated on a commit quorum.
+ */
+export function endedSegments(log: LogState, { segments, trimPoint }: Chain): Ended[] {
+  const ended: Ended[] = [];
+  let isFinal = false;
+  for (let index = segments.length - 1; index > 0; index -= 1) {
+    const [segment, before] = [segments[index], segments[index - 1]];
+    const next = segment && findLoglet(log, segment.logletId);
+    const info = before && findLoglet(log, before.logletId);
+    isFinal ||= (next !== undefined && showsActive(next)) || info?.close !== undefined;
+    if (!isFinal || info === undefined || next === undefined) continue;
+    // An empty segment is kept: servers may hold entries that were given up, and must learn where the segment
+    // ends.
+    if (next.start <= trimPoint && info.start < next.start) continue;
+    ended.push({ info, end: next.start, next });
+  }
+  return ended.reverse();
+}
+
+function showsActive(info: LogletInfo): boolean {
+  if (info.durability === undefined) return false;
+  const active = liveMembers(info).filter((copy) => copy.state.activatedAt !== undefined);
+  const system = quorumSystem(info.durability, info.nodeset);
+  return containsCommitQuorum(system, new Set(active.map((copy) => copy.serverId)));
+}

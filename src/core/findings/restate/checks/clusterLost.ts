@@ -1,0 +1,138 @@
+import { nextCommand } from '../../../commandLine.ts';
+import { listed, logsText } from '../../../logNames.ts';
+import { holdsData, judgeRemains, type LossKind, type Remains } from '../../../restate/remains.ts';
+import { listOf, momentText } from '../../../text.ts';
+import type { FindingCode } from '../../finding.ts';
+import { type Finding, severityOf } from '../../finding.ts';
+
+const PLAYBOOK = 'restate-all-disks-lost';
+
+/**
+ * The findings that still matter once the data is known to be lost. All others advise on logs that are gone.
+ */
+const STILL_RELEVANT: ReadonlySet<string> = new Set<FindingCode>([
+  'METASTORE_UNREACHABLE',
+  'CREDENTIALS_REFUSED',
+  'TLS_FAILED',
+  'ARCHIVE_DAMAGED',
+  'RESTORE_POINT_DAMAGED',
+  'SNAPSHOT_BROKEN',
+  'UNSIGNED_OBJECTS',
+  'REPOSITORY_UNREACHABLE',
+]);
+
+/** What the repository has of a cluster. */
+interface StoredCluster {
+  readonly fingerprint: bigint;
+  readonly repository: string;
+  /** The latest restorable moment. Absent if the repository has only metadata. */
+  readonly dataUntil?: number;
+}
+
+/** Revises the findings by what remains on the nodes. `isConfigured`: the configuration has a fingerprint. */
+export function withRemains(
+  findings: readonly Finding[],
+  remains: Remains,
+  backedUp: StoredCluster & { readonly isConfigured: boolean },
+): Finding[] {
+  const kind = judgeRemains(remains);
+  if (kind === undefined) return explainOtherCluster(findings, remains, backedUp);
+  const occupied = remains.nodes.filter(holdsData);
+  const isRestorable = backedUp.dataUntil !== undefined;
+  const restore = occupied.length > 0 ? nextCommand('empty-nodes') : nextCommand('restore', '--to', 'latest');
+  const advice = isRestorable
+    ? { playbook: PLAYBOOK, next: restore }
+    : { next: nextCommand('restore-point list') };
+  const unheard = remains.nodes.filter(({ holds }) => holds === 'unknown').map(({ name }) => name);
+  const message = listOf(
+    describeLoss(kind, remains),
+    kind !== 'marked' &&
+      unheard.length > 0 &&
+      `${listed(unheard)} did not answer, and may still hold records.`,
+    backedUp.dataUntil === undefined
+      ? `The repository has only the metadata of cluster ${backedUp.fingerprint}, not its records. ` +
+          'Look for the old disks, or for copies of the volumes and a restore point.'
+      : `The repository has the data of cluster ${backedUp.fingerprint} up to ` +
+          `${momentText(backedUp.dataUntil)}; the plan of the restore verifies it. ` +
+          'If the old disks are gone, restore it.',
+    !backedUp.isConfigured && `Set \`cluster.fingerprint\` to "${backedUp.fingerprint}".`,
+    'Do not rebuild the metadata, and do not run `restatectl provision`.',
+  ).join(' ');
+  const serverIds = occupied.map(({ name }) => name);
+  return listOf<Finding>(
+    { ...advice, code: 'CLUSTER_LOST', message },
+    isRestorable &&
+      serverIds.length > 0 && {
+        ...advice,
+        code: 'NODES_NOT_EMPTY',
+        serverIds,
+        message:
+          `A restore needs empty nodes, but there is data on ${listed(serverIds)}. ` +
+          '`vlog-dr empty-nodes` shows what each node holds, and moves it aside if you consent.',
+      },
+    ...findings.filter(({ code }) => STILL_RELEVANT.has(code)),
+  );
+}
+
+function describeLoss(kind: LossKind, { nodes, shortLogs }: Remains): string {
+  const other = nodes.find((node) => node.other)?.other;
+  const onPurpose = other?.mayHaveWork
+    ? ' Services are registered in it. If you created it on purpose, set `cluster.fingerprint` to it ' +
+      'instead of restoring.'
+    : '';
+  return {
+    empty: 'The reachable nodes have empty disks: they hold no metadata, records or service state.',
+    provisioned:
+      'The nodes hold none of the old data, and were provisioned as a new cluster ' +
+      `(fingerprint ${other?.fingerprint}).${onPurpose}`,
+    marked:
+      'Every log-server has reported that its disk is empty. The metadata store has survived, ' +
+      'but a restore needs an empty one, and nodes with empty directories.',
+    short:
+      'The nodes have lost records: ' +
+      `the repository knows of later records of ${logsText(shortLogs.map(String))} than they hold.`,
+  }[kind];
+}
+
+/** Adds what the repository knows to the findings about nodes of another cluster. */
+function explainOtherCluster(
+  findings: readonly Finding[],
+  { nodes }: Remains,
+  { dataUntil }: StoredCluster,
+): Finding[] {
+  return findings.map((finding) => {
+    const { code, serverIds, message } = finding;
+    const node = nodes.find(({ name, address }) => serverIds?.includes(name) || serverIds?.includes(address));
+    if (code !== 'WRONG_CLUSTER' || node?.other === undefined) return finding;
+    const { fingerprint, restoredAt, isInUse } = node.other;
+    if (restoredAt !== undefined)
+      return {
+        ...finding,
+        message:
+          `${node.name} is part of the cluster that was restored from this ` +
+          `one at ${momentText(restoredAt)}. The configuration is out of date: ` +
+          `set \`cluster.fingerprint\` to "${fingerprint}". Do not stop or empty the node.`,
+      };
+    if (isInUse || dataUntil === undefined) return finding;
+    const fallback =
+      `If the old data cannot be recovered, the repository has it up to ${momentText(dataUntil)}: ` +
+      'see `vlog-dr empty-nodes`.';
+    return { ...finding, message: `${message} ${fallback}` };
+  });
+}
+
+/** Adds the advice to restore an earlier cluster of the same name, right after the critical findings. */
+export function withPredecessor(
+  findings: readonly Finding[],
+  { fingerprint, dataUntil, repository }: Required<StoredCluster>,
+): Finding[] {
+  const source = ['--from-repository', repository, '--cluster-id', String(fingerprint)];
+  const next = nextCommand('init', ...source, '--out', 'recovered.yaml');
+  const message =
+    `This cluster has no services, but the repository has the data of cluster ${fingerprint}, ` +
+    `which has the same name, up to ${momentText(dataUntil)}. If these nodes replace that cluster, ` +
+    `set \`cluster.fingerprint\` to "${fingerprint}" and assess again. The command recovers its ` +
+    'whole configuration instead; add any `--repo-*` flags that the repository needs.';
+  const critical = findings.filter((finding) => severityOf(finding) === 'critical');
+  return findings.toSpliced(critical.length, 0, { code: 'RESTORE_AVAILABLE', message, next });
+}

@@ -1,0 +1,270 @@
+import { nextCommand } from '../../../commandLine.ts';
+import { logId } from '../../../ids.ts';
+import { listed } from '../../../logNames.ts';
+import { copiesIn } from '../../../restate/endLog.ts';
+import { formatReplication } from '../../../restate/values.ts';
+import { inflect, plural } from '../../../text.ts';
+import type { Check, Finding } from '../../finding.ts';
+import type { PartitionCopies, RestateState } from '../clusterState.ts';
+import { isDown, LOST_SERVERS } from './nodes.ts';
+
+const REPAIR = nextCommand('repair');
+const REBUILD = nextCommand('rebuild-metastore');
+
+const partitionBroken: Check<RestateState> = ({ partitions, partitionCopies }) =>
+  partitions
+    .filter(({ broken }) => broken.length > 0)
+    .map(({ id, broken }) => {
+      const stalled = partitionCopies.find(({ partitionId }) => partitionId === id)?.stalled;
+      const name = stalled?.find(({ last }) => last?.broken !== undefined)?.name;
+      return {
+        code: 'PARTITION_BROKEN',
+        message: `Partition ${id} stopped on a node: ${broken.join('; ')}`,
+        ...(name !== undefined && { next: nextCommand('repair', '--reset-partitions', name) }),
+      };
+    });
+
+const partitionUnusable: Check<RestateState> = ({
+  partitions,
+  leaderless,
+  partitionCopies,
+  logs,
+  outdated,
+  staleEpochs,
+}) =>
+  partitions.flatMap(({ id, leader, replicas, answers, broken, detail }) => {
+    // A log that accepts no records blocks its partition, and is reported as a separate finding.
+    const log = logs.find(({ logId, writable }) => logId === String(id) && writable);
+    if (answers !== 'no' || broken.length > 0 || log === undefined) return [];
+    const head = { code: 'PARTITION_UNUSABLE', logId: log.logId } as const;
+    if (leaderless.includes(id) && outdated === undefined)
+      return {
+        ...head,
+        message:
+          `Partition ${id} has no leader, so calls to it wait. ` +
+          `The nodes normally elect one within seconds. If this persists, check ${listed(replicas)}, ` +
+          `which ${inflect(replicas.length, 'has', 'have')} its state: start any node that is down, ` +
+          'and read the logs of the others.',
+      };
+    const symptom = `Partition ${id} does not answer calls (${detail}), although its log takes records.`;
+    if (outdated !== undefined || staleEpochs.includes(id))
+      return {
+        ...head,
+        message:
+          `${symptom} Its leader epoch in the metadata store is out of date. ` +
+          'The command gives it a leader with a later epoch.',
+        next: REBUILD,
+      };
+    if (partitionCopies.some(({ partitionId, working }) => partitionId === id && working === 0))
+      return { ...head, message: `${symptom} None of its replicas works.` };
+    return {
+      ...head,
+      message:
+        `${symptom} The cause is unknown: read the log of restate-server on ` +
+        `${leader ?? listed(replicas)}. The command restarts the leader with a new epoch, ` +
+        'which helps if the metadata was restored from an old copy.',
+      next: REBUILD,
+    };
+  });
+
+const partitionUnderReplicated: Check<RestateState> = (state) =>
+  state.partitionCopies
+    // An unreachable node has a finding of its own.
+    .filter(
+      ({ wanted, working, unreachable, stalled }) =>
+        working + (stalled.length > 0 ? 0 : unreachable) < wanted,
+    )
+    .map((copies) => {
+      const { partitionId, working, wanted, stalled } = copies;
+      const { message, ...advice } = explainShortfall(copies, state);
+      return {
+        code: 'PARTITION_UNDER_REPLICATED',
+        logId: logId(String(partitionId)),
+        serverIds: stalled.map(({ name }) => name),
+        message: `Partition ${partitionId} has ${working} of ${wanted} working replicas. ${message}`,
+        ...advice,
+      };
+    });
+
+const partitionSnapshotMissing: Check<RestateState> = ({ snapshots }) =>
+  snapshots.state !== 'checked'
+    ? []
+    : snapshots.defects.map(({ partitionId, reason }) => ({
+        code: 'PARTITION_SNAPSHOT_MISSING',
+        logId: logId(String(partitionId)),
+        message:
+          `A new replica of partition ${partitionId} could not start from ${snapshots.url}: ${reason}. ` +
+          'The command takes new snapshots. Check that no expiry rule of the bucket deletes them.',
+        next: REPAIR,
+      }));
+
+const partitionSnapshotsUnchecked: Check<RestateState> = ({
+  snapshots,
+  snapshotRepository,
+  partitionCopies,
+}) => {
+  const next = nextCommand('assess');
+  if (snapshots.state === 'failed')
+    return {
+      code: 'PARTITION_SNAPSHOTS_UNCHECKED',
+      severity: 'warning',
+      message:
+        `The partition snapshots in ${snapshots.url} could not be read (${snapshots.reason}). ` +
+        'Check `partitionSnapshots` in the configuration, and its credentials.',
+      next,
+    };
+  const areNeeded =
+    snapshotRepository === 'configured' && partitionCopies.some(({ trimmed }) => trimmed > 0n);
+  if (snapshots.state === 'checked' || !areNeeded) return [];
+  return {
+    code: 'PARTITION_SNAPSHOTS_UNCHECKED',
+    message:
+      'Logs are trimmed, so new replicas depend on partition snapshots, which were not examined. ' +
+      "Set `partitionSnapshots` in the configuration to Restate's `worker.snapshots.destination`.",
+    next,
+  };
+};
+
+const replicationTooLow: Check<RestateState> = (state) => {
+  const { actual, configured, nodes } = state.replication;
+  const isAfterLoss = state.givenUp.length > 0 && state.copies.now < state.copies.before;
+  if (actual === undefined || state.isWithheld || isAfterLoss) return [];
+  if (configured !== undefined && copiesIn(configured) > actual)
+    return {
+      code: 'REPLICATION_TOO_LOW',
+      message:
+        `The cluster keeps ${inflect(actual, 'a single copy', `${actual} copies`)} of its logs or ` +
+        `partitions, although \`default-replication\` on its nodes is ${formatReplication(configured)}. ` +
+        'Restate reads that setting only when a cluster is provisioned. ' +
+        'The command raises the replication.',
+      next: nextCommand('repair', '--replication', formatReplication(configured)),
+    };
+  if (actual > 1 || nodes < 2) return [];
+  return {
+    code: 'REPLICATION_TOO_LOW',
+    severity: 'info',
+    message:
+      `The cluster has ${nodes} log-servers, but keeps a single copy of its logs or partitions. ` +
+      'The loss of one node can stop it and lose data.',
+    next: nextCommand('repair', '--replication', formatReplication({ node: 2 })),
+  };
+};
+
+const segmentUnderReplicated: Check<RestateState> = ({
+  copies: { now, before },
+  logServers,
+  isWithheld,
+  waiting,
+  givenUp: lost,
+}) => {
+  if (isWithheld || lost.length === 0) return [];
+  const advice = { playbook: 'restate-fewer-copies', next: nextCommand('repair') };
+  if (now >= before)
+    return waiting.map(({ partitionId, node }) => ({
+      code: 'SEGMENT_UNDER_REPLICATED',
+      ...advice,
+      serverIds: [node],
+      message:
+        `The copy of partition ${partitionId} on ${node} has not caught up: ` +
+        `it needs records that may have been lost with ${listed(lost)}. ` +
+        `The command starts it from a snapshot. Before Restate 1.7.3, restart ${node} afterwards.`,
+    }));
+  const taking = logServers.filter(({ state, node }) => state === 'ok' && node?.storage === 'read-write');
+  const then =
+    taking.length < before
+      ? 'Start new nodes with new names and empty directories, and then run the command. ' +
+        'To reuse a name, give it to the `--rejoin` option of `repair` instead.'
+      : 'There are enough nodes, and the command restores the missing copies.';
+  return {
+    code: 'SEGMENT_UNDER_REPLICATED',
+    ...advice,
+    message:
+      `Since ${listed(lost)} ${inflect(lost.length, 'was', 'were')} given up, ` +
+      `new records have ${plural(now, 'copy')} instead of ${before}. ${then}`,
+  };
+};
+
+const snapshotRepositoryNone: Check<RestateState> = ({ snapshotRepository }) =>
+  snapshotRepository === 'none'
+    ? {
+        code: 'SNAPSHOT_REPOSITORY_NONE',
+        message:
+          'No snapshot repository is configured in Restate. ' +
+          'Once a log is trimmed, its partition can run only on nodes that already have its state.',
+      }
+    : [];
+
+/** Names a cause only if the evidence shows it. */
+function explainShortfall(
+  { partitionId, working, stalled, trimmed }: PartitionCopies,
+  { snapshots, snapshotRepository, logServers }: RestateState,
+): Omit<Finding, 'code'> {
+  const down = logServers
+    .filter((server) => isDown(server) && server.node?.storage !== 'disabled')
+    .map(({ id }) => id);
+  if (working === 0 && down.length > 0)
+    return {
+      message:
+        `Its state may exist only on ${listed(down)}. ` +
+        'Bring back the missing nodes with their directories.',
+      playbook: LOST_SERVERS,
+    };
+  const [first] = stalled;
+  if (first === undefined)
+    return {
+      message: 'Restate has not placed it on enough nodes. If there are too few workers, start another one.',
+      next: REPAIR,
+    };
+  const { name, last } = first;
+  const reset = nextCommand('repair', '--reset-partitions', name);
+  if (last?.broken !== undefined)
+    return {
+      message:
+        `The replica on ${name} has stopped (${last.broken}). ` +
+        "The command rebuilds that node's partition store.",
+      next: reset,
+    };
+  if (logServers.some(({ id, node }) => id === name && node?.isStorageFailed))
+    return {
+      message: `The replica on ${name} does not advance, and that node cannot write to its disk.`,
+      next: nextCommand('repair', '--restart', name),
+    };
+  const progress =
+    last === undefined || last.replay === 'starting' ? 'does not start' : `stays at LSN ${last.appliedLsn}`;
+  const state = `The replica on ${name} ${progress}`;
+  const needsSnapshot = (last?.appliedLsn ?? 0n) < trimmed;
+  if (needsSnapshot && snapshotRepository === 'none')
+    return {
+      message:
+        `${state}. The log is trimmed up to LSN ${trimmed}, and Restate has no snapshot repository ` +
+        'from which a replica could start. Set `worker.snapshots.destination` on every node, ' +
+        'restart the nodes one at a time, and run the command.',
+      next: REPAIR,
+    };
+  const defect =
+    snapshots.state === 'checked' && snapshots.defects.find((one) => one.partitionId === partitionId);
+  if (defect)
+    return {
+      message:
+        `${state}, and the partition has no usable snapshot: ${defect.reason}. ` +
+        'The command takes a new one.',
+      next: REPAIR,
+    };
+  return {
+    message:
+      `${state}. The cause is unknown: read the log of restate-server on ${name}. Unless it is still ` +
+      "downloading a snapshot, run the command, which rebuilds that node's partition store.",
+    next: reset,
+  };
+}
+
+export const copyChecks: readonly Check<RestateState>[] = [
+  partitionBroken,
+  partitionUnusable,
+  partitionUnderReplicated,
+  partitionSnapshotMissing,
+  partitionSnapshotsUnchecked,
+  replicationTooLow,
+  segmentUnderReplicated,
+  snapshotRepositoryNone,
+];

@@ -1,0 +1,170 @@
+import { nextCommand } from '../../../commandLine.ts';
+import { listed } from '../../../logNames.ts';
+import { HOW_TO_SEE_SERVICES } from '../../../restate/rebuildSet.ts';
+import { SCHEMA } from '../../../restate/values.ts';
+import { inflect } from '../../../text.ts';
+import { describeNonVoters } from '../../../voters.ts';
+import type { Check } from '../../finding.ts';
+import { findFilling, findSplit } from '../../metaStore.ts';
+import type { RestateState } from '../clusterState.ts';
+import { isDown, isStoreCutOffByMove } from './nodes.ts';
+
+const REBUILD = nextCommand('rebuild-metastore');
+
+const metaStoreLost: Check<RestateState> = (state) => {
+  const { metaStore, logServers } = state;
+  if (metaStore.health !== 'lost' || isStoreHidden(state)) return [];
+  const remembering = logServers.filter(({ node }) => Object.keys(node?.remembers ?? {}).length > 0);
+  if (isStoreCutOffByMove(state))
+    return {
+      code: 'METASTORE_LOST',
+      ...playbookFor(metaStore.kind, remembering.length > 0),
+      message:
+        'The metadata store has no leader, because its members have moved. ' +
+        'Never run `restatectl provision`, because it creates a new cluster that overwrites your logs.',
+      next: REBUILD,
+    };
+  const from =
+    remembering.length === 0
+      ? 'No node has its registers in cache. They can be rebuilt from the log-servers and a backup.'
+      : `${listed(remembering.map(({ id }) => id))} still ${inflect(remembering.length, 'has', 'have')} ` +
+        `its registers in memory, so do not restart ${inflect(remembering.length, 'it', 'them')}.`;
+  return {
+    code: 'METASTORE_LOST',
+    ...playbookFor(metaStore.kind, remembering.length > 0),
+    message:
+      'The metadata store is lost. Logs that still take records continue to do so, but a reconfiguration ' +
+      'would seal them and then fail. Nodes that are waiting for the store take no records. Never run ' +
+      `\`restatectl provision\`, because it creates a new cluster that overwrites your logs. ${from}`,
+    next: REBUILD,
+  };
+};
+
+const metaStoreStale: Check<RestateState> = ({ outdated }) =>
+  outdated === undefined
+    ? []
+    : {
+        code: 'METASTORE_STALE',
+        message:
+          `The metadata store is out of date: ${outdated}. It may have been restored from an old copy. ` +
+          'Do not restart a node, and do not reconfigure a log, which would leave the log sealed. ' +
+          'The command brings the store up to date.',
+        next: REBUILD,
+      };
+
+const metaStoreUnreachable: Check<RestateState> = ({ metaStore, storeAccessFailure }) => {
+  if (storeAccessFailure !== undefined) return [];
+  const silent = metaStore.members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
+  if (metaStore.health !== 'lost' || metaStore.kind !== 'etcd' || silent.length === 0) return [];
+  return {
+    code: 'METASTORE_UNREACHABLE',
+    playbook: 'restate-etcd-lost',
+    message:
+      `etcd ${inflect(silent.length, 'member')} ${listed(silent)} ` +
+      `${inflect(silent.length, 'does', 'do')} not answer. ` +
+      'Nothing can be written to etcd, and a node that is restarted now will crash.',
+  };
+};
+
+const metaStoreDegraded: Check<RestateState> = ({ metaStore, logServers, outsideStore }) => {
+  if (metaStore.health === 'ok')
+    return outsideStore.map((name) => ({
+      code: 'METASTORE_DEGRADED',
+      serverIds: [name],
+      message:
+        `${name} has joined the cluster, but not its metadata store, which therefore survives fewer ` +
+        'failures. That happens if a node has replaced one of the same name, and its metadata directory ' +
+        'still names the old id. The command restarts it, and replaces that directory if necessary.',
+      next: nextCommand('repair', '--restart', name),
+    }));
+  if (metaStore.health !== 'degraded') return [];
+  const hidden = logServers.filter((server) => server.state === 'unreachable' && !isDown(server));
+  const down = metaStore.members.filter(
+    (member) => !serves(member) && hidden.every(({ node }) => node?.address !== member.endpoint),
+  );
+  if (down.length === 0 && hidden.length > 0) return [];
+  return {
+    code: 'METASTORE_DEGRADED',
+    message:
+      `The metadata store is working without ${listed(down.map(({ id }) => id))}. ` +
+      `${describeNonVoters(metaStore)?.concat(' ') ?? ''}Do not restart a node until every ` +
+      'address of the store serves, because the node may fail to start.',
+  };
+};
+
+const serverWaiting: Check<RestateState> = ({ logServers, metaStore }) => {
+  const serving = metaStore.members.filter(serves);
+  return logServers
+    .filter(({ state }) => state === 'waiting' && metaStore.health !== 'lost')
+    .map(({ id }) => ({
+      code: 'SERVER_WAITING',
+      serverIds: [id],
+      message:
+        `${id} has not joined the cluster, but its log-store answers. ` +
+        'If this persists, `metadata-client.addresses` in its configuration lists no working member. ' +
+        `Add ${listed(serving.map(({ endpoint }) => endpoint))} there, and restart it.`,
+    }));
+};
+
+const servicesNone: Check<RestateState> = ({ metaStore: { health, registers = {} } }) =>
+  health !== 'lost' && !(SCHEMA in registers)
+    ? {
+        code: 'SERVICES_NONE',
+        message:
+          `No service is registered: the store has no ${SCHEMA}. After a rebuild without a backup, ` +
+          'register the deployments again. State and invocations are safe in the partitions.',
+      }
+    : [];
+
+const servicesMissing: Check<RestateState> = ({ metaStore, appliedSchema }) => {
+  const registered = metaStore.registers?.[SCHEMA];
+  if (registered === undefined || registered >= appliedSchema) return [];
+  return {
+    code: 'SERVICES_MISSING',
+    message:
+      `The store has version ${registered} of the registered services, but partitions have used ` +
+      `version ${appliedSchema}. The deployments that were registered in between are missing, ` +
+      `which happens after a rebuild from an older backup. ${HOW_TO_SEE_SERVICES} No state is lost. ` +
+      'Register those deployments again: `restate deployments register URL`.',
+  };
+};
+
+const registersDiffer: Check<RestateState> = ({ problems, metaStore, renamed }) =>
+  metaStore.health === 'lost' || renamed.length > 0
+    ? []
+    : problems.map((message) => ({ code: 'REGISTERS_DIFFER', message }));
+
+/** Whether the store could not be read only because this machine was refused. */
+function isStoreHidden({ storeAccessFailure, logServers, metaStore }: RestateState): boolean {
+  if (metaStore.kind === 'etcd') return storeAccessFailure !== undefined;
+  const isRefused = logServers.some(({ node }) => node?.accessFailure !== undefined);
+  return isRefused && logServers.every(({ state }) => state === 'unreachable');
+}
+
+function serves({ state, isServing, isVoter }: RestateState['metaStore']['members'][number]): boolean {
+  return state === 'ok' && isVoter !== false && isServing !== false;
+}
+
+/**
+ * Chooses the playbook for a lost metadata store. A built-in store gets a different playbook if no node has
+ * cached its registers. That playbook asks for other evidence, and the nodes themselves say what not to do.
+ */
+function playbookFor(kind: string, isRemembered: boolean): { readonly playbook?: string } {
+  // The recommended command is enough here, because no node has to be stopped or started.
+  if (kind === 'object-store') return {};
+  if (kind === 'etcd') return { playbook: 'restate-etcd-lost' };
+  return { playbook: isRemembered ? 'restate-metadata-lost' : 'restate-awaiting-provisioning' };
+}
+
+export const metaStoreChecks: readonly Check<RestateState>[] = [
+  metaStoreLost,
+  metaStoreStale,
+  metaStoreUnreachable,
+  metaStoreDegraded,
+  serverWaiting,
+  servicesNone,
+  servicesMissing,
+  registersDiffer,
+  ({ metaStore }) => findSplit(metaStore),
+  ({ metaStore }) => findFilling(metaStore),
+];

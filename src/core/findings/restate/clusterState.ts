@@ -1,0 +1,115 @@
+import type { AccessFailure } from '../../evidence.ts';
+import type { MovedNode } from '../../restate/movedNodes.ts';
+import type { Replication } from '../../restate/values.ts';
+import type { StalledReplica } from '../../restate/workingCopies.ts';
+import type { AssessedLog, AssessedServer, Assessment } from '../assessment.ts';
+
+/** Everything that the checks of a Restate cluster read. */
+export interface RestateState
+  extends Pick<Assessment, 'metaStore' | 'logs' | 'archive' | 'restorePoint' | 'testRestore' | 'restoreTime'>,
+    NodeInfo,
+    CopyInfo {
+  readonly partitions: NonNullable<Assessment['partitions']>;
+  readonly saved: RegistersBackupState;
+  /** Present if etcd refused this machine. Its contents are then unknown, not lost. */
+  readonly storeAccessFailure: AccessFailure | undefined;
+  /** Why the store is out of date, if it is. */
+  readonly outdated: string | undefined;
+  /** Contradictions in the evidence. */
+  readonly problems: readonly string[];
+  readonly snapshotRepository: 'configured' | 'none' | 'unknown';
+  /** The newest version of the services that a partition works with. */
+  readonly appliedSchema: number;
+  /**
+   * True if the settings block new segments for all logs, because a restore point is being created or was
+   * interrupted.
+   */
+  readonly isWithheld: boolean;
+  /** The number of copies of new records, and of records that were written before nodes were given up. */
+  readonly copies: { readonly now: number; readonly before: number };
+  /** The nodes that were given up, and that the nodes configuration or a chain still names. */
+  readonly givenUp: readonly string[];
+  /** Replicas that still have to read records whose last copy may have been on a lost node. */
+  readonly waiting: readonly { readonly partitionId: number; readonly node: string }[];
+  /** Logs whose last loglet is not replicated, such as a `local` one. */
+  readonly otherLoglets: readonly { readonly logId: AssessedLog['logId']; readonly kind: string }[];
+  /** Partitions whose replicas have applied a later leader epoch than the store or the other nodes know. */
+  readonly staleEpochs: readonly number[];
+  /** Partitions that were not called, because no node leads them. */
+  readonly leaderless: readonly number[];
+}
+
+export interface NodeInfo {
+  readonly logServers: readonly AssessedServer[];
+  /**
+   * Configured addresses that no node of the cluster uses any more. `movedTo` is absent if the node was
+   * removed.
+   */
+  readonly outdatedAddresses: readonly {
+    readonly name: string;
+    readonly address: string;
+    readonly movedTo?: string;
+  }[];
+  readonly moved: readonly MovedNode[];
+  /** For each node whose directory could be read: whether it holds the log-store of that node's id. */
+  readonly hasLogStore: ReadonlyMap<string, boolean>;
+  /**
+   * Nodes that belong to another cluster, and whose `node-name` differs from the one configured for their
+   * address.
+   */
+  readonly renamed: readonly { readonly name: string; readonly newName: string; readonly dataDir?: string }[];
+  /** Nodes that should be members of the built-in metadata store, and are not. */
+  readonly outsideStore: readonly string[];
+  /** Addresses in the nodes' own settings at which another cluster of the same name answers. */
+  readonly foreignAddresses: readonly string[];
+}
+
+export interface PartitionCopies {
+  readonly partitionId: number;
+  readonly wanted: number;
+  readonly working: number;
+  /** Replicas on nodes that are unreachable but still belong to the cluster. */
+  readonly unreachable: number;
+  readonly stalled: readonly (StalledReplica & { readonly name: string })[];
+  /** The last LSN that was trimmed from the partition's log. */
+  readonly trimmed: bigint;
+}
+
+export interface CopyInfo {
+  /** Only partitions whose log accepts records, because the replicas of the others cannot advance. */
+  readonly partitionCopies: readonly PartitionCopies[];
+  readonly snapshots:
+    | { readonly state: 'checked'; readonly url: string; readonly defects: readonly SnapshotDefect[] }
+    | { readonly state: 'failed'; readonly url: string; readonly reason: string }
+    | { readonly state: 'not examined' };
+  readonly replication: {
+    /** The lower of the cluster's settings for logs and for partitions. */
+    readonly actual: number | undefined;
+    /** The replication that the nodes' configuration files request, if there are enough nodes for it. */
+    readonly configured: Replication | undefined;
+    /** The log-servers that could hold a copy. */
+    readonly nodes: number;
+  };
+}
+
+/**
+ * Compares the newest backup with the registers. `lastVersion` refers to the chains, and `behind` to all
+ * registers.
+ */
+export interface RegistersBackupState extends Readonly<Assessment['backup']> {
+  /** The registers whose newest value is not in the backup. */
+  readonly without: readonly string[];
+  /** A problem with the backup or the repository, if there is one. */
+  readonly problem?: { readonly url: string } & (
+    | { readonly kind: 'unreachable'; readonly reason: string }
+    | { readonly kind: 'unsigned'; readonly objects: readonly { readonly name: string }[] }
+    | { readonly kind: 'damaged' }
+  );
+}
+
+/** Why a new replica of a partition could not start from the snapshot repository. */
+export interface SnapshotDefect {
+  readonly partitionId: number;
+  /** A clause, such as "the repository has no snapshot of it". */
+  readonly reason: string;
+}

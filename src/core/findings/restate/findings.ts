@@ -1,0 +1,46 @@
+import type { Assessment } from '../assessment.ts';
+import { groupByCause, reportFinding } from '../causes.ts';
+import { type Finding, hasProblem, worstFirst } from '../finding.ts';
+import { backupChecks } from './checks/backups.ts';
+import { copyChecks } from './checks/copies.ts';
+import { logChecks } from './checks/logs.ts';
+import { metaStoreChecks } from './checks/metaStore.ts';
+import { nodeChecks } from './checks/nodes.ts';
+import type { RestateState } from './clusterState.ts';
+
+const CHECKS = [...metaStoreChecks, ...nodeChecks, ...logChecks, ...copyChecks, ...backupChecks];
+
+/** Returns all findings, worst first. It is pure: the same state gives the same list. */
+export function runRestateChecks(state: RestateState): Finding[] {
+  return CHECKS.flatMap((check) => check(state)).sort(worstFirst);
+}
+
+/** Converts the findings to the part of the report that lists them and advises the operator. */
+export function reportFindings(found: readonly Finding[]): Pick<Assessment, 'findings' | 'causes' | 'next'> {
+  // The default playbooks and commands of the catalogue apply only to native clusters.
+  const findings = found.map((finding) => reportFinding({ playbook: null, next: null, ...finding }));
+  // For Restate, `seal` and `reconfigure` take one log at a time, so each cause gets the command for its
+  // first log.
+  const causes = groupByCause(findings).map((cause) => ({
+    ...cause,
+    next: findings.find(({ code, next }) => code === cause.code && next !== null)?.next ?? null,
+  }));
+  return { findings, causes, next: chooseNext(findings) };
+}
+
+function chooseNext(findings: Assessment['findings']): Assessment['next'] {
+  // No other advice holds while the addresses lead to several clusters.
+  const split = findings.filter(({ code }) => code === 'WRONG_CLUSTER');
+  for (const { severity, code, playbook, next } of [...split, ...findings])
+    if (severity !== 'info' && next !== null) return { command: next, playbook, because: code };
+  return null;
+}
+
+export function judgeCluster(
+  servers: Assessment['logServers'],
+  findings: readonly Finding[],
+): Assessment['verdict'] {
+  const isLost = findings.some(({ code }) => code === 'CLUSTER_LOST' || code === 'CLUSTER_REPLACED');
+  if (!isLost && servers.every(({ state }) => state === 'unreachable')) return 'unreachable';
+  return hasProblem(findings) ? 'attention' : 'ok';
+}

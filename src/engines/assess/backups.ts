@@ -1,0 +1,43 @@
+import { ignorePortError } from '../../core/errors.ts';
+import type { Assessment } from '../../core/findings/assessment.ts';
+import { secondsSince } from '../../core/quantities.ts';
+import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
+import { describeProblem, KnownDamage } from '../../repository/checks/knownDamage.ts';
+import { checkPoint } from '../../repository/checks/points.ts';
+import type { Repository } from '../../repository/repository.ts';
+import { RestorePoints } from '../../repository/restorePoints.ts';
+
+/** Reads the result of the last test restore. An unreachable repository is reported as a separate finding. */
+export async function lastTestRestore(
+  repository: Repository | undefined,
+  cluster: CheckedCluster | undefined,
+  now: number,
+): Promise<Pick<Assessment, 'testRestore'>> {
+  if (repository === undefined || cluster === undefined) return {};
+  const result = await ignorePortError(() => openTestRestores(repository, cluster).newest());
+  if (result === undefined) return {};
+  return { testRestore: { ...result, ageSeconds: secondsSince(result.startedAt, now) } };
+}
+
+/**
+ * Finds the newest restore point of a cluster, and checks that its objects exist. Repository failures are
+ * ignored, because they are reported as a separate finding.
+ */
+export async function newestPoint(
+  repository: Repository | undefined,
+  cluster: CheckedCluster | undefined,
+  now: number,
+): Promise<Pick<Assessment, 'restorePoint'>> {
+  if (repository === undefined || cluster === undefined) return {};
+  try {
+    const newest = (await new RestorePoints(repository).list(String(cluster))).at(-1);
+    if (newest === undefined) return {};
+    const { id, name, at } = newest;
+    const ageSeconds = secondsSince(at, now);
+    const found = await checkPoint(await KnownDamage.read(repository, cluster), newest);
+    const checked = found && { checkedAt: now, problems: found.map(describeProblem) };
+    return { restorePoint: { id, ageSeconds, ...(name !== undefined && { name }), ...checked } };
+  } catch {
+    return {};
+  }
+}

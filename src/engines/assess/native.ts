@@ -1,0 +1,222 @@
+import { coverageOf } from '../../core/archive.ts';
+import { type Chain, findSegment } from '../../core/chain.ts';
+import { ignorePortError } from '../../core/errors.ts';
+import type { Assessment } from '../../core/findings/assessment.ts';
+import { findUnrestorable } from '../../core/findings/backups.ts';
+import type { Finding, FindingCode } from '../../core/findings/finding.ts';
+import {
+  adviseRestore,
+  listRestoredPoints,
+  listUnheardIfLost,
+  reportPredecessor,
+  reportTotalLoss,
+  withUnfinishedRestores,
+} from '../../core/findings/native/checks/clusterLost.ts';
+import { isLost } from '../../core/findings/native/checks/segments.ts';
+import type { ClusterState } from '../../core/findings/native/clusterState.ts';
+import { buildReport, type DataStanding } from '../../core/findings/native/report.ts';
+import type { LogId, Position } from '../../core/ids.ts';
+import { listStoredSegments } from '../../repository/checks/dataCheck.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
+import type { Repository } from '../../repository/repository.ts';
+import type { RestorePoint } from '../../repository/restorePoint.ts';
+import { RestorePoints } from '../../repository/restorePoints.ts';
+import type { Cluster } from '../native/cluster.ts';
+import { judge } from '../native/clusterState.ts';
+import { lastTestRestore, newestPoint } from './backups.ts';
+
+/**
+ * Assesses the whole cluster, read-only. Registers and servers are queried concurrently, so a reconfiguration
+ * in progress can look like a stale register or a loglet without a successor. Findings that may be transient
+ * are therefore confirmed by a second observation.
+ */
+export async function assessNative(
+  cluster: Cluster,
+  chooseNext: (state: ClusterState, findings: readonly Finding[]) => Assessment['next'] = () => null,
+): Promise<Assessment> {
+  const first = await judge(cluster);
+  const isDoubtful = first.findings.some((finding) => PASSING.has(finding.code));
+  const second = isDoubtful ? await judge(cluster) : first;
+  const nameOf = ({ code, logId, logletId }: Finding) => [code, logId, logletId].join(' ');
+  const before = new Set(first.findings.map(nameOf));
+  const confirmed = second.findings.filter((one) => !PASSING.has(one.code) || before.has(nameOf(one)));
+  const { repository } = cluster.archive ?? {};
+  const restorable = await listRestorableLogs(cluster, second.state);
+  const { state, findings: found } = withUnfinishedRestores(
+    second.state,
+    adviseRestore(confirmed, restorable),
+    await readRestoredLogs(repository, second.state),
+  );
+  const takenAt = cluster.clock.now();
+  const [data, point, tested, predecessor] = await Promise.all([
+    assessData(cluster, state),
+    newestPoint(repository, cluster.clusterId, takenAt),
+    lastTestRestore(repository, cluster.clusterId, takenAt),
+    // An unreachable repository is reported as a separate finding.
+    ignorePortError(() => findPredecessorPoint(cluster, state)),
+  ]);
+  const findings = [
+    ...(await assessTotalLoss(cluster, state, point.restorePoint)),
+    ...found,
+    ...(predecessor === undefined ? [] : [reportPredecessor(predecessor)]),
+    ...findUnrestorable({ ...point, ...tested }),
+  ];
+  const report = buildReport({
+    cluster: { id: cluster.clusterId, name: cluster.name },
+    takenAt,
+    state,
+    findings,
+    acknowledged: second.sequencers.acknowledged,
+    data,
+    next: chooseNext(state, findings),
+  });
+  return { ...report, ...point, ...tested };
+}
+
+/** Lists the logs with lost positions that the repository has, judging by object names. */
+async function listRestorableLogs({ archive }: Cluster, state: ClusterState): Promise<Set<LogId>> {
+  const lost = state.logs.flatMap(({ logId, register, rebuilt }) =>
+    rebuilt.segments.flatMap(({ logletId, missing }) => {
+      // A segment can be read from the repository only if it has an end.
+      const isEnded = register !== undefined && findSegment(register, logletId)?.end !== undefined;
+      return isEnded ? missing.filter(isLost).map((gap) => ({ ...gap, logId })) : [];
+    }),
+  );
+  const held = new Set<LogId>();
+  for (const { logId, logletId, ...gap } of archive === undefined ? [] : lost) {
+    // An unreachable repository is reported as a separate finding.
+    const objects = held.has(logId) ? [] : await archive?.objects(logId, logletId).catch(() => []);
+    if (coverageOf(objects ?? [], gap).used.length > 0) held.add(logId);
+  }
+  return held;
+}
+
+/** The findings that a reconfiguration in progress can cause temporarily. */
+const PASSING: ReadonlySet<FindingCode> = new Set<FindingCode>([
+  'METASTORE_STALE',
+  'METASTORE_LOST',
+  'CONTRADICTION',
+  'LOG_STUCK_SEALED',
+  'LOG_NOT_ACTIVATED',
+  'SEQUENCER_GONE',
+  'SEGMENT_UNDER_REPLICATED',
+  'BACKUP_BEHIND',
+]);
+
+async function assessTotalLoss(
+  { archive }: Cluster,
+  state: ClusterState,
+  point: Assessment['restorePoint'],
+): Promise<Finding[]> {
+  const unheard = archive && listUnheardIfLost(state);
+  if (archive === undefined || unheard === undefined) return [];
+  // An unreachable repository is reported as a separate finding.
+  const later = (await ignorePortError(() => listLogsBeyondPoint(archive, state, point))) ?? [];
+  return reportTotalLoss({ unheard, point, later, url: archive.repository.url });
+}
+
+/**
+ * Lists the logs with backed-up entries that the newest restore point lacks. A damaged point covers nothing.
+ */
+async function listLogsBeyondPoint(
+  archive: LogArchive,
+  { logs }: ClusterState,
+  newest: Assessment['restorePoint'],
+): Promise<LogId[]> {
+  const points = new RestorePoints(archive.repository);
+  const ref = (await points.list(archive.clusterId)).find(({ id }) => id === newest?.id);
+  const item = ref && !newest?.problems?.length ? await points.read(ref) : undefined;
+  const ends = new Map(
+    (item && 'point' in item ? item.point.logs : []).map(({ logId, end }) => [logId, end]),
+  );
+  const beyond: LogId[] = [];
+  for (const { logId } of logs)
+    for await (const named of archive.names(logId)) {
+      if (named.kind !== 'object' || named.object.to <= (ends.get(logId) ?? 0n)) continue;
+      beyond.push(logId);
+      break;
+    }
+  return beyond;
+}
+
+/** For a cluster without logs, finds the newest point of an earlier cluster with the same name. */
+async function findPredecessorPoint(
+  { archive, clusterId, name }: Cluster,
+  { observation, logs }: ClusterState,
+): Promise<RestorePoint | undefined> {
+  if (archive === undefined || !observation.registerReadable || logs.length > 0) return undefined;
+  const points = new RestorePoints(archive.repository);
+  const excluded = new Set<string>([clusterId]);
+  for (const ref of (await points.list()).toReversed()) {
+    const item = excluded.has(ref.cluster) ? undefined : await points.read(ref);
+    if (item === undefined || 'problem' in item) continue;
+    if (item.point.engine === 'native' && item.point.cluster.name === name) return item.point;
+    excluded.add(ref.cluster);
+  }
+  return undefined;
+}
+
+/**
+ * Returns the logs of each point from which a loglet was restored. A point is left out if the repository
+ * fails or has lost it, which is reported as a separate finding.
+ */
+async function readRestoredLogs(
+  repository: Repository | undefined,
+  state: ClusterState,
+): Promise<Map<string, LogId[]>> {
+  const logs = new Map<string, LogId[]>();
+  if (repository === undefined) return logs;
+  const points = new RestorePoints(repository);
+  for (const id of listRestoredPoints(state)) {
+    const ref = (await ignorePortError(() => points.list()))?.find((one) => one.id === id);
+    const item = ref && (await ignorePortError(() => points.read(ref)));
+    if (item !== undefined && 'point' in item && item.point.engine === 'native')
+      logs.set(
+        id,
+        item.point.logs.map(({ logId }) => logId),
+      );
+  }
+  return logs;
+}
+
+const MAX_POSITION = (1n << 63n) - 1n;
+
+/**
+ * Covers the logs that have entries in the repository. It only lists names: the manifests, and one loglet's
+ * objects.
+ */
+async function assessData({ archive }: Cluster, { logs }: ClusterState): Promise<Map<LogId, DataStanding>> {
+  if (archive === undefined) return new Map();
+  const found = await Promise.all(
+    logs.map(async ({ logId, register }) => {
+      // Every repository failure is reported as a separate finding.
+      const standing = register && (await assessArchive(archive, register).catch(() => undefined));
+      const isHeld =
+        standing !== undefined && (standing.whole > 0 || standing.upTo > (register?.trimPoint ?? 0n));
+      return isHeld ? [[logId, standing] as const] : [];
+    }),
+  );
+  return new Map(found.flat());
+}
+
+async function assessArchive(archive: LogArchive, chain: Chain): Promise<DataStanding> {
+  const { trimPoint, segments } = chain;
+  const refs = await listStoredSegments(archive, chain);
+  // The repository has every entry from the trim point to `upTo`, and a manifest of `whole` complete
+  // segments.
+  let upTo: Position | undefined;
+  let whole = 0;
+  for (const { logletId, start, end, archive: place } of segments) {
+    const from = start > trimPoint ? start : trimPoint;
+    const isWhole =
+      refs.some((ref) => ref.logletId === logletId && ref.from <= from && ref.end === end) ||
+      place?.spans.some((span) => span.from <= from && span.to === end) === true ||
+      (end !== undefined && end <= from);
+    if (isWhole) whole += 1;
+    else if (upTo === undefined) {
+      const to = end ?? MAX_POSITION;
+      upTo = coverageOf(await archive.objects(chain.logId, logletId), { from, to }).gaps[0]?.from ?? to;
+    }
+  }
+  return { upTo: upTo ?? trimPoint, whole };
+}

@@ -1,0 +1,74 @@
+import type { Finding } from '../../../core/findings/finding.ts';
+import { withPredecessor, withRemains } from '../../../core/findings/restate/checks/clusterLost.ts';
+import { reportReplacement } from '../../../core/findings/restate/checks/standby.ts';
+import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
+import type { RestateContext } from '../../restate/context.ts';
+import {
+  listCurrentClusters,
+  orUnreadable,
+  readBackedUp,
+  summarizeBackups,
+} from '../../restate/observe/backedUp.ts';
+import { cachedNodes } from '../../restate/observe/identity.ts';
+import type { RestateObservation } from '../../restate/observe/observe.ts';
+import { isMarkedLost, observeRemains } from '../../restate/observe/remains.ts';
+
+interface CheckedObservation {
+  readonly observation: RestateObservation;
+  readonly findings: Finding[];
+}
+
+/**
+ * Revises the findings if the repository shows that the cluster was replaced, or holds more than the nodes
+ * do. The other checks cannot tell, because a node with a new disk looks like one that has lost only its
+ * metadata. An unreadable repository is a finding of its own.
+ */
+export async function withRepository(
+  context: RestateContext,
+  checked: CheckedObservation,
+): Promise<Finding[]> {
+  const { backups, fingerprint } = context;
+  const isReadable = checked.findings.every(({ code }) => code !== 'REPOSITORY_UNREACHABLE');
+  if (backups && fingerprint && isReadable) {
+    const { value: promotion } = await orUnreadable(() => readPromotion(backups.repository, fingerprint));
+    if (promotion !== undefined) return [reportReplacement(promotion)];
+  }
+  const { value } = await orUnreadable(async () => {
+    const backedUp =
+      isReadable && mayBeLost(context, checked.observation) ? await readBackedUp(context) : undefined;
+    if (backedUp === undefined) return await findPredecessor(context, checked);
+    const remains = await observeRemains({ ...context, backedUp, skipsRemoteDirectories: true });
+    return withRemains(checked.findings, remains, { ...backedUp, isConfigured: fingerprint !== undefined });
+  });
+  return value ?? checked.findings;
+}
+
+/** A cheap test that spares a cluster whose store and nodes agree from any further request. */
+function mayBeLost({ fingerprint }: RestateContext, { nodes, evidence }: RestateObservation): boolean {
+  const stored = evidence.sets.find(({ source }) => source === 'store')?.nodes;
+  if (stored !== undefined && stored.fingerprint === (fingerprint ?? stored.fingerprint))
+    return isMarkedLost(stored, stored.fingerprint);
+  return nodes.some((node) => {
+    const joined = cachedNodes(node)?.fingerprint;
+    return node.answer.kind === 'answered' && (joined === undefined || joined !== (fingerprint ?? joined));
+  });
+}
+
+/**
+ * If `init` was run against nodes that had provisioned themselves, the configuration names their new, unused
+ * cluster.
+ */
+async function findPredecessor(
+  { backups, name }: RestateContext,
+  { findings, observation }: CheckedObservation,
+): Promise<Finding[] | undefined> {
+  const own = observation.evidence.sets.find(({ source }) => source === 'store')?.nodes?.fingerprint;
+  const isUnused = findings.some(({ code }) => code === 'SERVICES_NONE');
+  if (backups === undefined || own === undefined || !isUnused) return undefined;
+  for (const { fingerprint, name: storedName } of await listCurrentClusters(backups)) {
+    if (fingerprint === own || storedName !== name) continue;
+    const { dataUntil, repository } = await summarizeBackups(backups, fingerprint);
+    if (dataUntil !== undefined) return withPredecessor(findings, { fingerprint, dataUntil, repository });
+  }
+  return undefined;
+}

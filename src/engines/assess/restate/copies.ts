@@ -1,0 +1,85 @@
+import { attempt, isPortError } from '../../../core/errors.ts';
+import type { AssessedLog } from '../../../core/findings/assessment.ts';
+import type { CopyInfo, PartitionCopies } from '../../../core/findings/restate/clusterState.ts';
+import { configuredReplication, copiesIn } from '../../../core/restate/endLog.ts';
+import type { NodeSettings } from '../../../core/restate/evidence.ts';
+import { nodeName } from '../../../core/restate/nodeName.ts';
+import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
+import { newestCopy } from '../../../core/restate/sets.ts';
+import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
+import { lastTrimmedLsn, listRunning } from '../../../core/restate/workingCopies.ts';
+import type { RestateContext } from '../../restate/context.ts';
+import type { RestateObservation } from '../../restate/observe/observe.ts';
+import { watchReplicas } from '../../restate/observe/replicaProgress.ts';
+import { findSnapshotDefects } from '../../restate/observe/snapshotHealth.ts';
+
+interface Observed {
+  readonly observation: RestateObservation;
+  readonly rebuilt: RebuiltSet;
+  readonly logs: readonly AssessedLog[];
+  readonly settings: readonly NodeSettings[];
+}
+
+/** Counts working copies, which can be fewer than the reachable nodes. */
+export async function assessCopies(context: RestateContext, observed: Observed): Promise<CopyInfo> {
+  const { observation, rebuilt, settings } = observed;
+  const { sets } = observation.evidence;
+  const running = listRunning(observation.evidence);
+  const trimmed = new Map(rebuilt.logs.map((log) => [log.logId, lastTrimmedLsn(log)]));
+  const [partitionCopies, snapshots] = await Promise.all([
+    countReplicas(context, observed, running, trimmed),
+    checkSnapshots(context, trimmed),
+  ]);
+  const ofLogs = newestCopy(CHAINS, sets)?.set.chains?.defaultReplication;
+  const ofPartitions = newestCopy(PARTITIONS, sets)?.set.table?.replication;
+  const up = rebuilt.nodes.filter(({ id }) => running.has(id));
+  const usable = up.filter((node) => node.roles.includes('log-server') && node.storageState === 'read-write');
+  const replication = {
+    actual: ofLogs && Math.min(copiesIn(ofLogs), copiesIn(ofPartitions ?? ofLogs)),
+    configured: configuredReplication(settings, up),
+    nodes: usable.length,
+  };
+  return { partitionCopies, snapshots, replication };
+}
+
+async function countReplicas(
+  context: RestateContext,
+  { observation: { evidence, store }, rebuilt: { nodes }, logs }: Observed,
+  running: ReadonlySet<number>,
+  trimmed: ReadonlyMap<number, bigint>,
+): Promise<PartitionCopies[]> {
+  if (store.state !== 'serves') return [];
+  const partitionIds = logs.filter(({ writable }) => writable).map(({ logId }) => Number(logId));
+  const allStalled = await watchReplicas(context, { partitionIds, running });
+  const setting = newestCopy(PARTITIONS, evidence.sets)?.set.table?.replication;
+  const isMember = (id: number) => nodes.some((node) => node.id === id && node.storageState !== 'disabled');
+  // Restate may have moved a partition while its replicas were watched.
+  const partitions = (await context.cluster.partitions()) ?? evidence.partitions ?? [];
+  return partitions
+    .filter(({ partitionId }) => partitionIds.includes(partitionId))
+    .map(({ partitionId, currentReplicaSet: replicaSet }) => {
+      const stalled = allStalled.filter(
+        (one) => one.partitionId === partitionId && replicaSet.includes(one.nodeId),
+      );
+      return {
+        partitionId,
+        wanted: setting === undefined ? replicaSet.length : copiesIn(setting),
+        working: replicaSet.filter((id) => running.has(id)).length - stalled.length,
+        unreachable: replicaSet.filter((id) => !running.has(id) && isMember(id)).length,
+        stalled: stalled.map((one) => ({ ...one, name: nodeName(nodes, one.nodeId) })),
+        trimmed: trimmed.get(partitionId) ?? 0n,
+      };
+    });
+}
+
+async function checkSnapshots(
+  { partitionSnapshots: repository }: RestateContext,
+  trimmed: ReadonlyMap<number, bigint>,
+): Promise<CopyInfo['snapshots']> {
+  if (repository === undefined) return { state: 'not examined' };
+  const { url } = repository;
+  const defects = await attempt(() => findSnapshotDefects(repository, trimmed));
+  return isPortError(defects)
+    ? { state: 'failed', url, reason: defects.message }
+    : { state: 'checked', url, defects };
+}

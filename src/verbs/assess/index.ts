@@ -1,2 +1,0 @@
-export { assess } from './native/assess.ts';
-export { assessRestate } from './restate/assess.ts';
