@@ -6,6 +6,8 @@ import { EXIT } from './core/errorCatalogue.ts';
 import { usageError } from './core/errors.ts';
 import { assessmentSchema } from './core/findings/assessment.ts';
 import { placeResultSchema } from './core/placement/members.ts';
+import { applicationResultSchema } from './core/restate/application.ts';
+import { logTailSchema, restateLogResultSchema } from './core/restate/rebuildPlan.ts';
 import { verificationSchema } from './core/verification.ts';
 import {
   backupsDiffResultSchema,
@@ -17,7 +19,6 @@ import {
 import { followEventSchema } from './engines/follow/status.ts';
 import { testRestoreResultSchema } from './engines/native/restore/testSnapshots.ts';
 import { ackedResultSchema } from './engines/native/verifyAcked.ts';
-import { logTailSchema } from './engines/restate/observe/tails.ts';
 import {
   guideSchema,
   playbookAnswersSchema,
@@ -63,11 +64,7 @@ import {
   logTrimResultSchema,
 } from './verbs/log/results.ts';
 import { rebuildResultSchema } from './verbs/rebuild-metastore/native/schema.ts';
-import {
-  applicationResultSchema,
-  registersPlanSchema,
-  restateLogResultSchema,
-} from './verbs/rebuild-metastore/restate/schema.ts';
+import { registersPlanSchema } from './verbs/rebuild-metastore/restate/schema.ts';
 import { reconfigureResultSchema } from './verbs/reconfigure/plan.ts';
 import { repairResultSchema } from './verbs/repair/native/schema.ts';
 import { restateRepairResultSchema } from './verbs/repair/restate/plan.ts';

@@ -6,7 +6,7 @@ import { type ClusterNode, EPOCH_PREFIX, lastReplicated, type Segment } from '..
 import type { Verification, VerifyProblem } from '../../core/verification.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
-import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
+import { decodeSet } from '../../engines/restate/format/decode.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { capture, type Wrapper } from '../wrapper.ts';
 

@@ -1,10 +1,10 @@
 import { DrError, isFailure } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
+import { applicationResultSchema } from '../../core/restate/application.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil, retry } from '../../system/retry.ts';
 import type { App } from '../../verbs/app.ts';
-import { applicationResultSchema } from '../../verbs/rebuild-metastore/restate/schema.ts';
 import { openSandbox, paths } from '../sandbox/layout.ts';
 import { checkBank, describeCheck } from '../sandbox/restate/bank/check.ts';
 import { Bank } from '../sandbox/restate/bank/client.ts';

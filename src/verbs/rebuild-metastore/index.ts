@@ -4,8 +4,5 @@ export { isRebuildNeeded, type PlanInput } from './native/plan.ts';
 export { exitOfRebuild, refuseUnlessApplicable } from './native/refusals.ts';
 export type { RebuildPlan } from './native/schema.ts';
 export { rebuildLines, resultLines } from './native/text.ts';
-export { checkInvocations } from './restate/application.ts';
-export { describeApplication, needsAttention } from './restate/applicationText.ts';
 export { rebuildRegisters } from './restate/command.ts';
-export { checkMessages, listFillersAndProbes } from './restate/messages.ts';
 export { planNewEtcd } from './restate/plan.ts';

@@ -4,7 +4,7 @@ import type { FoundSet } from '../../core/restate/sets.ts';
 import { FREEZE_REASON, type StandbyCut, toFedLoglet } from '../../core/restate/standby.ts';
 import { PARTITIONS, RULES, SCHEMA } from '../../core/restate/values.ts';
 import { listOf } from '../../core/text.ts';
-import { decodePartitionTable } from '../../engines/restate/format/decode.ts';
+import { decodePartitionTable, decodeSet } from '../../engines/restate/format/decode.ts';
 import { decodeOwner } from '../../engines/restate/format/partitionSnapshots.ts';
 import {
   awaitMembers,
@@ -16,7 +16,6 @@ import { publishSnapshots, SnapshotDamage, stageSnapshots } from '../../engines/
 import { isContinued } from '../../engines/restate/moments/candidates.ts';
 import { readBase, type Source } from '../../engines/restate/moments/source.ts';
 import { writeUnlisted } from '../../engines/restate/moments/unlisted.ts';
-import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
 import { CutFinder } from '../../engines/restate/standby/cutFinder.ts';
 import { findCurrentCluster } from '../../engines/restate/standby/observe.ts';
 import { Replicator } from '../../engines/restate/standby/replicator.ts';
@@ -28,8 +27,7 @@ import {
   writeState,
 } from '../../engines/restate/standby/state.ts';
 import { Bases } from '../../repository/restate/bases/bases.ts';
-import type { Base } from '../../repository/restate/bases/format.ts';
-import { listRegisters } from '../../repository/restate/bases/format.ts';
+import { type Base, listRegisters } from '../../repository/restate/bases/format.ts';
 import { HistoryTail } from '../../repository/restate/records/historyTail.ts';
 import { listUncheckedSnapshots } from '../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';

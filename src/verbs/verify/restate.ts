@@ -15,7 +15,7 @@ import { assessRestate } from '../../engines/assess/restate/assess.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';
-import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
+import { decodeSet } from '../../engines/restate/format/decode.ts';
 import { extendLike } from '../../engines/restate/registers/extend.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 

@@ -23,9 +23,9 @@ import { RollbackGuard, staleSnapshotError } from '../archive/rollbacks.ts';
 import { ClusterClock } from '../client/clusterClock.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { ExpectedOwner } from '../context.ts';
+import { decodeSet } from '../format/decode.ts';
 import { decodeSnapshotFiles, type SnapshotFile } from '../format/partitionSnapshots.ts';
 import { publishOrigins } from '../moments/unlisted.ts';
-import { decodeSet } from '../observe/observeLogs.ts';
 import { readNewest } from '../observe/partitionSnapshots.ts';
 import { takeSet } from './registerSets.ts';
 

@@ -8,7 +8,8 @@ import { toNodeId } from '../../../core/restate/values.ts';
 import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import type { RestateCluster } from '../cluster.ts';
-import { decodeSet, observeLoglets } from '../observe/observeLogs.ts';
+import { decodeSet } from '../format/decode.ts';
+import { observeLoglets } from '../observe/observeLogs.ts';
 
 /** A point gets its digest when it is written. */
 export type UnwrittenPoint = Omit<RestatePoint, 'digest'>;

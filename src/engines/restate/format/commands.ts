@@ -110,3 +110,34 @@ function encodeBody(command: number, codec: number, payload: Uint8Array): Buffer
   ]);
   return Buffer.concat([Uint8Array.of(CODEC.headerAndCommand), lengthPrefixed(header), payload]);
 }
+
+export type Partition = PartitionTable['partitions'][number];
+
+const BATCH = 2_000n;
+
+/**
+ * The batches of records that `checkMessages` expects a partition to apply. `round` is the time of planning
+ * in milliseconds.
+ */
+export function listFillersAndProbes(
+  round: bigint,
+  sender: Partition,
+  receivers: readonly Partition[],
+  count: bigint,
+): NewRecord[][] {
+  const probes = receivers.map((receiver) => encodeProbe(sender.from, probeId(round, sender, receiver)));
+  return [...fillerBatches(sender, count), probes];
+}
+
+function fillerBatches(sender: Partition, count: bigint): NewRecord[][] {
+  const full: NewRecord[] = Array(Number(BATCH)).fill(encodeFiller(sender.from));
+  const batches: NewRecord[][] = [];
+  for (let left = count; left > 0n; left -= BATCH)
+    batches.push(left >= BATCH ? full : full.slice(0, Number(left)));
+  return batches;
+}
+
+/** `round` is a time in milliseconds, which keeps the probes of different rounds and recoveries apart. */
+export function probeId(round: bigint, sender: Partition, receiver: Partition): string {
+  return formatInvocationId(receiver.from, (round << 32n) | BigInt(sender.id));
+}

@@ -2,12 +2,18 @@ import { z } from 'zod';
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { firstProblem } from '../../../core/codec/common.ts';
 import { SameText } from '../../../core/codec/remembered.ts';
-import type { RegisterValue } from '../../../core/registerSet.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import { isWithheld, released } from '../../../core/restate/atPoint.ts';
+import type { FoundSet } from '../../../core/restate/sets.ts';
 import {
+  CHAINS,
   type Chains,
   type ClusterNode,
+  EPOCH_PREFIX,
+  NODES,
   type NodesConfiguration,
+  PARTITIONS,
   type PartitionEpoch,
   type PartitionTable,
   type Replication,
@@ -275,3 +281,41 @@ const epochSchema = z.looseObject({
   current: z.looseObject({ version: number, replica_set: z.array(number), replication }),
   leadership_policy: z.looseObject({ freeze: z.looseObject({ reason: z.string() }).nullish() }).nullish(),
 });
+
+/**
+ * Decodes a set of registers. A register that cannot be decoded is left out: a damaged copy is not evidence,
+ * and does not block the recovery as long as another copy exists.
+ */
+export function decodeSet(
+  source: FoundSet['source'],
+  name: string,
+  registers: RegisterSet,
+): { readonly set: FoundSet; readonly damaged: readonly string[] } {
+  const damaged: string[] = [];
+  const sound = new Map(registers);
+  const read = <T>(key: string, decode: (bytes: Uint8Array) => Decoded<T>): T | undefined => {
+    const register = registers.get(key);
+    if (register === undefined) return undefined;
+    const decoded = decode(register.bytes);
+    if (decoded.ok) return decoded.value;
+    sound.delete(key);
+    damaged.push(`${key} in ${name} is not used. ${decoded.problem}`);
+    return undefined;
+  };
+  const nodes = read(NODES, decodeNodes);
+  const chains = read(CHAINS, decodeChains);
+  const table = read(PARTITIONS, decodePartitionTable);
+  const epochs = [...registers.keys()].flatMap((key) => {
+    const partitionId = key.startsWith(EPOCH_PREFIX) ? Number(key.slice(EPOCH_PREFIX.length)) : Number.NaN;
+    if (!Number.isSafeInteger(partitionId)) return [];
+    return read(key, (bytes) => decodeEpoch(partitionId, bytes)) ?? [];
+  });
+  const set: FoundSet = {
+    source,
+    name,
+    epochs,
+    registers: sound,
+    ...omitUndefined({ nodes, chains, table }),
+  };
+  return { set, damaged };
+}

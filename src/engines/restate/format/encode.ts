@@ -13,15 +13,8 @@ import type {
 } from '../../../core/restate/values.ts';
 import { formatReplication } from '../../../core/restate/values.ts';
 import { decodeChains } from './decode.ts';
-import {
-  decodeValue,
-  encodeValue,
-  type Fields,
-  formatIncarnation,
-  listOf,
-  recordIn,
-  withVersion,
-} from './flexbuffers.ts';
+import type { Fields } from './flexbuffers.ts';
+import { decodeValue, encodeValue, formatIncarnation, listOf, recordIn, withVersion } from './flexbuffers.ts';
 
 /**
  * Builds the value of a register that is lost everywhere, including the caches. It is written as JSON, which

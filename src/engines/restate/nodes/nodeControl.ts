@@ -59,3 +59,26 @@ export async function awaitNodesJoined(
 }
 
 export const missingStepSchema = z.array(z.string());
+
+/**
+ * Waits until every started node, and at least one node overall, is waiting for a store to be provisioned.
+ * After the timeout, one waiting node is enough to continue.
+ */
+export async function awaitWaiting(
+  input: RestateContext,
+  named: readonly { readonly name: string }[],
+): Promise<void> {
+  const started = named.map(({ name }) => locateNode(input.processControl.locations, name));
+  const isWaiting = (nodes: readonly NodeEvidence[], { address }: { readonly address: string }) =>
+    identAt(nodes, address)?.metadataServer === 'AWAITING_PROVISIONING';
+  const isAnyWaiting = (nodes: readonly NodeEvidence[]) => nodes.some((node) => isWaiting(nodes, node));
+  const areAllWaiting = (nodes: readonly NodeEvidence[]) =>
+    isAnyWaiting(nodes) && started.every((node) => isWaiting(nodes, node));
+  if (isAnyWaiting(await pollNodes(input, areAllWaiting))) return;
+  throw new DrError('E_UNREACHABLE', {
+    message:
+      'No node is waiting for a metadata store to be provisioned. ' +
+      'The surviving nodes’ copies of the old store were moved aside, and nothing has been written yet.',
+    hint: 'Start a node with the metadata-server role, then resume the run.',
+  });
+}

@@ -9,7 +9,8 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import type { SetBackups, SetOwner } from '../../../repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { RestateContext } from '../context.ts';
-import { decodeSet } from './observeLogs.ts';
+import { decodeSet } from '../format/decode.ts';
+import { observeRestate, type RestateObservation } from './observe.ts';
 
 /**
  * A summary of one cluster's backups. It is read from a few documents, and does not verify the objects that
@@ -147,4 +148,23 @@ async function readPointEnds({ repository }: SetBackups, fingerprint: bigint): P
     const last = chains?.logs.get(Number(logId))?.at(-1);
     return last === undefined ? [] : { logId: Number(logId), end, segmentIndex: last.index };
   });
+}
+
+export interface RebuildObservation extends RestateObservation {
+  /** Absent if the repository holds nothing of the cluster, or could not be read. */
+  readonly backedUp?: BackedUp;
+}
+
+/**
+ * Reads how far the backed-up logs reach, and then observes the cluster. `compareWithBackups` depends on that
+ * order.
+ */
+export async function observeForRebuild(
+  ...[deps, extra, remains]: Parameters<typeof observeRestate>
+): Promise<RebuildObservation> {
+  const { value: backedUp, problem } = await orUnreadable(() => readBackedUp(deps));
+  const observation = await observeRestate(deps, extra, remains);
+  if (problem === undefined) return { ...observation, ...(backedUp && { backedUp }) };
+  const unread = `The logs were not compared with the repository, which could not be read: ${problem}`;
+  return { ...observation, damaged: [...observation.damaged, unread] };
 }

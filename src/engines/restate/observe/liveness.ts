@@ -8,8 +8,8 @@ import { type Chains, type ClusterNode, type Loglet, lastReplicated } from '../.
 import type { Clock } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
+import { decodeSet } from '../format/decode.ts';
 import { mergeNewest } from '../registers/cached.ts';
-import { decodeSet } from './observeLogs.ts';
 
 export interface LivenessDeps extends Pick<RestateCluster, 'copies' | 'settings'> {
   /** The ids that the failure detector of one node reports alive; `undefined` if that node cannot say. */

@@ -8,13 +8,10 @@ import type {
   PartitionAnswer,
   StoreKind,
 } from '../../../core/restate/evidence.ts';
-import type { ObservedNode } from '../../../core/restate/nodeTable.ts';
-import { identify } from '../../../core/restate/nodeTable.ts';
+import { identify, type ObservedNode } from '../../../core/restate/nodeTable.ts';
 import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
-import type { SetEvidence } from '../../../core/restate/setEvidence.ts';
-import { sameAddress } from '../../../core/restate/setEvidence.ts';
-import type { Replication } from '../../../core/restate/values.ts';
-import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import { type SetEvidence, sameAddress } from '../../../core/restate/setEvidence.ts';
+import { EPOCH_PREFIX, type Replication } from '../../../core/restate/values.ts';
 import { judgeAppends } from '../../../core/restate/workingCopies.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
@@ -23,9 +20,10 @@ import { errorCodes, tlsFailure } from '../../../system/network.ts';
 import type { EtcdRemains } from '../../metastore/survivors.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
+import { decodeSet } from '../format/decode.ts';
 import { observeLoss } from './measureLoss.ts';
 import { observeBackups } from './observeBackups.ts';
-import { decodeSet, logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
+import { logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
 import { observeLogletsRoutinely } from './routineLoglets.ts';
 
 /** Evidence that the operator supplies, in addition to what the cluster reports. */

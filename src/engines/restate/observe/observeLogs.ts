@@ -1,55 +1,13 @@
-import type { Decoded } from '../../../core/codec/chain.ts';
-import { largest, omitUndefined } from '../../../core/compare.ts';
+import { largest } from '../../../core/compare.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { ServerId } from '../../../core/ids.ts';
-import type { RegisterSet } from '../../../core/registerSet.ts';
 import { listAnswered, type NodeEvidence } from '../../../core/restate/evidence.ts';
 import { nextToAsk } from '../../../core/restate/loglets.ts';
 import type { StoredLoglet } from '../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { listLogletIds } from '../../../core/restate/trimPoints.ts';
-import { CHAINS, EPOCH_PREFIX, NODES, PARTITIONS } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { RestateCluster } from '../cluster.ts';
-import { decodeChains, decodeEpoch, decodeNodes, decodePartitionTable } from '../format/decode.ts';
-
-/**
- * Decodes a set of registers. A register that cannot be decoded is left out: a damaged copy is not evidence,
- * and does not block the recovery as long as another copy exists.
- */
-export function decodeSet(
-  source: FoundSet['source'],
-  name: string,
-  registers: RegisterSet,
-): { readonly set: FoundSet; readonly damaged: readonly string[] } {
-  const damaged: string[] = [];
-  const sound = new Map(registers);
-  const read = <T>(key: string, decode: (bytes: Uint8Array) => Decoded<T>): T | undefined => {
-    const register = registers.get(key);
-    if (register === undefined) return undefined;
-    const decoded = decode(register.bytes);
-    if (decoded.ok) return decoded.value;
-    sound.delete(key);
-    damaged.push(`${key} in ${name} is not used. ${decoded.problem}`);
-    return undefined;
-  };
-  const nodes = read(NODES, decodeNodes);
-  const chains = read(CHAINS, decodeChains);
-  const table = read(PARTITIONS, decodePartitionTable);
-  const epochs = [...registers.keys()].flatMap((key) => {
-    const partitionId = key.startsWith(EPOCH_PREFIX) ? Number(key.slice(EPOCH_PREFIX.length)) : Number.NaN;
-    if (!Number.isSafeInteger(partitionId)) return [];
-    return read(key, (bytes) => decodeEpoch(partitionId, bytes)) ?? [];
-  });
-  const set: FoundSet = {
-    source,
-    name,
-    epochs,
-    registers: sound,
-    ...omitUndefined({ nodes, chains, table }),
-  };
-  return { set, damaged };
-}
 
 export function logServersIn(nodes: readonly NodeEvidence[]): string[] {
   return listAnswered(nodes).flatMap(({ address, ident }) =>

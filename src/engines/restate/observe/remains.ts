@@ -5,16 +5,15 @@ import { makeLogletId, showsExistence } from '../../../core/restate/loglets.ts';
 import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
 import type { NodeContents, OtherCluster, Remains } from '../../../core/restate/remains.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
-import type { NodesConfiguration } from '../../../core/restate/values.ts';
-import { NODES, SCHEMA } from '../../../core/restate/values.ts';
+import { NODES, type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
 import { listLineage } from '../../../repository/restate/bases/origins.ts';
 import type { NodeLocation } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
-import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import { decodedOrUndefined, decodeNodes, decodeSet } from '../format/decode.ts';
 import type { BackedUp } from './backedUp.ts';
 import { cachedNodes } from './identity.ts';
 import { detectStoreKind, isOfAnother, observeAllNodes, observeRestate } from './observe.ts';
-import { decodeSet, logletsIn } from './observeLogs.ts';
+import { logletsIn } from './observeLogs.ts';
 
 interface Search extends RestateContext {
   readonly backedUp: BackedUp;

@@ -1,7 +1,13 @@
 import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
+import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
+import { findLastTrimmed, listLogletIds } from '../../../core/restate/trimPoints.ts';
+import type { Chains } from '../../../core/restate/values.ts';
 import { findStalledReplicas, type StalledReplica } from '../../../core/restate/workingCopies.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
+import { loadSaved, type SavedSet } from '../registers/fill.ts';
+import { rereadEpochs } from '../registers/patch.ts';
+import { observeLoglets } from './observeLogs.ts';
 
 /**
  * A replica that has just been placed needs a few seconds to open its store, and nodes report their state
@@ -34,4 +40,36 @@ export async function watchReplicas(
     return stalled.every(({ last }) => last?.broken !== undefined);
   });
   return stalled;
+}
+
+/** A worker may have to download a snapshot first. A partition that keeps failing never reports a state. */
+const STATE_MS = 5 * 60_000;
+export async function awaitState(input: SavedSet): Promise<void> {
+  const { cluster, clock } = input;
+  const { epochs, chains } = await loadSaved(input);
+  // A worker whose state is below the trim point reports that state briefly, and then replaces it with a
+  // snapshot.
+  const trimmed =
+    (await cluster.snapshotRepository()) === 'none'
+      ? undefined
+      : chains && (await findTrimPoints(input, chains));
+  const isFinal = ({ partitionId, replay, appliedLsn, broken }: ReplicaStatus): boolean =>
+    broken !== undefined || (replay !== 'starting' && appliedLsn >= (trimmed?.get(partitionId) ?? 0n));
+  await pollUntil(clock, { forMs: STATE_MS, everyMs: SAMPLE_EVERY_MS }, async () => {
+    const shown = ((await cluster.replicas()) ?? []).filter(isFinal);
+    const isShown = epochs.every(({ partitionId, replicaSet }) =>
+      replicaSet.every((id) => shown.some((one) => one.partitionId === partitionId && one.node.id === id)),
+    );
+    if (!isShown) await rereadEpochs(cluster);
+    return isShown;
+  });
+}
+
+async function findTrimPoints({ cluster, plan }: SavedSet, chains: Chains): Promise<Map<number, bigint>> {
+  const addresses = liveNodes(plan).map(({ address }) => address);
+  const copies = await observeLoglets(cluster, addresses, {
+    known: listLogletIds(chains),
+    isWhole: false,
+  });
+  return findLastTrimmed(chains, [...copies.values()].flat());
 }

@@ -1,13 +1,12 @@
-import { z } from 'zod';
-import type { Frozen } from '../../../core/codec/common.ts';
-import { logIdSchema, positionSchema } from '../../../core/codec/common.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { PartitionAnswer } from '../../../core/restate/evidence.ts';
 import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
+import { chainsVersion, type LogTail, type RestateLogResult } from '../../../core/restate/rebuildPlan.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
 import { extendHalfSealed } from '../registers/extend.ts';
+import type { SavedSet } from '../registers/fill.ts';
 
 /** Allows time for a sealed log's leader to extend it, and for a node to read the log before it can lead. */
 export const TAIL_MS = 120_000;
@@ -114,15 +113,27 @@ async function askPartition({ cluster }: RestateContext, partitionId: number): P
   return await cluster.answers(partitionId);
 }
 
-export const logTailSchema = z.object({
-  logId: logIdSchema,
-  tail: positionSchema.exactOptional(),
-  writable: z.boolean(),
-  /** Present if `writable` is false only because the check could not be made. */
-  isUnknown: z.literal(true).exactOptional(),
-  detail: z.string().exactOptional(),
-});
-
-export type LogTail = Frozen<z.infer<typeof logTailSchema>>;
-
 const TRY_AGAIN_MS = 250;
+
+/**
+ * Returns each log's tail as the cluster itself finds it now. `writable` means that the log is open and that
+ * its partition answers a call. A listed leader is not enough: a leader with an outdated epoch is active and
+ * writes, but its partition skips its records.
+ */
+export async function findTails(input: SavedSet, patienceMs: number): Promise<RestateLogResult[]> {
+  const version = chainsVersion(input.plan);
+  const results = await Promise.all(
+    input.plan.logs.map(async ({ logId, verdict, segments }) => ({
+      ...(await findTail(input, { logId }, patienceMs)),
+      verdict,
+      version,
+      segments: segments.length,
+    })),
+  );
+  const answering = results.flatMap(({ logId, writable }) => (writable ? [Number(logId)] : []));
+  const unheard = await awaitHeard(input, answering);
+  return results.map((result) => {
+    const detail = `the nodes do not know the leader of partition ${result.logId}`;
+    return unheard.includes(Number(result.logId)) ? { ...result, writable: false, detail } : result;
+  });
+}

@@ -7,7 +7,8 @@ import type { RestateContext } from '../context.ts';
 import { decodeChains } from '../format/decode.ts';
 import { patchChains, patchFreeze } from '../format/encode.ts';
 
-const RETRYING = { forMs: 60_000, everyMs: 250 };
+/** How long a change is retried. The nodes write to the same registers, and may be electing a leader. */
+export const RETRYING = { forMs: 60_000, everyMs: 250 };
 
 export async function patchRegister(
   { cluster, clock }: RestateContext,

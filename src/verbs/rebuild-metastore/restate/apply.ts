@@ -1,4 +1,6 @@
+import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
 import { NODES } from '../../../core/restate/values.ts';
+import { disableLostNodes } from '../../../engines/restate/observe/corrections.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import {
   completePlan,
@@ -8,19 +10,12 @@ import {
   StepResult,
   type Steps,
 } from '../../../plans/steps.ts';
-import { disableLostNodes } from './corrections.ts';
 import { inspectionSteps } from './inspect.ts';
 import { etcdSteps } from './newEtcd.ts';
 import { draftRegisters, type RegistersPlanInput } from './plan.ts';
-import {
-  liveNodes,
-  type RegistersApplyInput,
-  replanAndSave,
-  type SavedRebuild,
-  withSaved,
-} from './replan.ts';
+import { type RegistersApplyInput, replanAndSave, type SavedRebuild, withSaved } from './replan.ts';
 import { type RegistersPlan, savedStepSchema } from './schema.ts';
-import { type RegistersApplied, restartSteps, settleSteps } from './settle.ts';
+import { type RegistersOutcome, restartSteps, settleSteps } from './settle.ts';
 import { describeFill, fillSteps, prepareStoreSteps } from './write.ts';
 
 /**
@@ -31,7 +26,7 @@ import { describeFill, fillSteps, prepareStoreSteps } from './write.ts';
  * The first step plans again, because the cluster may have changed. Steps that the new plan might require are
  * listed as "if needed".
  */
-export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersApplyInput, RegistersApplied> {
+export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersApplyInput, RegistersOutcome> {
   const saved = new StepResult<SavedRebuild>(savedStepSchema);
   const { steps, result } = settleSteps(plan, saved);
   return {
@@ -62,19 +57,14 @@ function inPlaceSteps(
   // Fillers can be stored only on nodes that have joined, so a store that does not serve always needs the
   // inspection.
   const mustInspect = plan.inspection !== undefined && plan.store.state !== 'serves';
-  let wasInspected = mustInspect;
-  const inspectOrPrepare = (): Steps<RegistersApplyInput> => {
-    if (mustInspect) return inspectionSteps(plan, saved);
-    // An inspection replaces the plan in `saved`, so remember whether the earlier plan called for one.
-    const isInspected = (): boolean => {
-      wasInspected ||= saved.value.plan.inspection !== undefined;
-      return wasInspected;
-    };
-    return [
-      ...ifNeeded(isInspected, inspectionSteps(plan, saved)),
-      ...ifNeeded(() => !wasInspected, prepareStoreSteps(plan)),
-    ];
-  };
+  const holding = new StepResult<SavedRebuild>(savedStepSchema);
+  const inspection = inspectionSteps(plan, saved, holding);
+  // An inspection ends by replacing the plan in `saved`, so only `holding` shows afterwards that it took place.
+  const wasInspected = (): boolean => holding.optional !== undefined;
+  const isInspected = (): boolean => wasInspected() || saved.value.plan.inspection !== undefined;
+  const inspectOrPrepare = mustInspect
+    ? inspection
+    : [...ifNeeded(isInspected, inspection), ...ifNeeded(() => !wasInspected(), prepareStoreSteps(plan))];
   const isRestarted = (name: string): boolean =>
     saved.value.plan.nodes.some((node) => node.name === name && node.restart);
   const fillers = plan.logs.reduce((sum, log) => sum + (log.fillers?.count ?? 0n), 0n);
@@ -88,7 +78,7 @@ function inPlaceSteps(
         run: ({ cluster }) => cluster.flushPartitions(address),
       }),
     ),
-    ...(givesUpNodes ? inspectOrPrepare() : prepareStoreSteps(plan)),
+    ...(givesUpNodes ? inspectOrPrepare : prepareStoreSteps(plan)),
     ...fillSteps(saved, {
       describe: plan.inspection
         ? 'Write the registers that end the logs and let the partitions elect leaders.'
@@ -103,13 +93,13 @@ function inPlaceSteps(
       // Disable the lost nodes only after the restart. An inspected partition reads its old loglet up to the
       // seal that held the log. If the lost nodes were already disabled, the partition could repair that
       // loglet and read past the log's new end.
-      postponed: () => (wasInspected ? NODES : undefined),
+      postponed: () => (wasInspected() ? NODES : undefined),
     }),
     ...restartSteps(plan, ' as written', whyRestarted(plan), isRestarted),
     givesUpNodes && {
       name: 'disable the lost nodes',
       describe: 'Disable the lost nodes in the nodes configuration.',
-      isNeeded: () => wasInspected,
+      isNeeded: wasInspected,
       run: (input) => disableLostNodes(withSaved(input, saved)),
     },
   ];

@@ -1,6 +1,7 @@
 import type { Risk } from '../../../core/consent.ts';
 import { logId, type ServerId } from '../../../core/ids.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
+import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuildPlan.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
 import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuiltLog.ts';
 import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
@@ -10,7 +11,7 @@ import { listOf } from '../../../core/text.ts';
 import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { mayServeElsewhere } from '../../../plans/newMetaStore/plan.ts';
 import { distinctSets } from '../native/consent.ts';
-import type { NewEtcd, PlannedRegister, RestateLogPlan } from './schema.ts';
+import type { NewEtcd } from './schema.ts';
 
 export interface RegistersConsent {
   readonly acceptLoss: ReadonlySet<string>;

@@ -1,35 +1,26 @@
-import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
-import { findLastTrimmed, listLogletIds } from '../../../core/restate/trimPoints.ts';
-import type { Chains } from '../../../core/restate/values.ts';
-import { observeLoglets } from '../../../engines/restate/observe/observeLogs.ts';
-import { holdLogs, rereadEpochs } from '../../../engines/restate/registers/patch.ts';
+import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
+import { listOf } from '../../../core/text.ts';
+import { awaitState } from '../../../engines/restate/observe/replicaProgress.ts';
+import { awaitJoined } from '../../../engines/restate/registers/fill.ts';
+import { holdLogs } from '../../../engines/restate/registers/patch.ts';
 import { startNodeStep, stopNodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Step, StepResult } from '../../../plans/steps.ts';
-import { pollUntil } from '../../../system/retry.ts';
-import { awaitJoined } from './fill.ts';
-import {
-  liveNodes,
-  loadSaved,
-  type RegistersApplyInput,
-  replanAndSave,
-  type SavedInput,
-  type SavedRebuild,
-  withSaved,
-} from './replan.ts';
-import { type RegistersPlan, savedStepSchema } from './schema.ts';
+import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
+import { replanAndSave, withSaved } from './replan.ts';
+import { type RegistersPlan } from './schema.ts';
 import { fillSteps, prepareStoreSteps } from './write.ts';
 
 /**
  * Starts the cluster with its shortened logs held (see `core/restate/inspection.ts`), waits until the
  * surviving workers report their state, and plans again into `saved`. The new plan gives up no more than the
- * reviewed one.
+ * reviewed one. The first step stores the plan of the inspection itself in `holding`.
  */
 export function inspectionSteps(
   plan: Draft<RegistersPlan>,
   saved: StepResult<SavedRebuild>,
+  holding: StepResult<SavedRebuild>,
 ): Step<RegistersApplyInput>[] {
-  const holding = new StepResult<SavedRebuild>(savedStepSchema);
   // A controller remembers the leaders that it has chosen, even if elections are frozen. All survivors must
   // therefore be down at the same time, unless moving their parts of the store aside has already ensured
   // that.
@@ -60,7 +51,11 @@ export function inspectionSteps(
     },
     {
       name: 'await the state',
-      describe: `Wait until the surviving nodes report how far their partitions have applied the logs.${partitions.length > 0 ? ` Each of them looks for an old state or a snapshot of partition ${partitions.join(', ')}.` : ''}`,
+      describe: listOf(
+        'Wait until the surviving nodes report how far their partitions have applied the logs.',
+        partitions.length > 0 &&
+          `Each of them looks for an old state or a snapshot of partition ${partitions.join(', ')}.`,
+      ).join(' '),
       run: (input) => awaitState(withSaved(input, holding)),
     },
   ];
@@ -85,38 +80,4 @@ function planAgain(input: SavedInput): Promise<SavedRebuild> {
     'The metadata store serves, and no record was given up. ' +
       'The logs are held until `vlog-dr rebuild-metastore` is applied again.',
   );
-}
-
-/** A worker may have to download a snapshot first. A partition that keeps failing never reports a state. */
-const STATE_MS = 5 * 60_000;
-const POLL_MS = 250;
-
-async function awaitState(input: SavedInput): Promise<void> {
-  const { cluster, clock } = input;
-  const { epochs, chains } = await loadSaved(input);
-  // A worker whose state is below the trim point reports that state briefly, and then replaces it with a
-  // snapshot.
-  const trimmed =
-    (await cluster.snapshotRepository()) === 'none'
-      ? undefined
-      : chains && (await findTrimPoints(input, chains));
-  const isFinal = ({ partitionId, replay, appliedLsn, broken }: ReplicaStatus): boolean =>
-    broken !== undefined || (replay !== 'starting' && appliedLsn >= (trimmed?.get(partitionId) ?? 0n));
-  await pollUntil(clock, { forMs: STATE_MS, everyMs: POLL_MS }, async () => {
-    const shown = ((await cluster.replicas()) ?? []).filter(isFinal);
-    const isShown = epochs.every(({ partitionId, replicaSet }) =>
-      replicaSet.every((id) => shown.some((one) => one.partitionId === partitionId && one.node.id === id)),
-    );
-    if (!isShown) await rereadEpochs(cluster);
-    return isShown;
-  });
-}
-
-async function findTrimPoints({ cluster, plan }: SavedInput, chains: Chains): Promise<Map<number, bigint>> {
-  const addresses = liveNodes(plan).map(({ address }) => address);
-  const copies = await observeLoglets(cluster, addresses, {
-    known: listLogletIds(chains),
-    isWhole: false,
-  });
-  return findLastTrimmed(chains, [...copies.values()].flat());
 }

@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { refusal } from '../../../core/errors.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
+import { assertAllReachable, fillStore } from '../../../engines/restate/registers/fill.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import {
   copyStep,
@@ -13,7 +14,6 @@ import {
 import type { Draft } from '../../../plans/plan.ts';
 import { runSteps, type Step, type StepResult, type Steps } from '../../../plans/steps.ts';
 import { silentReporter } from '../../../system/ports.ts';
-import { assertAllReachable, fillStore } from './fill.ts';
 import { type RegistersApplyInput, type SavedInput, type SavedRebuild, withSaved } from './replan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 import { describeFill } from './write.ts';

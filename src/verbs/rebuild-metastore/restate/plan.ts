@@ -6,6 +6,7 @@ import { compareWithBackups } from '../../../core/restate/backedUp.ts';
 import { registersForInspection, withoutLost } from '../../../core/restate/giveUp.ts';
 import { findHeldLogs } from '../../../core/restate/inspection.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
+import type { PlannedRegister } from '../../../core/restate/rebuildPlan.ts';
 import { type RebuiltSet, rebuildSet, verdictOfSet } from '../../../core/restate/rebuildSet.ts';
 import { guessedSequencers } from '../../../core/restate/sequencers.ts';
 import { findLiftedFreezes, nodeIdAt, sameAddress } from '../../../core/restate/setEvidence.ts';
@@ -14,6 +15,7 @@ import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import { listOf, momentText } from '../../../core/text.ts';
 import type { EtcdRemains } from '../../../engines/metastore/survivors.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
+import type { RebuildObservation } from '../../../engines/restate/observe/backedUp.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import {
   describeMember,
@@ -24,8 +26,7 @@ import {
 import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
-import type { RebuildObservation } from './observe.ts';
-import type { NewEtcd, PlannedRegister, RegistersPlan } from './schema.ts';
+import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 export interface RegistersPlanInput {
   readonly command: RegistersPlan['command'];
@@ -191,11 +192,6 @@ function findProblems(
   );
 }
 
-/** The version that the register with all chains will have. */
-export function chainsVersion({ registers }: Pick<RegistersPlan, 'registers'>): number {
-  return registers.find(({ key }) => key === CHAINS)?.version ?? 0;
-}
-
 type Body = Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions'>;
 
 /**
@@ -204,7 +200,7 @@ type Body = Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions'>;
  */
 function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): RegistersPlan['nodes'] {
   const { nodes, evidence, locations, store, controlledBy } = observation;
-  const isAnew = store.kind === 'builtin' && store.state === 'lost';
+  const isStoreReplaced = store.kind === 'builtin' && store.state === 'lost';
   return nodes.map(({ address, answer }) => {
     const id = nodeIdAt(evidence, rebuilt.nodes, address);
     const known = rebuilt.nodes.find((node) => node.id === id);
@@ -219,7 +215,7 @@ function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): Regist
     // if it stopped.
     const roles = answer.kind === 'answered' ? answer.ident.roles : known?.roles;
     const holdsPart = roles === undefined || roles.includes('metadata-server');
-    const setAside = isAnew && holdsPart && !isWaiting && isWithinReach;
+    const setAside = isStoreReplaced && holdsPart && !isWaiting && isWithinReach;
     // Nodes whose logs are shortened, and leaders whose records are skipped, need a restart. Otherwise they
     // would continue with their in-memory state.
     const isShortened =

@@ -1,23 +1,21 @@
 import { hasConsent, listSubjects, missingFlags } from '../../../core/consent.ts';
-import type { Effect } from '../../../core/errors.ts';
-import { DrError, NOTHING_CHANGED } from '../../../core/errors.ts';
+import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/ids.ts';
-import type { FoundSet } from '../../../core/restate/sets.ts';
+import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
 import { observeEtcd } from '../../../engines/metastore/survivors.ts';
 import type { RegisterKeep } from '../../../engines/restate/cluster.ts';
 import type { RestateContext } from '../../../engines/restate/context.ts';
+import { observeForRebuild } from '../../../engines/restate/observe/backedUp.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
-import { decodeSet } from '../../../engines/restate/observe/observeLogs.ts';
 import { releasedUnknownCode } from '../../../plans/earlierPlans.ts';
 import { withPlanId } from '../../../plans/plan.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
 import type { StepResult } from '../../../plans/steps.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import type { RegistersConsent } from './consent.ts';
-import { observeForRebuild } from './observe.ts';
 import { draftRegisters, planNewEtcd } from './plan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
@@ -188,14 +186,4 @@ export type SavedInput = RegistersApplyInput & SavedRebuild;
  */
 export function withSaved(input: RegistersApplyInput, { value }: StepResult<SavedRebuild>): SavedInput {
   return { ...input, ...value, extra: { ...input.extra, stated: value.plan.stated } };
-}
-
-/** The nodes that answered when the plan was made. */
-export function liveNodes({ nodes }: Pick<RegistersPlan, 'nodes'>): RegistersPlan['nodes'] {
-  return nodes.filter(({ state }) => state !== 'silent');
-}
-
-/** Decodes the registers that the run has saved. */
-export async function loadSaved({ keep, keptAs }: SavedInput): Promise<FoundSet> {
-  return decodeSet('store', 'the run', await keep.load(keptAs)).set;
 }

@@ -1,8 +1,16 @@
 import { sumBy } from '../../../core/compare.ts';
+import type { ApplicationResult } from '../../../core/restate/application.ts';
+import { applicationResultSchema, featuresStepSchema } from '../../../core/restate/application.ts';
+import { hasFillers, liveNodes, type RestateLogResult } from '../../../core/restate/rebuildPlan.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import { listOf } from '../../../core/text.ts';
 import { missingStepSchema, restartNode } from '../../../engines/restate/nodes/nodeControl.ts';
+import { checkFeatures, correctSequencers } from '../../../engines/restate/observe/corrections.ts';
+import type { Messenger } from '../../../engines/restate/observe/messages.ts';
+import { checkInvocations, checkMessages, openMessenger } from '../../../engines/restate/observe/messages.ts';
 import { observeRestate } from '../../../engines/restate/observe/observe.ts';
-import { TAIL_MS } from '../../../engines/restate/observe/tails.ts';
+import { findTails, TAIL_MS } from '../../../engines/restate/observe/tails.ts';
+import { awaitJoined, replaceAll } from '../../../engines/restate/registers/fill.ts';
 import { freezeElections } from '../../../engines/restate/registers/patch.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import {
@@ -13,28 +21,13 @@ import {
   type Steps,
   stepResult,
 } from '../../../plans/steps.ts';
-import { applicationSteps } from './application.ts';
-import { checkFeatures, correctSequencers } from './corrections.ts';
-import { awaitJoined, findTails, replaceAll } from './fill.ts';
 import { draftRegisters } from './plan.ts';
-import {
-  liveNodes,
-  type RegistersApplyInput,
-  readConsent,
-  type SavedInput,
-  type SavedRebuild,
-  withSaved,
-} from './replan.ts';
-import {
-  type ApplicationResult,
-  featuresStepSchema,
-  type RegistersPlan,
-  type RestateLogResult,
-  sequencersStepSchema,
-  tailsStepSchema,
-} from './schema.ts';
+import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
+import { readConsent, withSaved } from './replan.ts';
+import type { RegistersPlan } from './schema.ts';
+import { checksInvocations, messagesStepSchema, sequencersStepSchema, tailsStepSchema } from './schema.ts';
 
-export interface RegistersApplied extends ApplicationResult {
+export interface RegistersOutcome extends ApplicationResult {
   /** The plan that was applied. It may differ from the reviewed plan, because the cluster kept running. */
   readonly plan: RegistersPlan;
   readonly results: readonly RestateLogResult[];
@@ -60,7 +53,7 @@ const ELECTION_MS = 20_000;
 export function settleSteps(
   plan: Draft<RegistersPlan>,
   saved: StepResult<SavedRebuild>,
-): Procedure<RegistersApplyInput, RegistersApplied> {
+): Procedure<RegistersApplyInput, RegistersOutcome> {
   const [missing, toRestart] = [stepResult(missingStepSchema), stepResult(missingStepSchema)];
   const [corrected, features] = [stepResult(sequencersStepSchema), stepResult(featuresStepSchema)];
   const tails = stepResult(tailsStepSchema);
@@ -161,7 +154,7 @@ export function settleSteps(
     },
     ...application.steps,
   ];
-  const result = async (input: RegistersApplyInput): Promise<RegistersApplied> => ({
+  const result = (input: RegistersApplyInput): RegistersOutcome => ({
     ...saved.value,
     results: tails.value,
     missing: missing.value,
@@ -212,4 +205,45 @@ async function raiseEpochs(input: SavedInput, unverified: readonly number[]): Pr
   const registers = plan.registers.filter(({ key }) => key.startsWith(EPOCH_PREFIX));
   await replaceAll(input.cluster.registers, { registers }, values);
   return plan.nodes.flatMap(({ name, restart }) => (restart ? [name] : []));
+}
+
+/** Checks that the application works once every partition answers calls, and repairs what it can. */
+export function applicationSteps(
+  plan: Draft<RegistersPlan>,
+  current: (context: RegistersApplyInput) => SavedInput,
+  isServing: () => boolean,
+): { readonly steps: Steps<RegistersApplyInput>; result(context: RegistersApplyInput): ApplicationResult } {
+  const messages = stepResult(messagesStepSchema);
+  const invocations = stepResult(applicationResultSchema);
+  const mayLose = plan.stated.lost !== undefined || hasFillers(plan);
+  let messenger: Promise<Messenger> | undefined;
+  const open = (context: RegistersApplyInput) => (messenger ??= openMessenger(current(context)));
+  return {
+    steps: [
+      mayLose &&
+        messages.from({
+          name: 'check messages',
+          describe:
+            'Check that every partition accepts a message from each partition that was rolled back. ' +
+            'If one does not, advance the sequence numbers further.',
+          isNeeded: (context) => isServing() && hasFillers(current(context).plan),
+          run: async (context) => checkMessages(await open(context)),
+        }),
+      (mayLose || checksInvocations(plan)) &&
+        invocations.from({
+          name: 'check invocations',
+          describe: listOf(
+            mayLose && 'Send the results of completed calls again to callers that still wait for them.',
+            'List the invocations that can never finish.',
+          ).join(' '),
+          isNeeded: (context) => isServing() && checksInvocations(current(context).plan),
+          run: async (context) => checkInvocations(await open(context)),
+        }),
+    ],
+    result: (context) => {
+      if (checksInvocations(current(context).plan) && !isServing())
+        return { invocationsUnchecked: 'not every partition was seen to answer calls' };
+      return { ...(messages.optional && { messages: messages.optional }), ...invocations.optional };
+    },
+  };
 }

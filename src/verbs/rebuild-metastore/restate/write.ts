@@ -1,27 +1,15 @@
 import { DrError } from '../../../core/errors.ts';
-import type { RegisterSet } from '../../../core/registerSet.ts';
-import { newAddress } from '../../../core/restate/movedNodes.ts';
-import { NODES, toServerId } from '../../../core/restate/values.ts';
+import { hasFillers, isProvisioned, liveNodes } from '../../../core/restate/rebuildPlan.ts';
 import { listOf } from '../../../core/text.ts';
-import type { RestateCluster } from '../../../engines/restate/cluster.ts';
-import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
-import { patchNodes } from '../../../engines/restate/format/encode.ts';
-import { identAt } from '../../../engines/restate/nodes/nodeControl.ts';
+import { awaitWaiting } from '../../../engines/restate/nodes/nodeControl.ts';
+import { assertAllReachable, writeSaved } from '../../../engines/restate/registers/fill.ts';
+import { storeArchived, storeFillers } from '../../../engines/restate/registers/newLoglets.ts';
 import { nodeStep, startNodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Step, type StepResult } from '../../../plans/steps.ts';
-import { assertAllReachable, awaitWaiting, fillStore, replaceEpochsOfNodes } from './fill.ts';
-import { storeFillers } from './messages.ts';
-import { storeArchived } from './newLoglets.ts';
-import {
-  liveNodes,
-  type RegistersApplyInput,
-  replanAndSave,
-  type SavedInput,
-  type SavedRebuild,
-  withSaved,
-} from './replan.ts';
-import { hasFillers, type RegistersPlan } from './schema.ts';
+import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
+import { replanAndSave, withSaved } from './replan.ts';
+import type { RegistersPlan } from './schema.ts';
 
 type WriteStep = Step<RegistersApplyInput>;
 
@@ -66,10 +54,6 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
       run: (input) => awaitWaiting(input, started),
     },
   ];
-}
-
-function isProvisioned({ store }: Draft<RegistersPlan>): boolean {
-  return store.kind === 'builtin' && store.state === 'lost';
 }
 
 const ATTEMPTS = 5;
@@ -124,7 +108,7 @@ export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions)
       {
         name: `fill${suffix}`,
         describe: retrying || options.describe,
-        run: (input) => fill(now(input), options.postponed?.()),
+        run: (input) => writeSaved(now(input), options.postponed?.()),
         onError: (error) => {
           if (!(error instanceof DrError && error.code === 'E_REGISTER_TAKEN') || turn === ATTEMPTS)
             throw error;
@@ -137,16 +121,6 @@ export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions)
     ifNeeded(() => conflicts > index, attempt(index + 2)),
   );
   return [...attempt(1), ...retries.flat()];
-}
-
-async function fill(
-  { keep, keptAs, plan, cluster, clock }: SavedInput,
-  postponed: string | undefined,
-): Promise<void> {
-  const saved = new Map([...(await keep.load(keptAs))].filter(([key]) => key !== postponed));
-  const values = isProvisioned(plan) ? await withCurrentAddresses(cluster, plan, saved) : saved;
-  await replaceEpochsOfNodes(cluster, { plan, values, clock });
-  await fillStore(cluster.registers, { plan, values, clock });
 }
 
 export function describeFill(plan: Draft<RegistersPlan>): string {
@@ -166,27 +140,4 @@ export function describeFill(plan: Draft<RegistersPlan>): string {
       ? ' The epochs are written first, and the rest after the running nodes have read them.'
       : '';
   return `Write ${keys}, each only if its current value is still the one that was read.${order}`;
-}
-
-/**
- * Puts the addresses that the waiting nodes advertise into the nodes configuration of a new built-in store.
- * The store admits a second member before that node has recorded its address. With an old address, the store
- * would then lose its majority permanently. The addresses are read now and not at planning time, because a
- * pod that the rebuild has restarted may have moved again.
- */
-async function withCurrentAddresses(
-  cluster: Pick<RestateCluster, 'observe'>,
-  plan: Pick<RegistersPlan, 'nodes'>,
-  values: RegisterSet,
-): Promise<RegisterSet> {
-  const register = values.get(NODES);
-  const observed = await cluster.observe();
-  const changes = (decodedOrUndefined(register, decodeNodes)?.nodes ?? []).flatMap((node) => {
-    const planned = plan.nodes.filter(({ id }) => id === toServerId(node.id));
-    const [address] = planned.flatMap((one) => newAddress(node, identAt(observed, one.address)) ?? []);
-    return address === undefined ? [] : [[node.id, { address }] as const];
-  });
-  if (register === undefined || changes.length === 0) return values;
-  const bytes = patchNodes(register.bytes, register.version, new Map(changes));
-  return new Map([...values, [NODES, { ...register, bytes }]]);
 }

@@ -10,7 +10,7 @@ import { saveSet, takeSet } from '../../../engines/restate/backup/registerSets.t
 import { describeUnusable, usableAdmins } from '../../../engines/restate/client/adminApi.ts';
 import { ClusterClock } from '../../../engines/restate/client/clusterClock.ts';
 import type { ExpectedOwner } from '../../../engines/restate/context.ts';
-import { decodeSet } from '../../../engines/restate/observe/observeLogs.ts';
+import { decodeSet } from '../../../engines/restate/format/decode.ts';
 import { readNewest } from '../../../engines/restate/observe/partitionSnapshots.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';

@@ -1,9 +1,10 @@
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
+import type { LogTail } from '../../../core/restate/rebuildPlan.ts';
+import { logTailSchema } from '../../../core/restate/rebuildPlan.ts';
 import { formatReplication, toNodeId } from '../../../core/restate/values.ts';
 import { anyOfText, listOf, names } from '../../../core/text.ts';
-import type { LogTail } from '../../../engines/restate/observe/tails.ts';
-import { describeUnconfirmed, findTail, logTailSchema } from '../../../engines/restate/observe/tails.ts';
+import { describeUnconfirmed, findTail } from '../../../engines/restate/observe/tails.ts';
 import { assertTakesChains, extendBehind } from '../../../engines/restate/registers/extend.ts';
 import type { PlanKind, RestateApplying } from '../../../plans/flow.ts';
 import { refuseByDecision } from '../../../plans/flow.ts';

@@ -6,8 +6,9 @@ import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 import type { RestateContext } from '../../../engines/restate/context.ts';
+import { decodeSet } from '../../../engines/restate/format/decode.ts';
 import { assertOneRestateCluster } from '../../../engines/restate/observe/identity.ts';
-import { decodeSet, findResponders } from '../../../engines/restate/observe/observeLogs.ts';
+import { findResponders } from '../../../engines/restate/observe/observeLogs.ts';
 import { outdatedStore } from '../../../engines/restate/registers/cached.ts';
 import type { EndLogState } from './plan.ts';
 

@@ -4,9 +4,9 @@ import { registersForInspection, withoutLost } from '../../../../src/core/restat
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
 import { findLiftedFreezes, type RebuiltRegister } from '../../../../src/core/restate/setEvidence.ts';
 import { CHAINS, NODES, PARTITIONS, RULES, SCHEMA, type Value } from '../../../../src/core/restate/values.ts';
+import { decodeSet } from '../../../../src/engines/restate/format/decode.ts';
 import { patchFeatures, patchFreeze, registerValue } from '../../../../src/engines/restate/format/encode.ts';
 import { decodeValue, encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import { decodeSet } from '../../../../src/engines/restate/observe/observeLogs.ts';
 import { everywhere, evidence, FINGERPRINT, live } from '../../../support/restate/evidence.ts';
 
 /**

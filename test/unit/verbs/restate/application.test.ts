@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
+import { describeApplication, needsAttention } from '../../../../src/core/restate/applicationText.ts';
 import { findOwner, formatInvocationId } from '../../../../src/core/restate/invocationId.ts';
 import { equalRanges } from '../../../../src/core/restate/provisioning.ts';
 import type { NewRecord } from '../../../../src/core/restate/records.ts';
@@ -9,12 +10,8 @@ import { encodePartitionTable } from '../../../../src/engines/restate/format/enc
 import { decodeRecord } from '../../../../src/engines/restate/format/envelope.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { runProcedure } from '../../../../src/plans/steps.ts';
-import { applicationSteps } from '../../../../src/verbs/rebuild-metastore/restate/application.ts';
-import {
-  describeApplication,
-  needsAttention,
-} from '../../../../src/verbs/rebuild-metastore/restate/applicationText.ts';
 import type { SavedInput } from '../../../../src/verbs/rebuild-metastore/restate/replan.ts';
+import { applicationSteps } from '../../../../src/verbs/rebuild-metastore/restate/settle.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
 const partitions = equalRanges(2);

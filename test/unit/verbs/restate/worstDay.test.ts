@@ -4,14 +4,13 @@ import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
 import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
+import { observeForRebuild } from '../../../../src/engines/restate/observe/backedUp.ts';
 import type { DepsFor } from '../../../../src/plans/flow.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { emptyNodesKind, planEmptyNodes } from '../../../../src/verbs/empty-nodes/apply.ts';
 import { observeForEmptying } from '../../../../src/verbs/empty-nodes/observe.ts';
-import type { EmptyNodesPlan } from '../../../../src/verbs/empty-nodes/plan.ts';
-import { emptyNodesPlanSchema } from '../../../../src/verbs/empty-nodes/plan.ts';
-import { observeForRebuild } from '../../../../src/verbs/rebuild-metastore/restate/observe.ts';
+import { type EmptyNodesPlan, emptyNodesPlanSchema } from '../../../../src/verbs/empty-nodes/plan.ts';
 import { draftRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
 import { everywhere, evidence, FINGERPRINT, found, segment } from '../../../support/restate/evidence.ts';
 import {

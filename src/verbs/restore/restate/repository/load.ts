@@ -5,23 +5,23 @@ import { placeOnNewNodes } from '../../../../core/restate/newCluster.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { ClusterNode } from '../../../../core/restate/values.ts';
 import type { RestateContext } from '../../../../engines/restate/context.ts';
-import { encodeNoLeader } from '../../../../engines/restate/format/commands.ts';
+import { encodeNoLeader, listFillersAndProbes } from '../../../../engines/restate/format/commands.ts';
+import { decodeSet } from '../../../../engines/restate/format/decode.ts';
 import { refillLoglet } from '../../../../engines/restate/load/records.ts';
 import type { Layout } from '../../../../engines/restate/load/registers.ts';
-import type { Progress, Source } from '../../../../engines/restate/moments/source.ts';
 import {
+  type Progress,
   readBase,
   readRecords,
   readRegistersAt,
   readRegistersFromBackup,
+  type Source,
 } from '../../../../engines/restate/moments/source.ts';
-import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import { Bases } from '../../../../repository/restate/bases/bases.ts';
 import { RecordArchive } from '../../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../../../system/concurrency.ts';
 import { withProgress } from '../../../../system/progress.ts';
-import { listFillersAndProbes } from '../../../rebuild-metastore/index.ts';
 import type { RestoreClusterPlan } from './plan.ts';
 
 /** The data of a plan, opened for loading into new nodes. A real restore and a test restore both use it. */

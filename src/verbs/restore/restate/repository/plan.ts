@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema, pointIdSchema, positionSchema } from '../../../../core/codec/common.ts';
 import { encodeConsent } from '../../../../core/consent.ts';
+import { applicationResultSchema } from '../../../../core/restate/application.ts';
 import { PROVISIONING_ADVICE } from '../../../../core/restate/autoProvision.ts';
 import { type ClusterSign, judgeSigns } from '../../../../core/restate/clusterSigns.ts';
 import {
@@ -16,7 +17,6 @@ import { listOf } from '../../../../core/text.ts';
 import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
-import { applicationResultSchema } from '../../../rebuild-metastore/restate/schema.ts';
 import { restoredLogsStepSchema } from '../volumes/plan.ts';
 
 const timeSchema = z.number().int().min(0);

@@ -6,6 +6,7 @@ import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { requireBackups } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import { theOnlyCluster } from '../../../../engines/restate/backup/registerSets.ts';
+import { decodeSet } from '../../../../engines/restate/format/decode.ts';
 import {
   checkPoint,
   findRestorable,
@@ -19,7 +20,6 @@ import {
   readRegistersAt,
   toDamage,
 } from '../../../../engines/restate/moments/source.ts';
-import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import { openPoints } from '../../../../engines/restorePoints.ts';
 import { Bases } from '../../../../repository/restate/bases/bases.ts';
 import { type Ancestor, listLineage } from '../../../../repository/restate/bases/origins.ts';

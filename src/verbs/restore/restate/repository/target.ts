@@ -6,6 +6,7 @@ import { sameAddress } from '../../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { NodeLocation } from '../../../../engines/restate/cluster.ts';
 import type { RestateContext } from '../../../../engines/restate/context.ts';
+import { decodeSet } from '../../../../engines/restate/format/decode.ts';
 import { CLAIMED_BY_ANOTHER, readClaim } from '../../../../engines/restate/load/claim.ts';
 import { cachedNodes } from '../../../../engines/restate/observe/identity.ts';
 import {
@@ -13,7 +14,6 @@ import {
   isOfAnother,
   observeAllNodes,
 } from '../../../../engines/restate/observe/observe.ts';
-import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import type { RestoreClusterPlan, Target, TargetNode } from './plan.ts';
 
 type Content = Pick<RestoreClusterPlan, 'source' | 'logs' | 'copy' | 'plannedAt'>;

@@ -1,9 +1,9 @@
+import { describeApplication } from '../../../../core/restate/applicationText.ts';
 import { formatReplication } from '../../../../core/restate/values.ts';
 import { durationText, listOf } from '../../../../core/text.ts';
 import { describeUnconfirmed } from '../../../../engines/restate/observe/tails.ts';
 import { endingText, pointTitle, titleOf, truncateLines } from '../../../../plans/text.ts';
 import { bytesText } from '../../../../system/progress.ts';
-import { describeApplication } from '../../../rebuild-metastore/index.ts';
 import type { RestoreClusterPlan, RestoredCluster } from './plan.ts';
 import { formatTime } from './select.ts';
 import { describeServices } from './servicesText.ts';

@@ -2,22 +2,20 @@ import { ignoreDrError, ignorePortError, refusal, usageError } from '../../../..
 import { standstill } from '../../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker } from '../../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../../core/restate/setEvidence.ts';
-import type { ClusterNode } from '../../../../core/restate/values.ts';
-import { toServerId } from '../../../../core/restate/values.ts';
+import { type ClusterNode, toServerId } from '../../../../core/restate/values.ts';
 import { askForCopies, lackingText } from '../../../../engines/restate/backup/pointCopies.ts';
 import type { NodeControl, NodeLocation } from '../../../../engines/restate/cluster.ts';
 import type { RestateContext } from '../../../../engines/restate/context.ts';
+import { decodeSet } from '../../../../engines/restate/format/decode.ts';
 import type { PartitionSnapshot } from '../../../../engines/restate/format/partitionSnapshots.ts';
 import { detectStoreKind, isOfAnother } from '../../../../engines/restate/observe/observe.ts';
-import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import { isThere } from '../../../../engines/restate/observe/partitionSnapshots.ts';
 import type { FoundPoint } from '../../../../engines/restorePoints.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { decodeRegisters } from '../../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../../repository/restorePoint.ts';
 import { planRestore } from './apply.ts';
-import type { PlannedNode, RestoreState } from './plan.ts';
-import { trimmedIn } from './plan.ts';
+import { type PlannedNode, type RestoreState, trimmedIn } from './plan.ts';
 
 /** Observes the point and the current state of its nodes and volumes. Changes nothing, and starts no node. */
 export async function observeForRestore(

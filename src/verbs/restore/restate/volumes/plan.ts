@@ -9,6 +9,7 @@ import {
 import { planConsents } from '../../../../core/consent.ts';
 import { canExtend } from '../../../../core/restate/endLog.ts';
 import { type OfflineMarker, STORE_KINDS, type StoreKind } from '../../../../core/restate/evidence.ts';
+import { restateLogResultSchema } from '../../../../core/restate/rebuildPlan.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { type ClusterNode, formatReplication, toServerId } from '../../../../core/restate/values.ts';
 import { inflect, listOf } from '../../../../core/text.ts';
@@ -18,7 +19,6 @@ import type { PartitionSnapshot } from '../../../../engines/restate/format/parti
 import { type Draft, restateHead } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema, type RestatePoint } from '../../../../repository/restorePoint.ts';
-import { restateLogResultSchema } from '../../../rebuild-metastore/restate/schema.ts';
 
 /** `restore --to POINT` for a Restate cluster whose nodes have been given copies of their volumes. */
 export const restoreRegistersPlanSchema = z.strictObject({

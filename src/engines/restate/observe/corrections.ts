@@ -1,28 +1,25 @@
 import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
+import type { FeatureCheck } from '../../../core/restate/application.ts';
 import type { SequencerStatus } from '../../../core/restate/evidence.ts';
 import { logletNamed } from '../../../core/restate/loglets.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
+import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
 import { sameSequencers, sequencersToCorrect, withSequencers } from '../../../core/restate/sequencers.ts';
 import { CHAINS, type Chains, NODES, toServerId } from '../../../core/restate/values.ts';
-import { decodeChains, decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
-import { patchChains, patchFeatures, patchNodes } from '../../../engines/restate/format/encode.ts';
-import { detectIdempotentSharding } from '../../../engines/restate/observe/invocations.ts';
-import { findResponders } from '../../../engines/restate/observe/observeLogs.ts';
-import { patchRegister } from '../../../engines/restate/registers/patch.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
-import { TRY_AGAIN_MS } from './fill.ts';
-import type { RegistersApplyInput, SavedInput } from './replan.ts';
-import type { FeatureCheck } from './schema.ts';
-
-/** How long to keep retrying. Other writers, including the cluster controller, also change the chains. */
-const PATIENCE = { forMs: 60_000, everyMs: TRY_AGAIN_MS };
+import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import { patchChains, patchFeatures, patchNodes } from '../format/encode.ts';
+import type { SavedSet } from '../registers/fill.ts';
+import { mayPassWhileFilling, patchRegister, RETRYING } from '../registers/patch.ts';
+import { detectIdempotentSharding } from './invocations.ts';
+import { findResponders } from './observeLogs.ts';
 
 /**
  * Corrects the guessed sequencers. Returns the version of the chains that the nodes must be restarted to
  * load, or `null` if they already have the right chains.
  */
-export async function correctSequencers(input: SavedInput, names: readonly string[]): Promise<number | null> {
+export async function correctSequencers(input: SavedSet, names: readonly string[]): Promise<number | null> {
   const { cluster, keep, keptAs, clock } = input;
   const { registers } = cluster;
   const loglets = new Set(names.map(logletNamed));
@@ -40,11 +37,11 @@ export async function correctSequencers(input: SavedInput, names: readonly strin
     await registers.compareAndSet(CHAINS, current.version, { version, bytes });
     return undefined;
   };
-  const tryToCorrect = () =>
-    retry(clock, PATIENCE, correct, (error) => isPortError(error, 'unavailable', 'outcomeUnknown'));
+  const tryToCorrect = () => retry(clock, RETRYING, correct, mayPassWhileFilling);
   // After a write, the next round reads the register again to see whether the write won.
   return (
-    (await pollUntil(clock, { everyMs: TRY_AGAIN_MS }, tryToCorrect, (found) => found !== undefined)) ?? null
+    (await pollUntil(clock, { everyMs: RETRYING.everyMs }, tryToCorrect, (found) => found !== undefined)) ??
+    null
   );
 }
 
@@ -54,15 +51,13 @@ export async function correctSequencers(input: SavedInput, names: readonly strin
  * requested.
  */
 async function askSequencers(
-  input: RegistersApplyInput,
+  input: SavedSet,
   loglets: readonly bigint[],
 ): Promise<readonly SequencerStatus[]> {
   const { cluster, clock } = input;
-  const nodes = input.plan.nodes.flatMap(({ id, address, state }) =>
-    id === undefined || state === 'silent' ? [] : [{ id, address }],
-  );
+  const nodes = liveNodes(input.plan).flatMap(({ id, address }) => (id === undefined ? [] : { id, address }));
   let observed: readonly SequencerStatus[] = [];
-  await pollUntil(clock, PATIENCE, async () => {
+  await pollUntil(clock, RETRYING, async () => {
     const asked = await findResponders(cluster, nodes, loglets);
     observed = (await cluster.sequencers()) ?? [];
     const reported = new Set(observed.map(({ logletId, nodeId }) => `${logletId} ${toServerId(nodeId)}`));
@@ -83,7 +78,7 @@ function chainsIn(register: RegisterValue | undefined): Chains {
 }
 
 /** Disables the nodes that are marked as disabled in the nodes configuration that this run saved. */
-export async function disableLostNodes(input: SavedInput): Promise<void> {
+export async function disableLostNodes(input: SavedSet): Promise<void> {
   const planned = (await input.keep.load(input.keptAs)).get(NODES);
   const decoded = decodedOrUndefined(planned, decodeNodes);
   if (planned === undefined || decoded === undefined) throw new Error(`the run has no ${NODES}`);
@@ -96,7 +91,7 @@ export async function disableLostNodes(input: SavedInput): Promise<void> {
  * Compares the guessed features with stored invocations. After a correction the nodes must be restarted: they
  * read features only at start.
  */
-export async function checkFeatures(input: SavedInput): Promise<FeatureCheck> {
+export async function checkFeatures(input: SavedSet): Promise<FeatureCheck> {
   const { cluster, clock, plan } = input;
   const guessed = plan.guessedFeatures ?? [];
   const detect = () => detectIdempotentSharding(cluster);

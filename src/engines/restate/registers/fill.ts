@@ -1,24 +1,40 @@
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
-import type { NodeEvidence, PartitionStatus } from '../../../core/restate/evidence.ts';
-import { CHAINS, EPOCH_PREFIX, inFillOrder, type PartitionEpoch } from '../../../core/restate/values.ts';
-import { describeNonVoters } from '../../../core/voters.ts';
-import type { RestateCluster } from '../../../engines/restate/cluster.ts';
-import { decodedOrUndefined, decodeEpoch } from '../../../engines/restate/format/decode.ts';
+import type { PartitionStatus } from '../../../core/restate/evidence.ts';
+import { newAddress } from '../../../core/restate/movedNodes.ts';
+import type { SetRebuild } from '../../../core/restate/rebuildPlan.ts';
+import { chainsVersion, isProvisioned, liveNodes } from '../../../core/restate/rebuildPlan.ts';
+import type { FoundSet } from '../../../core/restate/sets.ts';
 import {
-  awaitNodesJoined,
-  identAt,
-  locateNode,
-  pollNodes,
-} from '../../../engines/restate/nodes/nodeControl.ts';
-import { awaitHeard, findTail } from '../../../engines/restate/observe/tails.ts';
-import { mayPassWhileFilling, rereadEpochs } from '../../../engines/restate/registers/patch.ts';
+  CHAINS,
+  EPOCH_PREFIX,
+  inFillOrder,
+  NODES,
+  type PartitionEpoch,
+  toServerId,
+} from '../../../core/restate/values.ts';
+import { describeNonVoters } from '../../../core/voters.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
-import { chainsVersion } from './plan.ts';
-import { liveNodes, type RegistersApplyInput } from './replan.ts';
-import type { RegistersPlan, RestateLogResult } from './schema.ts';
+import type { RegisterKeep, RestateCluster } from '../cluster.ts';
+import type { RestateContext } from '../context.ts';
+import { decodedOrUndefined, decodeEpoch, decodeNodes, decodeSet } from '../format/decode.ts';
+import { patchNodes } from '../format/encode.ts';
+import { awaitNodesJoined, identAt } from '../nodes/nodeControl.ts';
+import { mayPassWhileFilling, RETRYING, rereadEpochs } from './patch.ts';
+
+/** A rebuild whose registers were saved to the file `keptAs`. */
+export interface SavedSet extends RestateContext {
+  readonly plan: SetRebuild;
+  readonly keep: RegisterKeep;
+  readonly keptAs: string;
+}
+
+/** Decodes the registers that the run has saved. */
+export async function loadSaved({ keep, keptAs }: SavedSet): Promise<FoundSet> {
+  return decodeSet('store', 'the run', await keep.load(keptAs)).set;
+}
 
 /**
  * Requires every etcd member to be reachable. If one address in a node's list is dead, a starting node exits,
@@ -47,8 +63,8 @@ export async function assertAllReachable(store: RegisterStore): Promise<void> {
   });
 }
 
-interface Filling {
-  readonly plan: RegistersPlan;
+interface FillInput {
+  readonly plan: SetRebuild;
   readonly values: RegisterSet;
   readonly clock: Clock;
 }
@@ -63,7 +79,7 @@ const REREAD_MS = 40_000;
  */
 export async function replaceEpochsOfNodes(
   cluster: RestateCluster,
-  { plan, values, clock }: Filling,
+  { plan, values, clock }: FillInput,
 ): Promise<void> {
   if (plan.store.state !== 'empty' || isEmpty(plan)) return;
   const epochs = new Map([...values].filter(([key]) => key.startsWith(EPOCH_PREFIX)));
@@ -73,30 +89,27 @@ export async function replaceEpochsOfNodes(
     const key = `${EPOCH_PREFIX}${partitionId}`;
     return currentVersion >= (decodedEpoch(key, epochs.get(key))?.currentVersion ?? 0);
   };
-  await pollUntil(clock, { forMs: REREAD_MS, everyMs: TRY_AGAIN_MS }, async () => {
+  await pollUntil(clock, { ...RETRYING, forMs: REREAD_MS }, async () => {
     const areKnown = (await cluster.partitions())?.every(isKnown);
     if (!areKnown) await rereadEpochs(cluster);
     return areKnown;
   });
 }
 
-function isEmpty({ registers }: RegistersPlan): boolean {
+function isEmpty({ registers }: SetRebuild): boolean {
   return registers.every(({ before }) => before === null);
 }
-
-/** A newly provisioned store has no leader yet, and nodes still forward requests to the old leader. */
-const FILL_MS = 60_000;
-export const TRY_AGAIN_MS = 250;
 
 /**
  * Fills an empty store with the whole set. Otherwise it writes one register at a time, each over exactly the
  * value on which the plan was based. It retries while the store is unreachable or a write's outcome is
  * unknown. Retrying is safe, because each write recognizes its own earlier result.
  */
-export async function fillStore(store: RegisterStore, { plan, values, clock }: Filling): Promise<void> {
+export async function fillStore(store: RegisterStore, { plan, values, clock }: FillInput): Promise<void> {
   const fill = () => (isEmpty(plan) ? store.fill(values) : replaceAll(store, plan, values));
   try {
-    await retry(clock, { forMs: FILL_MS, everyMs: TRY_AGAIN_MS }, fill, mayPassWhileFilling);
+    // A newly provisioned store has no leader yet, and nodes still forward requests to the old leader.
+    await retry(clock, RETRYING, fill, mayPassWhileFilling);
   } catch (cause) {
     if (!isPortError(cause, 'conflict')) throw cause;
     const message = `Another process wrote to the store concurrently: ${cause.message}.`;
@@ -107,7 +120,7 @@ export async function fillStore(store: RegisterStore, { plan, values, clock }: F
 /** Writes each register by compare-and-set over exactly the version that the plan observed. */
 export async function replaceAll(
   store: RegisterStore,
-  plan: Pick<RegistersPlan, 'registers'>,
+  plan: Pick<SetRebuild, 'registers'>,
   values: RegisterSet,
 ): Promise<void> {
   for (const [key, value] of inFillOrder(values)) {
@@ -143,34 +156,11 @@ function decodedEpoch(key: string, value: RegisterValue | undefined): PartitionE
 }
 
 /**
- * Waits until every started node, and at least one node overall, is waiting for a store to be provisioned.
- * After the timeout, one waiting node is enough to continue.
- */
-export async function awaitWaiting(input: RegistersApplyInput, named: RegistersPlan['nodes']): Promise<void> {
-  const started = named.map(({ name }) => locateNode(input.processControl.locations, name));
-  const isWaiting = (nodes: readonly NodeEvidence[], { address }: { readonly address: string }) =>
-    identAt(nodes, address)?.metadataServer === 'AWAITING_PROVISIONING';
-  const isAnyWaiting = (nodes: readonly NodeEvidence[]) => nodes.some((node) => isWaiting(nodes, node));
-  const areAllWaiting = (nodes: readonly NodeEvidence[]) =>
-    isAnyWaiting(nodes) && started.every((node) => isWaiting(nodes, node));
-  if (isAnyWaiting(await pollNodes(input, areAllWaiting))) return;
-  throw new DrError('E_UNREACHABLE', {
-    message:
-      'No node is waiting for a metadata store to be provisioned. ' +
-      'The surviving nodes’ copies of the old store were moved aside, and nothing has been written yet.',
-    hint: 'Start a node with the metadata-server role, then resume the run.',
-  });
-}
-
-/**
  * Waits until every node that answered at planning time has joined, with the wanted version of the chains and
  * the planned version of every other register that it caches. A register that a node cannot read is as good
  * as lost. Returns the nodes that did not join.
  */
-export async function awaitJoined(
-  input: RegistersApplyInput,
-  wanted = chainsVersion(input.plan),
-): Promise<string[]> {
+export async function awaitJoined(input: SavedSet, wanted = chainsVersion(input.plan)): Promise<string[]> {
   const { plan } = input;
   return await awaitNodesJoined(input, liveNodes(plan), (versions) =>
     plan.registers.every(
@@ -179,25 +169,36 @@ export async function awaitJoined(
   );
 }
 
+/** Writes the saved registers, except the one with the key `postponed`. */
+export async function writeSaved(
+  { keep, keptAs, plan, cluster, clock }: SavedSet,
+  postponed: string | undefined,
+): Promise<void> {
+  const saved = new Map([...(await keep.load(keptAs))].filter(([key]) => key !== postponed));
+  const values = isProvisioned(plan) ? await withCurrentAddresses(cluster, plan, saved) : saved;
+  await replaceEpochsOfNodes(cluster, { plan, values, clock });
+  await fillStore(cluster.registers, { plan, values, clock });
+}
+
 /**
- * Returns each log's tail as the cluster itself finds it now. `writable` means that the log is open and that
- * its partition answers a call. A listed leader is not enough: a leader with an outdated epoch is active and
- * writes, but its partition skips its records.
+ * Puts the addresses that the waiting nodes advertise into the nodes configuration of a new built-in store.
+ * The store admits a second member before that node has recorded its address. With an old address, the store
+ * would then lose its majority permanently. The addresses are read now and not at planning time, because a
+ * pod that the rebuild has restarted may have moved again.
  */
-export async function findTails(input: RegistersApplyInput, patienceMs: number): Promise<RestateLogResult[]> {
-  const version = chainsVersion(input.plan);
-  const results = await Promise.all(
-    input.plan.logs.map(async ({ logId, verdict, segments }) => ({
-      ...(await findTail(input, { logId }, patienceMs)),
-      verdict,
-      version,
-      segments: segments.length,
-    })),
-  );
-  const answering = results.flatMap(({ logId, writable }) => (writable ? [Number(logId)] : []));
-  const unheard = await awaitHeard(input, answering);
-  return results.map((result) => {
-    const detail = `the nodes do not know the leader of partition ${result.logId}`;
-    return unheard.includes(Number(result.logId)) ? { ...result, writable: false, detail } : result;
+async function withCurrentAddresses(
+  cluster: Pick<RestateCluster, 'observe'>,
+  plan: Pick<SetRebuild, 'nodes'>,
+  values: RegisterSet,
+): Promise<RegisterSet> {
+  const register = values.get(NODES);
+  const observed = await cluster.observe();
+  const changes = (decodedOrUndefined(register, decodeNodes)?.nodes ?? []).flatMap((node) => {
+    const planned = plan.nodes.filter(({ id }) => id === toServerId(node.id));
+    const [address] = planned.flatMap((one) => newAddress(node, identAt(observed, one.address)) ?? []);
+    return address === undefined ? [] : [[node.id, { address }] as const];
   });
+  if (register === undefined || changes.length === 0) return values;
+  const bytes = patchNodes(register.bytes, register.version, new Map(changes));
+  return new Map([...values, [NODES, { ...register, bytes }]]);
 }

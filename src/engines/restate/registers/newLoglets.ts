@@ -1,13 +1,13 @@
 import { isPortError, PortError } from '../../../core/errors.ts';
 import { logletNamed } from '../../../core/restate/loglets.ts';
-import { CHAINS, type Chains, type Loglet, toServerId } from '../../../core/restate/values.ts';
-import { encodeStoredRecords } from '../../../engines/restate/format/storedRecords.ts';
+import { CHAINS, type Chains, type Loglet, PARTITIONS, toServerId } from '../../../core/restate/values.ts';
 import type { HistoryReader } from '../../../repository/restate/records/historyReader.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { retry } from '../../../system/retry.ts';
-import { loadSaved, type SavedInput } from './replan.ts';
-
-export const RETRYING = { forMs: 60_000, everyMs: 250 };
+import { listFillersAndProbes } from '../format/commands.ts';
+import { encodeStoredRecords } from '../format/storedRecords.ts';
+import { loadSaved, type SavedSet } from './fill.ts';
+import { RETRYING } from './patch.ts';
 
 /** The records of a loglet that a recovery writes before any chain names it. */
 interface NewLoglet<T> {
@@ -24,8 +24,8 @@ interface NewLoglet<T> {
 /**
  * Stores the records on every surviving log-server of the loglet, and seals it. Doing so again is harmless.
  */
-export async function storeAndSeal<T>(
-  { plan, cluster, clock }: SavedInput,
+async function storeAndSeal<T>(
+  { plan, cluster, clock }: SavedSet,
   chains: Chains | undefined,
   { logId, logletId, batches, store }: NewLoglet<T>,
 ): Promise<void> {
@@ -60,7 +60,7 @@ const BATCH = 2_000;
  * it. No chain names the loglet yet. The records keep their LSNs, because the segment begins where the
  * surviving records end.
  */
-export async function storeArchived(input: SavedInput): Promise<void> {
+export async function storeArchived(input: SavedSet): Promise<void> {
   const { plan, backups, cluster } = input;
   const { chains, nodes } = await loadSaved(input);
   if (backups === undefined || nodes === undefined)
@@ -86,6 +86,29 @@ export async function storeArchived(input: SavedInput): Promise<void> {
           firstOffset,
           encoded: encodeStoredRecords(records),
         }),
+    });
+  }
+}
+
+/**
+ * Stores the fillers and probes on every surviving log-server, and seals their loglets. Storing them again is
+ * harmless.
+ */
+export async function storeFillers(input: SavedSet): Promise<void> {
+  const { plan, cluster } = input;
+  const { chains, table } = await loadSaved(input);
+  const partitions = table?.partitions ?? [];
+  const round = BigInt(plan.stated.plannedAt ?? 0) * 1_000n;
+  for (const { logId, fillers } of plan.logs) {
+    if (fillers === undefined) continue;
+    const sender = partitions.find((partition) => partition.logId === Number(logId));
+    if (sender === undefined) throw new Error(`the run's ${PARTITIONS} has no log ${logId}`);
+    await storeAndSeal(input, chains, {
+      logId,
+      logletId: fillers.logletId,
+      batches: () => listFillersAndProbes(round, sender, partitions, fillers.count),
+      store: (address, loglet, batch) =>
+        cluster.records.store(address, loglet, { ...batch, createdAt: Number(round) }),
     });
   }
 }

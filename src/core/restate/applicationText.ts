@@ -1,7 +1,8 @@
-import { grouped } from '../../../core/compare.ts';
-import type { NamedInvocation } from '../../../core/restate/records.ts';
-import { inflect, listOf, momentText, plural } from '../../../core/text.ts';
-import type { ApplicationResult, MessageCheck, RestateLogPlan } from './schema.ts';
+import { grouped } from '../compare.ts';
+import { inflect, listOf, momentText, plural } from '../text.ts';
+import type { ApplicationResult, MessageCheck } from './application.ts';
+import type { RestateLogPlan } from './rebuildPlan.ts';
+import type { NamedInvocation } from './records.ts';
 
 /**
  * Describes a loss and a recovery in the terms of the application. The screen gets a summary; `--json` has

@@ -1,0 +1,182 @@
+import { describeApplication, describeLoss } from '../../../core/restate/applicationText.ts';
+import type { StoreKind } from '../../../core/restate/evidence.ts';
+import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuildPlan.ts';
+import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import { anyOfText, intervals, listOf, names } from '../../../core/text.ts';
+import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
+import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
+import { pictureText } from '../../../plans/picture/text.ts';
+import { byLogs, endingText, MOST_IN_FULL, notJoined, titleOf, versionsText } from '../../../plans/text.ts';
+import type { RegistersPlan } from './schema.ts';
+import type { RegistersOutcome } from './settle.ts';
+
+/** Formats a plan to rebuild Restate's set of registers, for the operator to review. */
+export function registersText(plan: RegistersPlan, isVerbose: boolean): string {
+  const isInFull = isVerbose || plan.logs.length <= MOST_IN_FULL;
+  return [
+    titleOf(plan, `${verdictText(plan)}, ${storeText(plan)}`),
+    ...etcdText(plan),
+    ...nodesText(plan),
+    ...(isInFull
+      ? [...plan.registers.map(registerText), ...plan.logs.flatMap((log) => logText(log))]
+      : [...epochsTogether(plan.registers), ...plainTogether(plan.logs)]),
+    ...plan.unknowns.flatMap(({ what, consequence, supply }) => [
+      '',
+      `NOT KNOWN: ${what}. ${consequence}`,
+      `  Possible sources: ${supply}.`,
+    ]),
+    '',
+    ...endingText(plan),
+  ].join('\n');
+}
+
+/** The logs can be proven while services are missing, so the text reports the two separately. */
+export function verdictText({ verdict, unknowns }: RegistersPlan): string {
+  const word = verdict.toUpperCase();
+  return unknowns.some(({ mayBeMissing }) => mayBeMissing) ? `logs ${word}, SERVICES MAY BE MISSING` : word;
+}
+
+const STORES: Readonly<Record<StoreKind, string>> = {
+  builtin: 'the built-in metadata store',
+  etcd: 'the etcd',
+  'object-store': 'the object store',
+};
+
+function storeText({ store }: RegistersPlan): string {
+  const words = { serves: 'serves', empty: 'is empty', lost: 'is LOST' } as const;
+  return `${STORES[store.kind]} ${words[store.state]}`;
+}
+
+/** Describes the members and survivors of an etcd that is being replaced. */
+function etcdText({ newEtcd }: RegistersPlan): string[] {
+  if (newEtcd === undefined) return [];
+  const members = newEtcd.members.map(
+    ({ name, clientUrl, state, detail }) =>
+      `  ${name} at ${clientUrl}: ${state}${detail ? ` (${detail})` : ''}`,
+  );
+  const survivors = newEtcd.survivors.map(({ name, chosen, registers, engine, problems }) => {
+    const held = engine === undefined ? problems.join(' ') : versionsText(registers);
+    return `  ${chosen ? 'restored from' : 'survived on'} ${name}: ${held}`;
+  });
+  return [...members, ...survivors];
+}
+
+function nodesText({ nodes }: RegistersPlan): string[] {
+  return nodes.map(({ id, name, address, state, setAside }) => {
+    const aside = setAside ? ', its copy of the lost store will be moved aside' : '';
+    return `  ${id ?? 'N?'}  ${name} at ${address}: ${state === 'silent' ? 'UNREACHABLE' : state}${aside}`;
+  });
+}
+
+/**
+ * Groups the epoch registers into shared lines. Each partition has one, and most are raised to the same
+ * version.
+ */
+function epochsTogether(registers: RegistersPlan['registers']): string[] {
+  const isEpoch = ({ key }: { readonly key: string }) => key.startsWith(EPOCH_PREFIX);
+  const epochs = registers.filter(isEpoch).map((register) => ({
+    logId: register.key.slice(EPOCH_PREFIX.length),
+    text: `leader epoch, ${versionText(register)}`,
+  }));
+  return [...registers.filter((one) => !isEpoch(one)).map(registerText), ...byLogs(epochs, '  ')];
+}
+
+/**
+ * Logs that need no consent share a line with similar logs. `--verbose` shows the segments and positions of
+ * each.
+ */
+function plainTogether(logs: readonly RestateLogPlan[]): string[] {
+  const isPlain = ({ verdict, loss }: RestateLogPlan) => verdict === 'proven' && loss.lost.length === 0;
+  const plain = logs.filter(isPlain).map(({ logId, verdict, lastSegment, completed, loss }) => ({
+    logId,
+    text: listOf(
+      `${verdict.toUpperCase()}; the last segment is ${lastSegment}`,
+      completed > 0 && 'segments that are missing from every register were found on the log-servers',
+      loss.possiblyLost.length > 0 &&
+        'records stored at the end are kept, although they may never have been acknowledged',
+    ).join('; '),
+  }));
+  return [
+    ...(plain.length === 0 ? [] : ['', ...byLogs(plain)]),
+    ...logs.filter((log) => !isPlain(log)).flatMap((log) => logText(log, [])),
+  ];
+}
+
+function registerText(register: PlannedRegister): string {
+  return `  ${register.key}: ${versionText(register)}`;
+}
+
+function versionText({ version, from, action, before }: RegistersPlan['registers'][number]): string {
+  const was = before === null ? 'currently absent' : `currently version ${before}`;
+  return action === 'keep' ? `version ${version} is correct` : `version ${version} from ${from} (${was})`;
+}
+
+/** If there are many logs, the caller passes no `segments` to keep the output short. */
+function logText(log: RestateLogPlan, segments = log.segments): string[] {
+  const completed = log.completed > 0 ? `, ${log.completed} of them found on the log-servers` : '';
+  return listOf(
+    '',
+    `Log ${log.logId}: ${log.verdict.toUpperCase()}, ${log.segments.length} segments${completed}; ` +
+      `the last one is ${log.lastSegment}`,
+    ...pictureText(logPicture(log)),
+    ...segments.map(segmentText),
+    ...log.dropped.map(({ logletId, because }) => `  ${logletId} is left out: ${because}`),
+    log.loss.lost.length > 0 && `  LOST: ${intervals(log.loss.lost)}`,
+    ...describeLoss(log),
+    log.loss.possiblyLost.length > 0 &&
+      `  Stored at the end, perhaps never acknowledged, kept: ${intervals(log.loss.possiblyLost)}`,
+    log.wouldSettle.length > 0 && `  To resolve this, bring back any of these: ${anyOfText(log.wouldSettle)}`,
+  );
+}
+
+/**
+ * The plan does not record the tail of an open segment, so a chain of only that segment has no scale to draw.
+ */
+function logPicture({ segments, lastSegment, loss }: RestateLogPlan): Picture | undefined {
+  const loglets = segments.filter(({ kind }) => kind === 'replicated');
+  if (loglets[0]?.end === undefined) return undefined;
+  return chainPicture({
+    segments: loglets.map((segment) => ({ ...segment, holders: segment.responders })),
+    trimPoint: 0n,
+    tail: loglets.at(-1)?.end,
+    isWritable: lastSegment === 'active',
+    lost: loss.lost,
+    possiblyLost: [],
+  });
+}
+
+function segmentText(segment: RestateLogPlan['segments'][number]): string {
+  const { index, start, end, kind, logletId, nodeset, replication, sealedOn, responders, evidence } = segment;
+  const range = `${start} to ${end ?? '…'}`;
+  if (kind !== 'replicated') return `  ${index}  ${range}  ${kind}`;
+  const sealed = sealedOn.length > 0 ? `, sealed on ${names(sealedOn)}` : '';
+  return (
+    `  ${index}  ${range}  ${logletId} on ${names(nodeset)} ${replication ?? ''}; answering: ` +
+    `${names(responders)}${sealed}; ${evidence.join('; ')}`
+  );
+}
+
+export function writtenText(plan: RegistersPlan, applied: Omit<RegistersOutcome, 'plan'>): string {
+  const written = plan.registers.filter(({ action }) => action === 'write').length;
+  return [
+    `${plan.cluster.name} has its registers again: ${written} written, ` +
+      `${plan.registers.length - written} already correct.`,
+    ...byLogs(
+      applied.results.map(({ logId, writable, tail, ...why }) => {
+        const taking =
+          applied.results.length > MOST_IN_FULL ? 'accepts records' : `accepts records, its tail is ${tail}`;
+        return { logId, text: writable ? taking : describeUnconfirmed(why, 'ACCEPTS NO RECORDS yet') };
+      }),
+    ),
+    ...plan.unknowns.flatMap(({ what, consequence, mayBeMissing }) =>
+      mayBeMissing ? [`MAY BE MISSING: ${what}. ${consequence}`] : [],
+    ),
+    ...plan.logs.flatMap((log) =>
+      log.loss.application
+        ? [`Log ${log.logId}: LOST ${intervals(log.loss.lost)}`, ...describeLoss(log)]
+        : [],
+    ),
+    ...describeApplication(applied),
+    ...notJoined(applied.missing),
+  ].join('\n');
+}
