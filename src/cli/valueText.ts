@@ -1,4 +1,8 @@
 import { isUtf8 } from 'node:buffer';
+import type { z } from 'zod';
+import type { objectValuesSchema } from '../core/restate/objectSchemas.ts';
+import type { ObjectDifference, ObjectId } from '../core/restate/objectState.ts';
+import { diffValues } from '../core/restate/objectState.ts';
 import type { Output } from './app.ts';
 
 /**
@@ -80,4 +84,34 @@ export function formatCsvLine(cells: readonly (string | number | bigint | boolea
     return `"${FORMULA.test(cell) ? "'" : ''}${cell.replaceAll('"', '""')}"`;
   });
   return `${fields.join(',')}\r\n`;
+}
+
+/** The name of an object in a table. Unlike its label, it keeps letters of any script readable. */
+export function formatObject({ key, scope }: ObjectId): string {
+  return `${escapeText(key) || '""'}${scope === undefined ? '' : ` (scope ${escapeText(scope)})`}`;
+}
+
+/** A table with one row for each value that differs. */
+export function formatDifferences(
+  differences: readonly ObjectDifference[],
+  titles: readonly [from: string, to: string],
+  out: Output,
+): string {
+  const rows = differences.flatMap(({ id, from, to }) =>
+    diffValues(from, to).map((one) => [
+      formatObject(id),
+      escapeText(one.name),
+      ...formatValues([one.from, one.to], out),
+    ]),
+  );
+  return formatLongTable(out, ['KEY', 'VALUE', ...titles], rows);
+}
+
+export function encodeDifference({ id, from, to }: ObjectDifference): z.infer<typeof objectValuesSchema> {
+  const values = diffValues(from, to).map((one) => ({
+    name: one.name,
+    from: one.from === undefined ? null : encodeValue(one.from),
+    to: one.to === undefined ? null : encodeValue(one.to),
+  }));
+  return { ...id, values };
 }

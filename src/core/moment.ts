@@ -1,3 +1,4 @@
+import { usageError } from './errors.ts';
 import { parseDuration, SECOND_MS } from './quantities.ts';
 
 /**
@@ -37,4 +38,24 @@ function parseDated(text: string): Moment | undefined {
 /** No time is earlier than 1970. */
 export function resolveMoment(moment: Moment, now: number): number {
   return 'at' in moment ? moment.at : Math.max(0, now - moment.agoMs);
+}
+
+/**
+ * Returns `undefined` if the text names a restore point. No name or id of a point looks like a time. A
+ * relative time must have been made absolute before.
+ */
+export function parseTime(text: string): number | undefined {
+  const moment = parseMoment(text);
+  if (moment !== undefined && 'at' in moment) return moment.at;
+  if (!looksLikeTime(text)) return undefined;
+  throw usageError(`--to takes ${MOMENT_FORMS}, not ${JSON.stringify(text)}.`);
+}
+
+/** Formats a moment so that `--to` accepts it and restores exactly that moment. */
+export function formatTime(at: number): string {
+  return new Date(at).toISOString();
+}
+
+export function looksLikeTime(text: string): boolean {
+  return /^\d{4}-|^\d\d?:|\s/.test(text);
 }

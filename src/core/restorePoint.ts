@@ -3,6 +3,7 @@ import { type Chain, lastSegment, type Segment } from './chain.ts';
 import { sameGeneration } from './generation.ts';
 import { type LogId, type LogletId, logletId, type Position, type ServerId } from './ids.ts';
 import { isSealQuorum, quorumSystem } from './quorum.ts';
+import { listOf } from './text.ts';
 
 /** One log at a barrier. */
 export interface PausedLog {
@@ -97,4 +98,44 @@ function prefixOf(pointId: string, logId: LogId): string {
   const bytes = Buffer.from(sha256(`${pointId}/${logId}`), 'hex');
   const owner = [...bytes.subarray(0, OWNER_LENGTH)].map((byte) => ALPHABET[byte % 32]).join('');
   return pointId.slice(0, TIME_LENGTH) + owner;
+}
+
+interface PointEvidence {
+  readonly cluster: { readonly clusterId: string };
+  readonly point: {
+    readonly id: string;
+    readonly cluster: { readonly id: string };
+    readonly logs: readonly { readonly logId: LogId }[];
+  };
+  readonly logs: readonly { readonly problems: readonly string[] }[];
+  readonly registers: ReadonlyMap<LogId, Chain>;
+  readonly strangers: readonly { readonly serverId: ServerId; readonly logId: LogId }[];
+  readonly servers: readonly ServerId[];
+  readonly complaints: string;
+}
+
+/** The reasons why a point cannot be restored into a cluster. Pure. */
+export function findPointObstacles(observed: PointEvidence): string[] {
+  const { cluster, point, logs, registers, strangers, servers, complaints } = observed;
+  if (cluster.clusterId === point.cluster.id)
+    return [
+      'The configuration describes the cluster from which the restore point was taken. ' +
+        'A restored cluster needs a new id, ' +
+        'so that returning servers and clients of the lost cluster cannot mix with it.',
+    ];
+  const taken = point.logs.filter(({ logId }) => {
+    const first = registers.get(logId)?.segments[0];
+    return first !== undefined && !isRestoredFrom(point.id, logId, first.logletId);
+  });
+  const holders = new Set(
+    strangers.filter(({ logId }) => !registers.has(logId)).map(({ serverId }) => serverId),
+  );
+  return listOf(
+    taken.length > 0 &&
+      `The cluster already has logs with the same names: ${taken.map(({ logId }) => logId).join(', ')}.`,
+    holders.size > 0 &&
+      `${[...holders].join(', ')} hold loglets of these logs that are not in the MetaStore.`,
+    servers.length === 0 && `No server can store the logs${complaints && `: ${complaints}`}.`,
+    ...logs.flatMap(({ problems }) => problems),
+  );
 }

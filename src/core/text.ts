@@ -107,3 +107,11 @@ export function intervals(all: readonly Interval[]): string {
 export function ranges(all: readonly Interval[]): string {
   return all.map(interval).join(', ');
 }
+
+/** The limit on lines of one kind. More would bury the important ones. */
+const MOST_LINES = 10;
+
+export function truncateLines(lines: readonly string[], most = MOST_LINES): readonly string[] {
+  if (lines.length <= most) return lines;
+  return [...lines.slice(0, most), `  … and ${lines.length - most} more (--json lists all)`];
+}

@@ -5,7 +5,7 @@ import { type Durability, describeDurability, type NodesetMember } from '../core
 import { capital, logsText } from '../core/logNames.ts';
 import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
 import { replicaGroups } from '../core/stripes.ts';
-import { anyOfText, listOf, momentText, names } from '../core/text.ts';
+import { anyOfText, listOf, momentText, names, truncateLines } from '../core/text.ts';
 import { decodeLogStep, describeBriefly } from './logSteps.ts';
 import type { Decision, PlanAction } from './plan.ts';
 
@@ -43,14 +43,6 @@ export function unsignedAssumption({ isSigned }: { readonly isSigned: boolean })
       'Only authorized writers have written to the repository. ' +
         'It is unsigned, so this cannot be checked; `vlog-dr keys create` enables signing.',
   );
-}
-
-/** The limit on lines of one kind. More would bury the important ones. */
-const MOST_LINES = 10;
-
-export function truncateLines(lines: readonly string[], most = MOST_LINES): readonly string[] {
-  if (lines.length <= most) return lines;
-  return [...lines.slice(0, most), `  … and ${lines.length - most} more (--json lists all)`];
 }
 
 interface PlanEnding {

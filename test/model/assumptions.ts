@@ -1,4 +1,5 @@
-import { draftRestoreCluster, type Selection } from '../../src/verbs/restore/restate/repository/plan.ts';
+import { type Selection } from '../../src/core/restate/selection.ts';
+import { draftRestoreCluster } from '../../src/verbs/restore/restate/repository/plan.ts';
 
 /** The statements of a plan that excuse a result. Each is looked up in the text that the operator reads. */
 

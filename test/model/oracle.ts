@@ -1,14 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { DrError, ignorePortError } from '../../src/core/errors.ts';
+import type { Selection } from '../../src/core/restate/selection.ts';
 import { RULES, SCHEMA } from '../../src/core/restate/values.ts';
 import { requireBackups } from '../../src/engines/backups.ts';
 import { decodeValue, formatJson } from '../../src/engines/restate/format/flexbuffers.ts';
-import { readRecords } from '../../src/engines/restate/moments/source.ts';
+import { selectTime } from '../../src/engines/restate/moments/select.ts';
+import { openSource, readRecords } from '../../src/engines/restate/moments/source.ts';
 import type { Base } from '../../src/repository/restate/bases/format.ts';
 import { RecordArchive } from '../../src/repository/restate/records/recordArchive.ts';
-import { openSource } from '../../src/verbs/restore/restate/repository/load.ts';
-import type { Selection } from '../../src/verbs/restore/restate/repository/plan.ts';
-import { selectTime } from '../../src/verbs/restore/restate/repository/select.ts';
 import { readAll } from '../support/restateRecords.ts';
 import { assumesBaseInForce, assumesNoRollback } from './assumptions.ts';
 import { encodeRulesRegister, encodeSchemaRegister } from './formats.ts';

@@ -2,6 +2,7 @@ import { type Span, within, without } from '../archive.ts';
 import { largest } from '../compare.ts';
 import type { Interval } from '../ids.ts';
 import type { RegisterSet } from '../registerSet.ts';
+import { listOf } from '../text.ts';
 import { fMajority, makeLogletId, membersOf, showsExistence, splitLogletId } from './loglets.ts';
 import { rebuildEpochs, rebuildTable } from './rebuildPartitions.ts';
 import { rebuildNodes } from './rebuildSet.ts';
@@ -13,6 +14,7 @@ import {
   type SetEvidence,
   type StoredLoglet,
 } from './setEvidence.ts';
+import type { FoundSet } from './sets.ts';
 import { newestCopy } from './sets.ts';
 import {
   CHAINS,
@@ -247,5 +249,27 @@ export function changedSince(before: RegisterSet, versions: ReadonlyMap<string, 
   return [...new Set([...before.keys(), ...versions.keys()])].filter(
     (key) =>
       key !== CHAINS && !key.startsWith(EPOCH_PREFIX) && before.get(key)?.version !== versions.get(key),
+  );
+}
+
+/**
+ * Reports logs with trimmed records that no remaining snapshot covers. Trimmed records survive only in
+ * snapshots.
+ */
+export function findTrimmedLogs(
+  { chains }: FoundSet,
+  logs: readonly { readonly logId: string; readonly from: bigint }[],
+): string[] {
+  const trimmed = [...(chains?.logs ?? [])].flatMap(([logId, segments]) => {
+    const begins = segments[0]?.base ?? 1n;
+    const from = logs.find((log) => Number(log.logId) === logId)?.from ?? 1n;
+    return begins > from ? [`log ${logId} begins at ${begins}`] : [];
+  });
+  return listOf(
+    trimmed.length > 0 &&
+      `Logs were already trimmed when the restore point was created (${trimmed.join(', ')}), ` +
+        'and Restate no longer retains the partition snapshots from that time. Choose a later point. ' +
+        'To keep points restorable, set `worker.snapshots.num-retained` in Restate’s configuration ' +
+        'to the number of snapshots that it takes during the lifetime of a point.',
   );
 }

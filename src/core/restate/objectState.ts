@@ -88,3 +88,10 @@ export function diffObjects(from: ServiceState, to: ServiceState): ObjectDiffere
 export function findState(objects: ServiceState, label: string): ObjectState {
   return objects.get(label)?.state ?? NO_STATE;
 }
+
+const MOST_LISTED = 10;
+
+export function listObjects(objects: readonly ObjectId[]): string {
+  const listed = objects.slice(0, MOST_LISTED).map(labelObject).join(', ');
+  return objects.length > MOST_LISTED ? `${listed}, and ${objects.length - MOST_LISTED} more` : listed;
+}

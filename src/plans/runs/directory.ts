@@ -2,6 +2,7 @@ import { open, readdir, readFile } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../../config/config.ts';
+import { replaceFingerprint } from '../../config/fingerprint.ts';
 import { DrError } from '../../core/errors.ts';
 import { makeDirectory, syncDirectory } from '../../system/durableFile.ts';
 import { createFile, diskError, errorCode, orDiskError, replaceFile } from '../../system/files.ts';
@@ -234,4 +235,13 @@ async function openJournalFile(path: string) {
     truncate: (bytes: number) => file.truncate(bytes).then(() => file.datasync()),
     close: () => last.catch(() => undefined).then(() => file.close()),
   };
+}
+
+/** Gives the runs and the configuration file to the cluster that replaces another. Returns whether the file names it. */
+export async function adoptFingerprint(
+  config: { readonly file: string; readonly stateDir: string },
+  { from, to }: { readonly from: string; readonly to: string },
+): Promise<boolean> {
+  await handOverRuns(config.stateDir, { from, to });
+  return await replaceFingerprint(config.file, BigInt(from), BigInt(to));
 }

@@ -5,6 +5,7 @@ import { sumBy } from '../../core/compare.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DAY_MS } from '../../core/quantities.ts';
+import { truncateLines } from '../../core/text.ts';
 import type { BackupsPruneResult } from '../../engines/backupReports.ts';
 import { backupDeps, dataDeps, requireBackups } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
@@ -13,7 +14,6 @@ import { applyPrune, describePrune, findNewestBackup, planPruneBackups } from '.
 import { findBranches, findCurrentBranch } from '../../engines/restate/backup/branches.ts';
 import type { PruneOptions } from '../../engines/retention.ts';
 import { choosePruneRetention } from '../../engines/retention.ts';
-import { truncateLines } from '../../plans/text.ts';
 import type { ArchivePrune } from '../../repository/restate/records/prune.ts';
 import {
   applyBranchesPrune,

@@ -1,22 +1,22 @@
 import { z } from 'zod';
-import type { Cli, Files, Servers } from '../../cli/app.ts';
 import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { FIRST_GENERATION } from '../../core/generation.ts';
 import { clusterId } from '../../core/ids.ts';
+import { findPointObstacles } from '../../core/restorePoint.ts';
 import { durationText } from '../../core/text.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observePoint } from '../../engines/native/observePoint.ts';
+import { refillLogs } from '../../engines/native/restore/refillLog.ts';
 import { verify } from '../../engines/native/verify.ts';
 import { openPoints, requireNative } from '../../engines/restorePoints.ts';
-import { memoryJournal } from '../../plans/runs/journal.ts';
 import { pointTitle } from '../../plans/text.ts';
 import { type NativePoint, pointNameSchema } from '../../repository/restorePoint.ts';
 import type { RestorePoints } from '../../repository/restorePoints.ts';
-import { applyRestorePoint, planRestorePoint } from '../restore/index.ts';
+import type { App } from '../app.ts';
 import { runCheck, type TestOutcome } from './testRecord.ts';
 
 /**
@@ -38,7 +38,7 @@ type PointTested = z.infer<typeof pointTestedSchema>;
 
 /** `backups test-restore --point`. The check command gets a configuration of the temporary cluster. */
 export async function testPoint(
-  app: Cli & Servers & Files,
+  app: App,
   connection: Connection,
   wanted: string,
   check: string | undefined,
@@ -61,7 +61,7 @@ export async function testPoint(
 }
 
 /** The file is in the directory of the temporary MetaStore, and is deleted with it. */
-async function writeConfig(app: Files, cluster: Cluster, url: string): Promise<string> {
+async function writeConfig(app: App, cluster: Cluster, url: string): Promise<string> {
   const [dir = ''] = cluster.metaStore.description.endpoints;
   const config = {
     cluster: { name: cluster.name, id: cluster.clusterId },
@@ -82,13 +82,12 @@ export async function testRestorePoint(
   point: NativePoint,
   into: Cluster,
 ): Promise<PointTested> {
-  const { clock, random } = into;
+  const { clock } = into;
   const startedAt = clock.now();
-  const plan = planRestorePoint(await observePoint(into, repository, point));
-  const problems = [...plan.problems];
-  if (plan.decision === 'apply') {
-    const { journal } = memoryJournal({ runId: random.ulid(), clock });
-    await applyRestorePoint({ cluster: into, repository, point, plan, journal });
+  const observed = await observePoint(into, repository, point);
+  const problems = findPointObstacles(observed);
+  if (problems.length === 0 && point.logs.length > 0) {
+    await refillLogs({ cluster: into, repository, point }, point.logs, ({ logId }, refill) => refill(logId));
     problems.push(...(await verify(into)).problems.map(({ message }) => message));
   }
   return {
@@ -97,7 +96,7 @@ export async function testRestorePoint(
     point: { id: point.id, at: point.at, ...(point.name !== undefined && { name: point.name }) },
     startedAt,
     durationMs: clock.now() - startedAt,
-    logs: plan.logs.map(({ logId, from, end, bytes }) => ({ logId, from, end, bytes })),
+    logs: observed.logs.map(({ log: { logId, from, end }, bytes }) => ({ logId, from, end, bytes })),
     problems,
   };
 }
@@ -107,7 +106,7 @@ export async function testRestorePoint(
  * ends.
  */
 async function throwAwayCluster(
-  app: Cli & Servers,
+  app: App,
   { config, cluster }: Connection,
 ): Promise<{ readonly cluster: Cluster; readonly url: string }> {
   const id = clusterId(app.random.uuid());

@@ -1,12 +1,12 @@
-import type { Cli, Servers } from '../../cli/app.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { isFailure } from '../../core/errors.ts';
 import { requireBackups } from '../../engines/backups.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
-import { theOnlyCluster } from '../../engines/restate/backup/registerSets.ts';
+import { theOnlyCluster } from '../../engines/restate/moments/lineage.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
+import type { App } from '../app.ts';
 
 /** The outcome that every kind of test restore returns, after it has printed its own result. */
 export interface TestOutcome {
@@ -20,7 +20,7 @@ const MOST_PROBLEMS = 10;
 
 /** Runs the operator's check command on the restored data, and returns the problem if it fails. */
 export async function runCheck(
-  app: Cli & Servers,
+  app: App,
   command: string | undefined,
   env: Readonly<Record<string, string>>,
 ): Promise<string[]> {
@@ -36,7 +36,7 @@ export async function runCheck(
  * does not.
  */
 export async function recordTest(
-  app: Cli,
+  app: App,
   connection: AnyConnection,
   { hasCheck, everyMs }: { readonly hasCheck: boolean; readonly everyMs: number | undefined },
   test: () => Promise<TestOutcome>,

@@ -1,10 +1,14 @@
 import { z } from 'zod';
-import type { Cli, Servers } from '../../cli/app.ts';
 import { positionSchema } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
+import { formatTime } from '../../core/moment.ts';
 import { durationText } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import { formatTime, preparePastNode, RestoreTimer, restoreReadingOnce } from '../restore/index.ts';
+import { storeMeasurement, withWatchMs } from '../../engines/restate/load/measure.ts';
+import { preparePastNode } from '../../engines/restate/load/pastNode.ts';
+import { useMoment } from '../../engines/restate/moments/select.ts';
+import { steadyClock } from '../../system/ports.ts';
+import type { App } from '../app.ts';
 import { runCheck, type TestOutcome } from './testRecord.ts';
 
 /** The result of `backups test-restore` for Restate. */
@@ -26,25 +30,27 @@ type RestateTested = z.infer<typeof restateTestedSchema>;
 
 /** Restores a moment into a temporary node, which never calls the application. */
 export async function testRestate(
-  app: Cli & Servers,
+  app: App,
   connection: RestateConnection,
   wanted: string,
   check?: string,
 ): Promise<TestOutcome> {
   const { clock } = app;
   const startedAt = clock.now();
-  const timer = new RestoreTimer(connection);
+  const steady = steadyClock(connection.clock);
+  const begunAt = steady.now();
   const load = preparePastNode(app, connection);
   const request = { wanted, nearestProven: false };
-  const { selection, watchMs, node } = await restoreReadingOnce(connection, request, async (selected) => ({
+  const { selection, selectedAt, node } = await useMoment(connection, request, async (selected) => ({
     selection: selected.selection,
-    watchMs: timer.remainingWatchMs,
+    selectedAt: steady.now(),
     node: await load(selected.selection),
   }));
   const problems = [...node.problems];
   if (problems.length === 0 && selection.warnings.length === 0) {
     const { fingerprint = BigInt(selection.source.fingerprint) } = connection.config.cluster;
-    await timer.store(fingerprint, selection, { source: 'test', durationMs: timer.elapsedMs + watchMs });
+    const durationMs = withWatchMs(selectedAt - begunAt) + steady.now() - selectedAt;
+    await storeMeasurement(connection, fingerprint, { source: 'test', durationMs, logs: selection.logs });
   }
   const env = { RESTATE_ADMIN_URL: node.adminUrl, RESTORED_AT: formatTime(selection.at) };
   if (problems.length === 0) problems.push(...(await runCheck(app, check, env)));

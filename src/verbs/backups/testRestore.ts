@@ -1,4 +1,4 @@
-import type { Cli, Clusters, Command, Files, Servers } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { backupDeps } from '../../engines/backups.ts';
@@ -6,6 +6,7 @@ import type { Connection } from '../../engines/connection.ts';
 import type { TestRestoreResult } from '../../engines/native/restore/testSnapshots.ts';
 import { testRestore } from '../../engines/native/restore/testSnapshots.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
+import type { App } from '../app.ts';
 import { testPoint } from './testPoint.ts';
 import { recordTest, type TestOutcome } from './testRecord.ts';
 import { testRestate } from './testRestate.ts';
@@ -15,11 +16,7 @@ import { testRestate } from './testRestate.ts';
  * It exits with 0 if they match the live cluster, 3 if they are behind or cannot be checked, and 4 if the
  * live cluster contradicts them. With `--point POINT`, it restores all entries of a restore point instead.
  */
-export const backupsTestRestoreCommand: Command<TestApp, 'backups test-restore'> = async (
-  app,
-  ids,
-  options,
-) => {
+export const backupsTestRestoreCommand: Command<App, 'backups test-restore'> = async (app, ids, options) => {
   const check = options.parsed('check', 'a shell command', (text) => text.trim() || undefined);
   const point = options.text('point');
   const isRecorded = options.flag('record');
@@ -46,9 +43,7 @@ export const backupsTestRestoreCommand: Command<TestApp, 'backups test-restore'>
   return await recordTest(app, connection, schedule, test);
 };
 
-type TestApp = Cli & Clusters & Servers & Files;
-
-async function testSnapshots(app: TestApp, connection: Connection, ids: readonly string[]) {
+async function testSnapshots(app: App, connection: Connection, ids: readonly string[]) {
   const deps = { ...backupDeps(connection), logServers: connection.cluster.logServers };
   const into = await app.openThrowAwayMetaStore(connection.config);
   const result = await testRestore({ deps, into, clock: app.clock }, ids);
@@ -70,7 +65,7 @@ const EXITS: Readonly<Record<TestRestoreResult['verdict'], ExitCode>> = {
   mismatch: EXIT.refused,
 };
 
-function toText(app: Cli & Clusters & Servers, { logs, durationMs, repository }: TestRestoreResult): string {
+function toText(app: App, { logs, durationMs, repository }: TestRestoreResult): string {
   if (logs.length === 0)
     return `${repository} holds no snapshot of this cluster: there is nothing to restore.`;
   const rows = logs.map((log) => [

@@ -1,12 +1,11 @@
-import { type ClusterId } from '../../core/ids.ts';
+import type { ClusterId } from '../../core/ids.ts';
 import { DAY_MS } from '../../core/quantities.ts';
 import type { ArchiveReport } from '../../core/restate/archiveReport.ts';
 import { describeGaps } from '../../core/restate/archiveReport.ts';
-import { listOf, momentText } from '../../core/text.ts';
+import { listOf, momentText, truncateLines } from '../../core/text.ts';
 import type { SourceReport } from '../../engines/backupReports.ts';
 import type { BranchReport } from '../../engines/restate/backup/branchReport.ts';
 import { describeRetention, formatDuration } from '../../engines/retention.ts';
-import { truncateLines } from '../../plans/text.ts';
 import type { RetentionPolicy, StoredRetention } from '../../repository/retentionPolicy.ts';
 
 /** Prints the current cluster's lines, followed by those of each earlier cluster. */

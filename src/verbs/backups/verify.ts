@@ -5,7 +5,7 @@ import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
-import { listOf } from '../../core/text.ts';
+import { listOf, truncateLines } from '../../core/text.ts';
 import type { BackupsVerifyResult, LogVerdict } from '../../engines/backupReports.ts';
 import { backupDeps, dataDeps } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
@@ -18,7 +18,7 @@ import {
   openBranches,
   verifyBranch,
 } from '../../engines/restate/backup/branches.ts';
-import { byLogs, truncateLines } from '../../plans/text.ts';
+import { byLogs } from '../../plans/text.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { archiveText, branchesText, sourcesText } from './text.ts';
 

@@ -25,22 +25,23 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
   readonly isStandby?: boolean;
 }
 
-export async function observeForEmptying(deps: RestateContext): Promise<EmptyingState> {
-  const backedUp = await readBackedUp(deps);
+export async function observeForEmptying(context: RestateContext): Promise<EmptyingState> {
+  const backedUp = await readBackedUp(context);
   if (backedUp === undefined)
     throw refusal('E_CONFIG', {
       message: 'Nodes are emptied only for a restore, and no cluster to restore is known.',
       hint: 'Set `repository` and `cluster.fingerprint` in the configuration to those of the lost cluster.',
     });
-  const remains = await observeRemains({ ...deps, backedUp, skipsRemoteDirectories: false });
-  const { controlledBy, locations } = deps.processControl;
-  const [observed, settings] = await Promise.all([deps.cluster.observe(), deps.cluster.settings()]);
+  const remains = await observeRemains({ ...context, backedUp, skipsRemoteDirectories: false });
+  const { controlledBy, locations } = context.processControl;
+  const [observed, settings] = await Promise.all([context.cluster.observe(), context.cluster.settings()]);
   const baseDirs = observed.flatMap(({ address }) => {
     const { baseDir } = settings.find(({ nodeId }) => nodeId === identAt(observed, address)?.node?.id) ?? {};
     return baseDir?.startsWith('/') ? [[address, baseDir] as const] : [];
   });
-  const promotion = deps.backups && (await readPromotion(deps.backups.repository, backedUp.fingerprint));
-  const standby = await ignorePortError(() => readState(deps.cluster));
+  const promotion =
+    context.backups && (await readPromotion(context.backups.repository, backedUp.fingerprint));
+  const standby = await ignorePortError(() => readState(context.cluster));
   return {
     isReplaced: promotion !== undefined,
     isStandby: standby !== undefined && !hasReached(standby, 'final'),
@@ -49,7 +50,7 @@ export async function observeForEmptying(deps: RestateContext): Promise<Emptying
     remains,
     controlledBy,
     locations,
-    storeKind: detectStoreKind(deps.cluster.registers),
+    storeKind: detectStoreKind(context.cluster.registers),
     provisionsItself: settings.some(({ provisionsItself }) => provisionsItself),
   };
 }

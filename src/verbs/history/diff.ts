@@ -1,38 +1,32 @@
 import type { Command } from '../../cli/app.ts';
+import { assertServiceExists, selectObjects } from '../../cli/objectOptions.ts';
+import { encodeDifference, formatDifferences } from '../../cli/valueText.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { ignorePortError, usageError } from '../../core/errors.ts';
 import { logsText } from '../../core/logNames.ts';
+import { formatTime } from '../../core/moment.ts';
+import { describeChange } from '../../core/restate/objectSchemas.ts';
 import { diffObjects, labelObject } from '../../core/restate/objectState.ts';
 import { hasCriteria, matchesCriteria } from '../../core/restate/stateRepair.ts';
 import { listOf, plural } from '../../core/text.ts';
 import type { ClusterView } from '../../engines/restate/archive/clusterWatch.ts';
 import { AdminClient } from '../../engines/restate/history/adminClient.ts';
 import { viewCluster } from '../../engines/restate/history/laterRecords.ts';
+import { findChanges, openMoment } from '../../engines/restate/history/pastMoment.ts';
 import { readServiceState } from '../../engines/restate/history/serviceState.ts';
+import { requireRestate } from '../../engines/restate/moments/lineage.ts';
+import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
 import type { App } from '../app.ts';
-import {
-  assertServiceExists,
-  describeChange,
-  encodeDifference,
-  findChanges,
-  formatDifferences,
-  formatTime,
-  openMoment,
-  readObjectOptions,
-  requireRestate,
-  resolveMoment,
-  selectObjects,
-} from '../restore/index.ts';
 
 export const diffCommand: Command<App, 'history diff'> = async (app, _, options) => {
-  const selected = await selectObjects(app, readObjectOptions(options));
+  const selected = await selectObjects(app, options);
   const { service } = selected;
   const criteria = { handlers: options.texts('handler'), deployments: options.texts('deployment') };
   const [fromText, toText] = [options.required('from'), options.text('to')];
   const connection = requireRestate(await app.connectAny(), '`history`');
   const open = (wanted: string) => openMoment(app, connection, { wanted, nearestProven: false });
-  const from = await resolveMoment(connection, '--from', fromText);
-  const to = toText && (await resolveMoment(connection, '--to', toText));
+  const from = await resolveMomentFlag(connection, '--from', fromText);
+  const to = toText && (await resolveMomentFlag(connection, '--to', toText));
   // Two past moments can be compared without the cluster, which then only supplies records that are not
   // archived.
   let view: ClusterView | undefined;

@@ -3,10 +3,13 @@ import { escapeText, formatCsvLine, formatLongTable } from '../../cli/valueText.
 import { toJson } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
+import { formatTime } from '../../core/moment.ts';
 import { plural } from '../../core/text.ts';
+import { type OpenMoment, openMoment } from '../../engines/restate/history/pastMoment.ts';
 import { type QueryResult, runQuery } from '../../engines/restate/history/query.ts';
+import { requireRestate } from '../../engines/restate/moments/lineage.ts';
+import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
 import type { App } from '../app.ts';
-import { formatTime, type OpenMoment, openMoment, requireRestate, resolveMoment } from '../restore/index.ts';
 
 const FORMATS = ['table', 'json', 'csv'] as const;
 
@@ -19,7 +22,7 @@ export const queryCommand: Command<App, 'history query'> = async (app, [sql], op
   const at = options.required('at');
   const open = async (): Promise<OpenMoment> => {
     const connection = requireRestate(await app.connectAny(), '`history`');
-    const wanted = await resolveMoment(connection, '--at', at);
+    const wanted = await resolveMomentFlag(connection, '--at', at);
     return await openMoment(app, connection, { wanted, nearestProven: options.flag('nearestProven') });
   };
   const moment = await orInterrupted(app, open());

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { positionSchema } from '../../core/codec/common.ts';
-import { changeSchema, objectValuesSchema, valueSchema } from '../restore/restate/state/schema.ts';
+import { changeSchema, objectValuesSchema, valueSchema } from '../../core/restate/objectSchemas.ts';
 
 const momentSchema = z.object({
   at: z.number(),

@@ -1,18 +1,20 @@
 import type { Command, Output } from '../../cli/app.ts';
-import { encodeValue, escapeText, formatLongTable, formatValues } from '../../cli/valueText.ts';
+import { encodeValue, escapeText, formatLongTable, formatObject, formatValues } from '../../cli/valueText.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
+import { formatTime } from '../../core/moment.ts';
 import type { History } from '../../core/restate/history.ts';
 import type { Activity } from '../../core/restate/objectHistory.ts';
 import { toObjectId } from '../../core/restate/objectState.ts';
 import { listOf } from '../../core/text.ts';
 import { requireBackups } from '../../engines/backups.ts';
 import { readTimeline, type Timeline, type TimelineEvent } from '../../engines/restate/history/timeline.ts';
+import { findClusterAt, requireRestate } from '../../engines/restate/moments/lineage.ts';
+import { resolveTimeFlag } from '../../engines/restate/moments/relativeTime.ts';
 import { describeDamage } from '../../engines/restate/moments/source.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
 import type { App } from '../app.ts';
-import { findClusterAt, formatObject, formatTime, requireRestate, resolveTime } from '../restore/index.ts';
 
 const DEFAULT_LIMIT = 1_000;
 
@@ -20,8 +22,8 @@ export const showCommand: Command<App, 'history show'> = async (app, [service = 
   const limit = options.count('limit', 1) ?? DEFAULT_LIMIT;
   const connection = requireRestate(await app.connectAny(), '`history`');
   const [fromText, toText = 'latest'] = [options.text('from'), options.text('to')];
-  const from = fromText === undefined ? 0 : await resolveTime(connection, '--from', fromText);
-  const to = await resolveTime(connection, '--to', toText);
+  const from = fromText === undefined ? 0 : await resolveTimeFlag(connection, '--from', fromText);
+  const to = await resolveTimeFlag(connection, '--to', toText);
   if (from === Infinity) throw usageError('--from takes a time or a restore point.');
   if (to < from) throw usageError('--to must not be earlier than --from.');
   const fingerprint = await findClusterAt(connection, to);

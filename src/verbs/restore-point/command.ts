@@ -9,11 +9,13 @@ import type { Connection, RestateConnection } from '../../engines/connection.ts'
 import type { VerifiedPoint } from '../../engines/native/observePoint.ts';
 import { verifyPoint } from '../../engines/native/observePoint.ts';
 import { resumeLogs } from '../../engines/restate/backup/barrier.ts';
+import { verifyRestatePoint } from '../../engines/restate/backup/pointVolumes.ts';
+import { findPoint } from '../../engines/restate/moments/lineage.ts';
+import { verifyPointData } from '../../engines/restate/moments/select.ts';
 import { openPoints, restatePoint } from '../../engines/restorePoints.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 import { pickPoint, unknownPoint } from '../../repository/restorePoints.ts';
 import { retry } from '../../system/retry.ts';
-import { findPoint, verifyPointData, verifyRestatePoint } from '../restore/index.ts';
 import { createPoint } from './create.ts';
 import { pointCreatedText, pointShownText, pointsVerifiedText } from './results.ts';
 

@@ -9,7 +9,9 @@ import { lossSchema } from '../../core/restate/standby.ts';
 import { findPromotionObstacles } from '../../core/restate/standbyHealth.ts';
 import { listOf } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
+import { backUpRestored } from '../../engines/restate/backup/registerSets.ts';
 import { readClusterTime } from '../../engines/restate/client/clusterClock.ts';
+import { takeSnapshots } from '../../engines/restate/load/snapshots.ts';
 import { findTail } from '../../engines/restate/observe/tails.ts';
 import { observeStandby } from '../../engines/restate/standby/observe.ts';
 import {
@@ -23,12 +25,12 @@ import { enterPhase, requireState } from '../../engines/restate/standby/state.ts
 import { stopElections, stopProduction } from '../../engines/restate/standby/stopProduction.ts';
 import { nextByDecision, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
+import { adoptFingerprint } from '../../plans/runs/directory.ts';
 import type { Journal } from '../../plans/runs/journal.ts';
 import { type Procedure, runProcedure, stepResult } from '../../plans/steps.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { writeOrigin } from '../../repository/restate/bases/origins.ts';
 import { readPromotion, writePromotion } from '../../repository/restate/bases/promotions.ts';
-import { backUp, takeSnapshots, updateConfiguration } from '../restore/index.ts';
 import { openStandby, type Standby } from './context.ts';
 import { describeSign, findSwitchoverObstacles } from './plan.ts';
 import { checkProduction, findSignsOfLife } from './production.ts';
@@ -150,17 +152,13 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
         name: 'back up',
         describe: 'Back up the registers of the new cluster.',
         isNeeded: () => isRecorded.value,
-        run: (input) => backUp(input, fingerprint),
+        run: (input) => backUpRestored(input, BigInt(fingerprint)),
       },
       plan.takesSnapshots && {
         name: 'take snapshots',
         describe:
           'Take a snapshot of every partition, because the new leaders may trim as far as production did.',
-        run: (input) =>
-          takeSnapshots(
-            input,
-            plan.logs.map(({ logId }) => ({ id: Number(logId) })),
-          ),
+        run: (input) => takeSnapshots(input, plan.logs),
         onError: (error, { reporter }) =>
           reporter.warn(
             `No new snapshots were taken: ${causeOf(error)} Run \`restatectl snapshots create\`.`,
@@ -172,7 +170,7 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
           'Mark the standby as promoted, and write its fingerprint into the configuration file of vlog-dr.',
         run: async (input: Promoting) => {
           await enterPhase(input, 'promoted');
-          return await updateConfiguration(input, fingerprint);
+          return await adoptFingerprint(input.config, { from: plan.cluster.id, to: fingerprint });
         },
       }),
     ],

@@ -1,8 +1,8 @@
 import { refusal } from '../../core/errors.ts';
 import { requireBackups } from '../../engines/backups.ts';
-import { type AnyConnection, type RestateConnection } from '../../engines/connection.ts';
+import type { AnyConnection, RestateConnection } from '../../engines/connection.ts';
+import { requireRestate } from '../../engines/restate/moments/lineage.ts';
 import type { StandbyContext } from '../../engines/restate/standby/state.ts';
-import { requireRestate } from '../restore/index.ts';
 
 export interface Standby extends StandbyContext, Pick<RestateConnection, 'config'> {
   /**

@@ -9,12 +9,12 @@ import { rereadEpochs } from '../../engines/restate/registers/patch.ts';
 import { raiseEpochs } from '../../engines/restate/standby/epochs.ts';
 import { observeStandby } from '../../engines/restate/standby/observe.ts';
 import { Replicator } from '../../engines/restate/standby/replicator.ts';
+import { beginSeeding, finishSeeding } from '../../engines/restate/standby/seed.ts';
 import { readState, type StoredState } from '../../engines/restate/standby/state.ts';
 import { trimStandby } from '../../engines/restate/standby/trim.ts';
 import { backOffMs } from '../../system/retry.ts';
 import type { Standby } from './context.ts';
 import type { StandbyEvent } from './schema.ts';
-import { beginSeeding, finishSeeding } from './seed.ts';
 
 export interface FollowerStatus {
   /** The time of the last cut whose records are all stored on the standby. */

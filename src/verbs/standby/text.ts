@@ -1,9 +1,10 @@
 import { sumBy } from '../../core/compare.ts';
+import { formatTime } from '../../core/moment.ts';
+import { describeServices } from '../../core/restate/services.ts';
 import type { StandbyLoss } from '../../core/restate/standby.ts';
-import { durationText, listOf, plural } from '../../core/text.ts';
+import { durationText, listOf, plural, truncateLines } from '../../core/text.ts';
 import { describeUnconfirmed } from '../../engines/restate/observe/tails.ts';
-import { endingText, titleOf, truncateLines } from '../../plans/text.ts';
-import { describeServices, formatTime } from '../restore/index.ts';
+import { endingText, titleOf } from '../../plans/text.ts';
 import type { Promoted, PromotePlan, StandbyEvent, StandbyStatus } from './schema.ts';
 
 export function summarizeLoss(loss: StandbyLoss | undefined): string {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { replaceValue, typedIn } from '../../../src/cli/typed.ts';
+import { parseTime } from '../../../src/core/moment.ts';
 import type { NodeEvidence } from '../../../src/core/restate/evidence.ts';
 import { toAbsoluteTime } from '../../../src/engines/restate/moments/relativeTime.ts';
-import { parseTime } from '../../../src/verbs/restore/restate/repository/select.ts';
 
 const AT = Date.UTC(2026, 2, 1, 14, 5);
 const HOUR = 3_600_000;

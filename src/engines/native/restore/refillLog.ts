@@ -12,12 +12,14 @@ import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../log/loglets/kinds.ts';
 import { askStates, type Copy, stopIfFenced } from '../../../log/loglets/stores.ts';
-import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import { retry } from '../../../system/retry.ts';
 import { type Cluster, logContext } from '../cluster.ts';
 
-export interface Refill {
+interface Refill {
   readonly cluster: Cluster;
   /** The entries of the lost cluster. */
   readonly archive: LogArchive;
@@ -36,6 +38,41 @@ function mayPass(error: unknown): boolean {
   return error instanceof DrError ? error.code === 'E_UNREACHABLE' : isPortError(error) && error.isTransient;
 }
 
+/** The number of logs that are restored concurrently. Each holds two objects in memory. */
+const AT_A_TIME = 4;
+
+export type RefillLog = (logId: LogId) => Promise<unknown>;
+
+/** Restores several logs of a point at once. `run` restores the log of one item, for example in a journaled step. */
+export async function refillLogs<Item>(
+  {
+    cluster,
+    repository,
+    point,
+  }: { readonly cluster: Cluster; readonly repository: Repository; readonly point: NativePoint },
+  items: readonly Item[],
+  run: (item: Item, refill: RefillLog) => Promise<unknown>,
+): Promise<void> {
+  const archive = new LogArchive({ repository, clusterId: point.cluster.id });
+  const stage = cluster.reporter.stage(`restoring ${items.length} logs`);
+  let [done, bytes] = [0, 0];
+  const progress = (more: number): void => {
+    bytes += more;
+    stage.update(`${done} done, ${bytes} bytes written`);
+  };
+  const refill: RefillLog = async (logId) => {
+    const log = point.logs.find((one) => one.logId === logId);
+    if (log === undefined) return undefined;
+    const request = { cluster, archive, pointId: point.id, log, progress };
+    return await retry(cluster.clock, RETRYING, () => refillLog(request), mayPass);
+  };
+  await TaskPool.each(items, AT_A_TIME, async (item) => {
+    await run(item, refill);
+    done += 1;
+  });
+  stage.done(`${done} logs, ${bytes} bytes`);
+}
+
 /**
  * Recreates a log in an empty cluster as it was at a restore point (protocol §10):
  *
@@ -46,11 +83,7 @@ function mayPass(error: unknown): boolean {
  *   4. Continue the log in a second loglet. If the run is killed first, the next client that appends does
  *      this.
  */
-export function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
-  return retry(refill.cluster.clock, RETRYING, () => refillOnce(refill), mayPass);
-}
-
-async function refillOnce(refill: Refill): Promise<{ readonly end: Position }> {
+async function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
   const { cluster, log, pointId } = refill;
   const ctx = logContext(cluster, log.logId);
   const there = await cluster.metaStore.get(log.logId);

@@ -16,9 +16,10 @@ import type { BackupsListResult, BackupsVerifyResult } from '../../backupReports
 import { requireBackups } from '../../backups.ts';
 import type { RestateConnection } from '../../connection.ts';
 import { describeArchive, toProblemReport } from '../archive/summary.ts';
+import { theOnlyCluster } from '../moments/lineage.ts';
 import { withUnlistedOrigins } from '../moments/unlisted.ts';
 import type { BranchReport } from './branchReport.ts';
-import { type SetBackupDeps, theOnlyCluster } from './registerSets.ts';
+import type { SetBackupDeps } from './registerSets.ts';
 
 export interface BranchListing {
   readonly fingerprint: bigint;

@@ -1,11 +1,13 @@
 import { z } from 'zod';
-import { attempt, DrError, isPortError, NOTHING_WRITTEN, refusal } from '../../../core/errors.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import { attempt, DrError, isPortError, NOTHING_WRITTEN, reasonOf } from '../../../core/errors.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { listAnswered } from '../../../core/restate/evidence.ts';
 import { CHAINS, NODES } from '../../../core/restate/values.ts';
 import { idOf, type SetBackups, type SetOwner } from '../../../repository/restate/registerSets.ts';
+import type { Runtime } from '../../../system/ports.ts';
 import type { RestateCluster } from '../cluster.ts';
-import type { ExpectedOwner } from '../context.ts';
+import type { ExpectedOwner, RestateContext } from '../context.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 import { mergeNewest, outdatedStore } from '../registers/cached.ts';
 
@@ -40,18 +42,6 @@ export async function saveSet(
     cluster: { name: owner.name, fingerprint: String(owner.fingerprint) },
     ...(because === undefined ? {} : { because }),
   };
-}
-
-export async function theOnlyCluster(backups: SetBackups): Promise<bigint> {
-  const [only, ...others] = await backups.clusters();
-  if (only !== undefined && others.length === 0) return only;
-  throw refusal('E_CONFIG', {
-    message:
-      only === undefined
-        ? 'The repository holds no backup of a Restate cluster.'
-        : `The repository holds backups of several clusters: ${[only, ...others].join(', ')}.`,
-    hint: 'Add `cluster.fingerprint` to the configuration.',
-  });
 }
 
 /** All registers of a cluster, and the cluster that they belong to. */
@@ -133,3 +123,18 @@ export const registersBackupSchema = z.object({
 });
 
 export type RegistersBackup = z.output<typeof registersBackupSchema>;
+
+/**
+ * Backs up the registers of a cluster that was just restored. A recovery account often may only read the
+ * repository, so this returns whether it was written. The cluster works without the backup.
+ */
+export async function backUpRestored(
+  { cluster, name, backups, reporter }: RestateContext & Runtime,
+  fingerprint: bigint | undefined,
+): Promise<boolean> {
+  if (backups === undefined) return false;
+  const { owner, set, source } = await takeSet(cluster, { name, ...omitUndefined({ fingerprint }) });
+  const failure = await attempt(() => backups.write(owner, set, source));
+  if (isPortError(failure)) reporter.warn(`The registers were not backed up: ${reasonOf(failure)}`);
+  return !isPortError(failure);
+}

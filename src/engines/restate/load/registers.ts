@@ -44,7 +44,7 @@ interface Provisioning {
   readonly old: FoundSet;
   readonly plannedAt: number;
   /** See `claimCluster`. */
-  readonly claim?: string;
+  readonly claim: string | undefined;
 }
 
 /**

@@ -1,15 +1,12 @@
 import { sumBy } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
-import type { LogId } from '../../../core/ids.ts';
+import type { LogTail } from '../../../core/restate/rebuildPlan.ts';
+import type { Selection } from '../../../core/restate/selection.ts';
+import { countRecords } from '../../../core/restate/selection.ts';
 import { withProgress } from '../../../system/progress.ts';
 import type { RestateContext } from '../context.ts';
 import type { Progress } from '../moments/source.ts';
-
-interface ReplayedLog {
-  readonly logId: LogId;
-  readonly from: bigint;
-  readonly end: bigint;
-}
+import { findTail, TAIL_MS } from '../observe/tails.ts';
 
 /** Each query takes CPU time from the replay, so queries are frequent only when its end is near. */
 const POLL = { leastMs: 250, mostMs: 2_000 };
@@ -20,11 +17,11 @@ const POLL = { leastMs: 250, mostMs: 2_000 };
  */
 export async function followReplay(
   context: RestateContext & Progress,
-  logs: readonly ReplayedLog[],
+  logs: Selection['logs'],
   stalledMs: number,
 ): Promise<void> {
   const { cluster, clock } = context;
-  const total = sumBy(logs, ({ from, end }) => Number(end - from));
+  const total = countRecords(logs);
   await withProgress(context, { title: 'applying the records', total, unit: 'records' }, async (advance) => {
     let [done, idleMs, sleptMs] = [0, 0, 0];
     while (idleMs <= stalledMs) {
@@ -45,4 +42,22 @@ export async function followReplay(
       await clock.sleep(sleptMs);
     }
   });
+}
+
+/** Allows a node to download 5 MB and to apply 1,000 records per second. */
+export function allowReplayMs(logs: Selection['logs']): number {
+  return TAIL_MS + countRecords(logs) + sumBy(logs, ({ snapshotBytes }) => snapshotBytes / 5_000);
+}
+
+const STALLED_MS = 15_000;
+
+/** Waits until every partition has applied its restored records, and calls it as a client does. */
+export async function awaitPartitions(
+  context: RestateContext & Progress,
+  logs: Selection['logs'],
+): Promise<LogTail[]> {
+  // A partition shows no progress while its node downloads the snapshot, typically at 50 MB/s or more.
+  const downloadMs = sumBy(logs, ({ snapshotBytes }) => snapshotBytes / 50_000);
+  await followReplay(context, logs, STALLED_MS + downloadMs);
+  return await Promise.all(logs.map((log) => findTail(context, log, allowReplayMs(logs))));
 }

@@ -1,5 +1,6 @@
 import { sha256 } from '../../../core/canonical.ts';
-import { DrError, ignorePortError, NoChange } from '../../../core/errors.ts';
+import { ignorePortError } from '../../../core/errors.ts';
+import type { LogId } from '../../../core/ids.ts';
 import { formatSnapshotId } from '../../../core/restate/invocationId.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { listFileParts } from '../../../repository/restate/bases/fileParts.ts';
@@ -7,15 +8,23 @@ import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restat
 import type { SnapshotCache } from '../../../repository/restate/bases/snapshotCache.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
+import { retry } from '../../../system/retry.ts';
+import type { RestateContext } from '../context.ts';
 import { encodeAdopted, type PartitionSnapshot, type SnapshotOwner } from '../format/partitionSnapshots.ts';
-import { countSnapshotBytes, type Damage, type Progress, type Source, toDamage } from '../moments/source.ts';
+import {
+  countSnapshotBytes,
+  type Progress,
+  SnapshotDamage,
+  type Source,
+  toDamage,
+} from '../moments/source.ts';
 
 /**
  * Puts the snapshots of a base into Restate's snapshot destination, from which new nodes start their
  * partitions.
  */
 
-export interface Staging {
+interface Staging {
   readonly source: Source;
   readonly destination: Repository;
   readonly cache?: SnapshotCache | undefined;
@@ -32,20 +41,6 @@ const FILES_AT_A_TIME = 4;
 function nameCopy(runId: string, { logId }: BaseLog, { lsn }: BaseSnapshot): PartitionSnapshot {
   const id = formatSnapshotId(BigInt(`0x${sha256(Buffer.from(`${runId} ${logId}`)).slice(0, 32)}`));
   return { id, lsn, path: `lsn_${String(lsn).padStart(20, '0')}-${id}` };
-}
-
-/** A chunk of a snapshot turned out to be missing or damaged after the restore was planned. */
-export class SnapshotDamage extends DrError {
-  constructor({ key, message }: Damage) {
-    super('E_PLAN_OUT_OF_DATE', {
-      message,
-      effect: new NoChange('The nodes were not changed.'),
-      hint:
-        'Plan again. The new plan uses an older base, ' +
-        'or names the latest moment that can still be restored.',
-      context: { objects: [key] },
-    });
-  }
 }
 
 /**
@@ -123,4 +118,17 @@ export async function publishSnapshots(
     await destination.put(`${logId}/${copy.path}/metadata.json`, metadata);
     await destination.put(latestKey, latest);
   });
+}
+
+const SNAPSHOTS_AT_A_TIME = 4;
+const RETRYING = { forMs: 30_000, everyMs: 250 };
+
+/** Old records can tell a leader that its log may be trimmed beyond the restored snapshot, so new ones follow. */
+export async function takeSnapshots(
+  { cluster, clock }: RestateContext,
+  logs: readonly { readonly logId: LogId }[],
+): Promise<void> {
+  await TaskPool.each(logs, SNAPSHOTS_AT_A_TIME, ({ logId }) =>
+    retry(clock, RETRYING, () => cluster.snapshotPartition(Number(logId))),
+  );
 }

@@ -1,8 +1,10 @@
 import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/history.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
-import type { BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
+import type { Repository } from '../../../repository/repository.ts';
+import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
 import type { Base, BaseLog } from '../../../repository/restate/bases/format.ts';
 import { listRegisters } from '../../../repository/restate/bases/format.ts';
+import { HistoryTail } from '../../../repository/restate/records/historyTail.ts';
 import {
   type BaseTimes,
   findHistoryEnd,
@@ -11,6 +13,8 @@ import {
   mayBeTakenDuring,
   readBaseTimes,
 } from '../../../repository/restate/records/moments.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { continuesBase } from '../../../repository/restate/records/restorable.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { findLastRegistration } from '../format/services.ts';
 import { toMilliseconds } from './scan.ts';
@@ -122,5 +126,23 @@ async function readLast(source: Source, log: BaseLog): Promise<ArchivedRecord | 
   } catch (error) {
     toDamage(error);
     return undefined;
+  }
+}
+
+/** Yields the bases that the newest history of the archive continues, newest first. A standby starts from one. */
+export async function* listContinuedSources(
+  repository: Repository,
+  fingerprint: bigint,
+): AsyncIterable<{ readonly source: Source; readonly tail: HistoryTail }> {
+  const [bases, records] = [new Bases(repository, fingerprint), new RecordArchive(repository, fingerprint)];
+  const number = (await records.listNumbers()).at(-1);
+  if (number === undefined) return;
+  const refs = await bases.list();
+  const [tail, archive] = [await HistoryTail.open(records, number), await records.open(number)];
+  for (const ref of refs.toReversed()) {
+    const item = await bases.read(ref);
+    if (!('base' in item) || !continuesBase(tail.history, item.base)) continue;
+    const source = { bases, archive, base: item.base };
+    if (await isContinued(source, ref.at)) yield { source, tail };
   }
 }

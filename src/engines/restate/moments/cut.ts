@@ -47,25 +47,25 @@ export interface Search {
   readonly isShortened: boolean;
 }
 
-export interface SearchDeps extends Progress {
+export interface CutSearch extends Progress {
   readonly backups: SetBackups;
   /** Set if the caller verifies the snapshots while it copies them, so that they are downloaded only once. */
   readonly skipsSnapshots?: boolean;
 }
 
-function checkBase(source: Source, deps: SearchDeps): Promise<number> {
-  return deps.skipsSnapshots === true ? checkAllButSnapshots(source) : checkChunks(source, deps);
+function checkBase(source: Source, context: CutSearch): Promise<number> {
+  return context.skipsSnapshots === true ? checkAllButSnapshots(source) : checkChunks(source, context);
 }
 
 /** Checks the base of a restore point. Throws `E_BAD_DATA` if an object is missing or damaged. */
 export async function checkPoint(
-  deps: SearchDeps,
+  context: CutSearch,
   fingerprint: bigint,
   point: Pick<BaseRef, 'id' | 'at'>,
 ): Promise<Restorable & { readonly bytes: number }> {
-  const bases = new Bases(deps.backups.repository, fingerprint);
+  const bases = new Bases(context.backups.repository, fingerprint);
   const source = { bases, base: await readBase(bases, bases.refOf(point)) };
-  return { source, cut: cutAtBarrier(source, source.base.at), bytes: await checkBase(source, deps) };
+  return { source, cut: cutAtBarrier(source, source.base.at), bytes: await checkBase(source, context) };
 }
 
 /**
@@ -80,8 +80,12 @@ function cutAtBarrier({ base }: Source, at: number): Cut {
  * Finds the latest moment at or before `wanted` that can be restored. It tries older bases if the newest is
  * damaged.
  */
-export async function findRestorable(deps: SearchDeps, fingerprint: bigint, wanted: number): Promise<Search> {
-  const { repository } = deps.backups;
+export async function findRestorable(
+  context: CutSearch,
+  fingerprint: bigint,
+  wanted: number,
+): Promise<Search> {
+  const { repository } = context.backups;
   const [bases, archive] = [new Bases(repository, fingerprint), new RecordArchive(repository, fingerprint)];
   const { histories, problems } = await archive.summarize();
   const damage = problems.map(describeDamage);
@@ -97,7 +101,7 @@ export async function findRestorable(deps: SearchDeps, fingerprint: bigint, want
     try {
       if ('damage' in candidate) damage.push(candidate.damage);
       else {
-        const next = await tryCandidate({ ...deps, bases, archive, wanted, damage }, candidate);
+        const next = await tryCandidate({ ...context, bases, archive, wanted, damage }, candidate);
         if (next === undefined) continue;
         if (found === undefined || next.cut.at > found.cut.at) found = next;
         if (next.source.archive === undefined && next.cut.at < wanted) continue;
@@ -116,7 +120,7 @@ export async function findRestorable(deps: SearchDeps, fingerprint: bigint, want
   return { found, damage: unique, isShortened };
 }
 
-interface Searching extends SearchDeps {
+interface Searching extends CutSearch {
   readonly bases: Bases;
   readonly archive: RecordArchive;
   readonly wanted: number;

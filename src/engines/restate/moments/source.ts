@@ -1,10 +1,12 @@
 import { largest, sumBy } from '../../../core/compare.ts';
-import { DrError } from '../../../core/errors.ts';
+import { DrError, NoChange } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import type { ArchivedRecord } from '../../../core/restate/history.ts';
+import type { Selection } from '../../../core/restate/selection.ts';
 import type { RecordRef } from '../../../core/restate/services.ts';
+import type { FoundSet } from '../../../core/restate/sets.ts';
 import { RULES, SCHEMA } from '../../../core/restate/values.ts';
-import { type BaseRef, type Bases, listChunks } from '../../../repository/restate/bases/bases.ts';
+import { type BaseRef, Bases, listChunks } from '../../../repository/restate/bases/bases.ts';
 import {
   type Base,
   type BaseLog,
@@ -12,11 +14,13 @@ import {
   listRegisters,
 } from '../../../repository/restate/bases/format.ts';
 import { ArchiveDamage, type HistoryReader } from '../../../repository/restate/records/historyReader.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { decodeRun } from '../../../repository/restate/records/runs.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import { withProgress } from '../../../system/progress.ts';
+import { decodeSet } from '../format/decode.ts';
 import { decodeFacts } from '../format/envelope.ts';
 
 /** The data from which a cluster is restored: a base, and the history of the archive that continues it. */
@@ -149,11 +153,7 @@ export async function readRegistersAt(source: Source, records: readonly RecordRe
 }
 
 /** For a plan of an earlier release, which names a backup of the registers instead of records. */
-export async function readRegistersFromBackup(
-  backups: SetBackups,
-  base: Base,
-  key: string,
-): Promise<RegisterSet> {
+async function readRegistersFromBackup(backups: SetBackups, base: Base, key: string): Promise<RegisterSet> {
   const registers = new Map(listRegisters(base));
   const ref = (await backups.list(BigInt(base.cluster.fingerprint))).find((one) => one.key === key);
   const item = ref === undefined ? { problem: 'It is missing.' } : await backups.read(ref);
@@ -179,4 +179,40 @@ export async function* readCopiedRecords(
     const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
     yield decodeRun({ from, to, bytes });
   }
+}
+
+/** A chunk of a snapshot turned out to be missing or damaged after the restore was planned. */
+export class SnapshotDamage extends DrError {
+  constructor({ key, message }: Damage) {
+    super('E_PLAN_OUT_OF_DATE', {
+      message,
+      effect: new NoChange('The nodes were not changed.'),
+      hint:
+        'Plan again. The new plan uses an older base, ' +
+        'or names the latest moment that can still be restored.',
+      context: { objects: [key] },
+    });
+  }
+}
+
+export function decodeBaseRegisters(base: Base, registers = listRegisters(base)): FoundSet {
+  return decodeSet('backup', `base ${base.id}`, registers).set;
+}
+
+/** Opens the data that a plan names. `old` has the registers of the restored moment. */
+export async function openSource(
+  backups: SetBackups,
+  named: Selection['source'],
+): Promise<{ readonly source: Source; readonly old: FoundSet }> {
+  const fingerprint = BigInt(named.fingerprint);
+  const bases = new Bases(backups.repository, fingerprint);
+  const base = await readBase(bases, bases.refOf(named.base));
+  const records = new RecordArchive(backups.repository, fingerprint);
+  const archive = named.history === undefined ? undefined : await records.open(named.history);
+  const source = { bases, base, archive };
+  const registers =
+    named.registers === undefined
+      ? await readRegistersAt(source, named.registerRecords ?? [])
+      : await readRegistersFromBackup(backups, base, named.registers);
+  return { source, old: decodeBaseRegisters(base, registers) };
 }

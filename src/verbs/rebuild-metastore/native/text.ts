@@ -18,6 +18,7 @@ import {
   listOf,
   names,
   plural,
+  truncateLines,
 } from '../../../core/text.ts';
 import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
 import { pictureText } from '../../../plans/picture/text.ts';
@@ -28,7 +29,6 @@ import {
   holdingText,
   MOST_IN_FULL,
   nodesetText,
-  truncateLines,
 } from '../../../plans/text.ts';
 import type { RebuildPlan } from './schema.ts';
 

@@ -6,7 +6,7 @@ import { isPortError, messageOf } from '../../../core/errors.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
 import type { CopyRepair, LogRepair, RepairCounts, SegmentRepair } from '../../../core/repair.ts';
 import { listDeliveries, repairStepSchema } from '../../../core/repair.ts';
-import { inflect, listOf, names, plural } from '../../../core/text.ts';
+import { inflect, listOf, names, plural, truncateLines } from '../../../core/text.ts';
 import { observeCluster } from '../../../engines/native/clusterState.ts';
 import type { LogRepairInput } from '../../../engines/native/repairCopies.ts';
 import {
@@ -29,7 +29,7 @@ import {
   type StepResult,
   stepResult,
 } from '../../../plans/steps.ts';
-import { endingText, titleOf, truncateLines } from '../../../plans/text.ts';
+import { endingText, titleOf } from '../../../plans/text.ts';
 import { Pace } from '../../../system/pace.ts';
 import { draftRepair } from './plan.ts';
 import type { RepairPlan, RepairResult } from './schema.ts';

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { decompress } from 'fzstd';
 import { describe, expect, test } from 'vitest';
+import { describeServices } from '../../../../src/core/restate/services.ts';
 import { RULES, SCHEMA } from '../../../../src/core/restate/values.ts';
 import { decodeRecord } from '../../../../src/engines/restate/format/envelope.ts';
 import {
@@ -11,7 +12,6 @@ import {
 } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { listDeployments, listRulePatterns } from '../../../../src/engines/restate/format/services.ts';
 import { ServiceLedger } from '../../../../src/engines/restate/moments/serviceLedger.ts';
-import { describeServices } from '../../../../src/verbs/restore/restate/repository/servicesText.ts';
 import { type Command, encodeCommand, encodeSchemaRegister } from '../../../model/formats.ts';
 
 /** Records of real nodes, and the registers that the metadata store held at the same time. */

@@ -8,12 +8,10 @@ import {
   encodeFlexbuffers,
   formatJson,
 } from '../../../../src/engines/restate/format/flexbuffers.ts';
+import { resolveMapping } from '../../../../src/engines/restate/load/copyMapping.ts';
 import { isolateRegisters } from '../../../../src/engines/restate/load/copySchema.ts';
-import {
-  assertOwnDestination,
-  parseCopyRequest,
-  resolveMapping,
-} from '../../../../src/verbs/restore/restate/repository/copy.ts';
+import { assertOwnDestination } from '../../../../src/engines/restate/load/destination.ts';
+import { parseCopyRequest } from '../../../../src/verbs/restore/job.ts';
 
 const http = (id: string, address: string) => ({
   id,

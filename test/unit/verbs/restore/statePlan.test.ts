@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { parseKeyFile } from '../../../../src/cli/objectOptions.ts';
 import { escapeText, formatCsvLine, formatValues } from '../../../../src/cli/valueText.ts';
 import { hashState, NO_STATE } from '../../../../src/core/restate/objectState.ts';
 import {
@@ -7,7 +8,6 @@ import {
   draftRestoreState,
   type StateRequest,
 } from '../../../../src/verbs/restore/restate/state/plan.ts';
-import { parseKeyFile } from '../../../../src/verbs/restore/restate/state/request.ts';
 import { runMain } from '../../../support/inProcess.ts';
 
 describe('the objects of a restore', () => {

@@ -1,21 +1,19 @@
 import type { Output } from '../../../../cli/app.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { listOf, momentText } from '../../../../core/text.ts';
-import type { Refill } from '../../../../engines/native/restore/refillLog.ts';
-import { refillLog } from '../../../../engines/native/restore/refillLog.ts';
+import { listOf, momentText, truncateLines } from '../../../../core/text.ts';
+import type { RefillLog } from '../../../../engines/native/restore/refillLog.ts';
+import { refillLogs } from '../../../../engines/native/restore/refillLog.ts';
 import { requireNative } from '../../../../engines/restorePoints.ts';
 import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../../../plans/flow.ts';
 import { encodeLogStep } from '../../../../plans/logSteps.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
 import { applier, type Procedure, planner, runSteps, type Step } from '../../../../plans/steps.ts';
-import { endingText, pointTitle, titleOf, truncateLines } from '../../../../plans/text.ts';
-import { LogArchive } from '../../../../repository/native/data/logArchive.ts';
+import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import type { NativePoint } from '../../../../repository/restorePoint.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
-import { TaskPool } from '../../../../system/concurrency.ts';
 import { draftRestorePoint, type RestorePointPlan } from './plan.ts';
 
 interface PointApply extends Applying<RestorePointPlan> {
@@ -23,40 +21,22 @@ interface PointApply extends Applying<RestorePointPlan> {
   readonly point: NativePoint;
 }
 
-/** The number of logs that are restored concurrently. Each holds two objects in memory. */
-const AT_A_TIME = 4;
-
 /** Restores several logs at once, each in a step of its own. */
 function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, void> {
   const open = logs.filter(({ state }) => state !== 'there');
   const steps = open.map(
-    ({ logId, from, end, bytes, state }): Step<PointApply & Pick<Refill, 'archive' | 'progress'>> => ({
+    ({ logId, from, end, bytes, state }): Step<PointApply & { readonly refill: RefillLog }> => ({
       name: encodeLogStep({ logId, action: 'restore' }),
       describe:
         state === 'to restore'
           ? `Write the entries ${from} to ${end} of log ${logId} (${bytes} bytes) to new servers, ` +
             `then accept appends starting at ${end}.`
           : `Let log ${logId} accept appends. Its entries are already restored.`,
-      run: async ({ cluster, archive, point, progress }) => {
-        const log = point.logs.find((one) => one.logId === logId);
-        return log && (await refillLog({ cluster, archive, pointId: point.id, log, progress }));
-      },
+      run: ({ refill }) => refill(logId),
     }),
   );
-  const run = async (input: PointApply): Promise<void> => {
-    const archive = new LogArchive({ repository: input.repository, clusterId: input.point.cluster.id });
-    const stage = input.cluster.reporter.stage(`restoring ${open.length} logs`);
-    let [done, bytes] = [0, 0];
-    const progress = (more: number) => {
-      bytes += more;
-      stage.update(`${done} done, ${bytes} bytes written`);
-    };
-    await TaskPool.each(steps, AT_A_TIME, async (step) => {
-      await runSteps([step], { ...input, archive, progress });
-      done += 1;
-    });
-    stage.done(`${done} logs, ${bytes} bytes`);
-  };
+  const run = (input: PointApply): Promise<void> =>
+    refillLogs(input, steps, (step, refill) => runSteps([step], { ...input, refill }));
   return { steps: [{ inner: steps, run }], result: () => undefined };
 }
 

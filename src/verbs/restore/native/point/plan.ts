@@ -9,8 +9,7 @@ import {
 } from '../../../../core/codec/common.ts';
 import type { LogId } from '../../../../core/ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../../core/quorum.ts';
-import { isRestoredFrom } from '../../../../core/restorePoint.ts';
-import { listOf } from '../../../../core/text.ts';
+import { findPointObstacles, isRestoredFrom } from '../../../../core/restorePoint.ts';
 import type { HeldLog, PointState } from '../../../../engines/native/observePoint.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
@@ -62,7 +61,7 @@ export const restorePointResultSchema = plannedResult(restorePointPlanSchema.sha
 export function draftRestorePoint(observed: PointState): Draft<RestorePointPlan> {
   const { cluster, point, repository, servers } = observed;
   const logs = observed.logs.map((held) => plannedLog(observed, held));
-  const problems = findProblems(observed);
+  const problems = findPointObstacles(observed);
   const open = logs.filter(({ state }) => state !== 'there');
   const decision = problems.length > 0 ? 'refuse' : open.length > 0 ? 'apply' : 'nothing to do';
   const held = new Set(point.logs.map(({ logId }) => logId));
@@ -113,29 +112,4 @@ function stateOf({ registers, point, activeOn }: PointState, logId: LogId) {
     activeOn.get(logletId) ?? new Set(),
   );
   return isActive ? 'there' : 'to go on';
-}
-
-function findProblems(observed: PointState): string[] {
-  const { cluster, point, logs, registers, strangers, servers, complaints } = observed;
-  if (cluster.clusterId === point.cluster.id)
-    return [
-      'The configuration describes the cluster from which the restore point was taken. ' +
-        'A restored cluster needs a new id, ' +
-        'so that returning servers and clients of the lost cluster cannot mix with it.',
-    ];
-  const taken = point.logs.filter(({ logId }) => {
-    const first = registers.get(logId)?.segments[0];
-    return first !== undefined && !isRestoredFrom(point.id, logId, first.logletId);
-  });
-  const holders = new Set(
-    strangers.filter(({ logId }) => !registers.has(logId)).map(({ serverId }) => serverId),
-  );
-  return listOf(
-    taken.length > 0 &&
-      `The cluster already has logs with the same names: ${taken.map(({ logId }) => logId).join(', ')}.`,
-    holders.size > 0 &&
-      `${[...holders].join(', ')} hold loglets of these logs that are not in the MetaStore.`,
-    servers.length === 0 && `No server can store the logs${complaints && `: ${complaints}`}.`,
-    ...logs.flatMap(({ problems }) => problems),
-  );
 }

@@ -1,69 +1,57 @@
 import { z } from 'zod';
 import { sameCommand } from '../../../../cli/typed.ts';
-import { replaceFingerprint } from '../../../../config/fingerprint.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
-import { sumBy } from '../../../../core/compare.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { causeOf, DrError } from '../../../../core/errors.ts';
-import { type ApplicationResult, applicationResultSchema } from '../../../../core/restate/application.ts';
+import { attempt, causeOf, DrError, isPortError, reasonOf } from '../../../../core/errors.ts';
+import type { ApplicationResult } from '../../../../core/restate/application.ts';
+import { applicationResultSchema } from '../../../../core/restate/application.ts';
 import { needsAttention } from '../../../../core/restate/applicationText.ts';
-import type { LogTail } from '../../../../core/restate/rebuildPlan.ts';
+import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
 import { requireBackups } from '../../../../engines/backups.ts';
+import type { RestateConnection } from '../../../../engines/connection.ts';
+import { backUpRestored } from '../../../../engines/restate/backup/registerSets.ts';
+import { readClusterTime } from '../../../../engines/restate/client/clusterClock.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
-import {
-  awaitMembers,
-  provisionEmpty,
-  writeChains,
-  writePartitions,
-} from '../../../../engines/restate/load/registers.ts';
-import { followReplay } from '../../../../engines/restate/load/replay.ts';
-import type { Staging } from '../../../../engines/restate/load/snapshots.ts';
-import { publishSnapshots, stageSnapshots } from '../../../../engines/restate/load/snapshots.ts';
+import { assertOwnDestination } from '../../../../engines/restate/load/destination.ts';
+import type { Members } from '../../../../engines/restate/load/loader.ts';
+import { Loader, membersStepSchema } from '../../../../engines/restate/load/loader.ts';
+import { awaitPartitions } from '../../../../engines/restate/load/replay.ts';
+import { takeSnapshots } from '../../../../engines/restate/load/snapshots.ts';
+import { digestContent } from '../../../../engines/restate/load/target.ts';
+import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
+import { openSource } from '../../../../engines/restate/moments/source.ts';
+import { writeUnlisted } from '../../../../engines/restate/moments/unlisted.ts';
+import { identAt, pollNodes } from '../../../../engines/restate/nodes/nodeControl.ts';
 import { checkInvocations, checkMessages } from '../../../../engines/restate/observe/messages.ts';
-import { findTail, TAIL_MS } from '../../../../engines/restate/observe/tails.ts';
-import { nextByDecision, type PlanKind, refuseByDecision } from '../../../../plans/flow.ts';
-import { nodeStep } from '../../../../plans/nodeSteps.ts';
+import type { PlanKind } from '../../../../plans/flow.ts';
+import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
+import { startNodeStep } from '../../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
-import { handOverRuns } from '../../../../plans/runs/directory.ts';
+import { adoptFingerprint } from '../../../../plans/runs/directory.ts';
 import type { Journal } from '../../../../plans/runs/journal.ts';
-import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../../../plans/steps.ts';
+import type { Procedure } from '../../../../plans/steps.ts';
+import { planner, runProcedure, StepResult, stepResult } from '../../../../plans/steps.ts';
+import type { Repository } from '../../../../repository/repository.ts';
+import { writeOrigin } from '../../../../repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
-import { TaskPool } from '../../../../system/concurrency.ts';
-import type { Reporter } from '../../../../system/ports.ts';
-import { retry } from '../../../../system/retry.ts';
 import { restoredLogsStepSchema } from '../volumes/plan.ts';
-import { assertCompatible, assertOldClusterStopped, assertStillEmpty, checkStartedNodes } from './checks.ts';
-import { assertOwnDestination } from './copy.ts';
-import { seeingUnlisted } from './lineage.ts';
-import { type Loading, layOut, type Members, membersStepSchema, openSource, storeRecords } from './load.ts';
+import { assertOldClusterStopped, assertStillEmpty } from './checks.ts';
 import type { RestoreClusterPlan, RestoredCluster } from './plan.ts';
 import { ACCEPT_UNPROVEN, draftRestoreCluster } from './plan.ts';
-import { backUp, recordOrigin, recordUnlisted } from './record.ts';
-import { digestContent } from './target.ts';
 import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts';
 
-interface Restoring extends Loading {
+interface Restoring extends RestateConnection {
   readonly plan: RestoreClusterPlan;
   readonly journal: Journal;
   readonly backups: SetBackups;
-  readonly reporter: Reporter;
-  readonly config: { readonly file: string; readonly stateDir: string };
+  /** The registers that the new nodes receive. */
+  readonly old: FoundSet;
+  readonly loader: Loader;
 }
 
-/**
- * Builds a new cluster from the repository. The order matters:
- *
- *   - The snapshots are verified as they are copied. That comes first, so that damage is found while the
- *     nodes are empty.
- *   - The cluster is provisioned without partitions, and so gets a new fingerprint. Its snapshots and backups
- *     can then never be taken for those of the old cluster, and an old node that returns cannot join it.
- *   - Snapshots, records, epochs and chains are in place before the partition table, which starts the
- *     partitions.
- *   - Old records can tell a leader that its log may be trimmed beyond the restored snapshot, so new
- *     snapshots follow.
- */
+/** Builds a new cluster from the repository. `Loader` explains the order of the steps. */
 function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, RestoredCluster> {
   const [fingerprint, configUpdated] = [stepResult(z.string()), stepResult(z.boolean())];
   const [members, tails] = [stepResult(membersStepSchema), stepResult(restoredLogsStepSchema)];
@@ -72,6 +60,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
   const isServing = (): boolean => tails.value.every(({ writable }) => writable);
   const { destination, nodes } = plan;
   const isCopy = plan.copy !== undefined;
+  const addresses = nodes.map(({ address }) => address);
   return {
     steps: [
       destination !== undefined && {
@@ -87,11 +76,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         isReadOnly: true,
         run: lookAgain,
       },
-      ...nodes.map(
-        ({ start }) =>
-          start !== undefined &&
-          nodeStep(start, `start ${start}`, `Start ${start}.`, (control, node) => control.start(node)),
-      ),
+      ...nodes.map(({ start }) => start !== undefined && startNodeStep(start, `Start ${start}.`)),
       nodes.some(({ start }) => start !== undefined) && {
         name: 'check the versions',
         describe: 'Continue only if the started nodes run a version of Restate that can load the backup.',
@@ -103,7 +88,8 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         describe:
           'Provision a cluster without partitions, ' +
           `with a new fingerprint and ${isCopy ? 'only the mapped' : 'the old'} deployments.`,
-        run: provision,
+        run: async (input: Restoring) =>
+          String(await input.loader.provision(addresses[0] ?? '', digestContent(plan))),
       }),
       !isCopy &&
         hasOrigin.from({
@@ -117,7 +103,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         destination !== undefined && {
           name: 'record the copy',
           describe: `Note in ${destination} that it belongs to a copy, so that a later copy can reuse it.`,
-          run: (input) => recordUnlisted(input, fingerprint.value),
+          run: (input) => writeUnlisted(requireDestination(input), BigInt(fingerprint.value), addresses),
         },
       members.from({
         name: 'await the nodes',
@@ -127,20 +113,22 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       {
         name: 'store records',
         describe: 'Store the records between the snapshots and the restored moment on the log-servers.',
-        run: (input) => storeRecords(input, members.value),
+        run: ({ loader }) => loader.storeRecords(members.value),
       },
       destination !== undefined && {
         name: 'publish snapshots',
         describe:
           'Make the copies the newest snapshots. ' +
           'The previous `latest.json` files are saved, and no snapshot is deleted.',
-        run: (input) =>
-          publishSnapshots(staging(input), { name: input.name, fingerprint: BigInt(fingerprint.value) }),
+        run: (input) => {
+          requireDestination(input);
+          return input.loader.publishSnapshots(BigInt(fingerprint.value));
+        },
       },
       {
         name: 'write chains',
         describe: 'Write the chains and the leader epochs.',
-        run: (input) => writeChains(input, layOut(input, members.value)),
+        run: ({ loader }) => loader.writeChains(members.value),
       },
       {
         name: 'write partitions',
@@ -151,7 +139,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
           // Storing the records can take long, and a run may be resumed much later.
           if (isCopy) await assertOwnDestination(input, plan);
           await assertOldClusterStopped(input);
-          await writePartitions(input, layOut(input, members.value));
+          await input.loader.writePartitions(members.value);
         },
       },
       !isCopy &&
@@ -159,12 +147,12 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
           name: 'back up',
           describe: 'Back up the registers of the new cluster.',
           isNeeded: () => hasOrigin.value,
-          run: (input: Restoring) => backUp(input, fingerprint.value),
+          run: (input: Restoring) => backUpRestored(input, BigInt(fingerprint.value)),
         }),
       tails.from({
         name: 'verify',
         describe: 'Call every partition as a client does, until it has applied its log and answers.',
-        run: verify,
+        run: (input: Restoring) => awaitPartitions(input, plan.logs),
       }),
       plan.verdict === 'unproven' &&
         application.from({
@@ -180,7 +168,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         describe:
           'Take a snapshot of every partition, so that a replica can start after its log has been trimmed.',
         isNeeded: isServing,
-        run: (input) => takeSnapshots(input, input.old.table?.partitions ?? []),
+        run: (input) => takeSnapshots(input, plan.logs),
         onError: (error, { reporter }) =>
           reporter.warn(
             `No new snapshots were taken: ${causeOf(error)} Run \`restatectl snapshots create\`.`,
@@ -190,36 +178,19 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         configUpdated.from({
           name: 'update configuration',
           describe: 'Write the new fingerprint into the configuration file of vlog-dr.',
-          run: (input: Restoring) => updateConfiguration(input, fingerprint.value),
+          run: ({ config }: Restoring) =>
+            adoptFingerprint(config, { from: plan.cluster.id, to: fingerprint.value }),
         }),
     ],
     result: (input) => ({
       fingerprint: fingerprint.value,
       configUpdated: configUpdated.optional ?? false,
       backedUp: hasBackup.optional ?? false,
-      replication: layOut(input, members.value).placement.logReplication,
+      replication: input.loader.layOut(members.value).placement.logReplication,
       partitions: tails.value,
       application: application.optional ?? {},
     }),
   };
-}
-
-/** Allows a node to download 5 MB and to apply 1,000 records per second. */
-export function patienceFor({ logs }: Pick<RestoreClusterPlan, 'logs'>): number {
-  return logs.reduce(
-    (sum, { from, end, snapshotBytes }) => sum + Number(end - from) + snapshotBytes / 5_000,
-    TAIL_MS,
-  );
-}
-
-const STALLED_MS = 15_000;
-
-async function verify(input: Restoring): Promise<LogTail[]> {
-  const { plan } = input;
-  // A partition shows no progress while its node downloads the snapshot, typically at 50 MB/s or more.
-  const downloadMs = sumBy(plan.logs, ({ snapshotBytes }) => snapshotBytes / 50_000);
-  await followReplay(input, plan.logs, STALLED_MS + downloadMs);
-  return await Promise.all(plan.logs.map((log) => findTail(input, log, patienceFor(plan))));
 }
 
 async function lookAgain(input: Restoring): Promise<void> {
@@ -230,24 +201,41 @@ async function lookAgain(input: Restoring): Promise<void> {
 /** The copy can take long, so the nodes and the destination are checked both before and after it. */
 async function copySnapshots(input: Restoring): Promise<void> {
   await assertStillEmpty(input);
-  await stageSnapshots(staging(input), input);
+  requireDestination(input);
+  await input.loader.copySnapshots();
 }
 
-async function provision(input: Restoring): Promise<string> {
-  const { plan, old } = input;
-  const address = plan.nodes[0]?.address ?? '';
-  return String(
-    await provisionEmpty(input, { address, old, plannedAt: plan.plannedAt, claim: digestContent(plan) }),
-  );
+/**
+ * A stopped node reveals nothing about its version, so the plan could not check the nodes that the run
+ * starts.
+ */
+async function checkStartedNodes(input: Restoring): Promise<void> {
+  const started = input.plan.nodes.flatMap(({ address, start }) => (start ? [{ address, name: start }] : []));
+  const observed = await pollNodes(input, (nodes) => started.every(({ address }) => identAt(nodes, address)));
+  const candidates = started
+    .filter(({ address }) => identAt(observed, address))
+    .map(async ({ address, name }) => ({ name, capabilities: await input.cluster.capabilities(address) }));
+  input.loader.assertCompatible(await Promise.all(candidates));
+}
+
+/** A recovery account often may only read the repository. Returns whether the repository was written. */
+async function recordOrigin(input: Restoring, fingerprint: string): Promise<boolean> {
+  const { plan, backups, partitionSnapshots: destination, reporter } = input;
+  const source = { fingerprint: plan.source.fingerprint, at: plan.at };
+  const origin = { fingerprint, replaces: plan.cluster.id, source, restoredAt: await readClusterTime(input) };
+  const failure = await attempt(() => writeOrigin(backups.repository, origin));
+  if (!isPortError(failure)) return true;
+  reporter.warn(`Cannot write to ${backups.repository.url}: ${reasonOf(failure)} The restore continues.`);
+  if (destination === undefined) return false;
+  const addresses = plan.nodes.map(({ address }) => address);
+  await writeOrigin(destination, origin);
+  await writeUnlisted(destination, BigInt(fingerprint), addresses);
+  return false;
 }
 
 async function awaitNodes(input: Restoring): Promise<Members> {
-  const { plan, cluster } = input;
-  const members = await awaitMembers(
-    input,
-    plan.nodes.map(({ address }) => address),
-  );
-  assertCompatible(input.old, members);
+  const { plan, cluster, loader } = input;
+  const members = await loader.awaitMembers(plan.nodes.map(({ address }) => address));
   if (plan.copy !== undefined) await assertOwnDestination(input, plan);
   if (plan.logs.some(({ from }) => from > 1n) && (await cluster.snapshotRepository()) === 'none')
     throw new DrError('E_CONFIG', {
@@ -258,16 +246,11 @@ async function awaitNodes(input: Restoring): Promise<Members> {
         `Set \`worker.snapshots.destination = "${plan.destination}"\` in Restate’s configuration, ` +
         'restart the nodes, and resume the run.',
     });
-  return membersStepSchema.parse(members);
+  return members;
 }
 
-function staging({
-  source,
-  journal,
-  partitionSnapshots: destination,
-  snapshotCache: cache,
-}: Restoring): Staging {
-  if (destination !== undefined) return { source, destination, cache, runId: journal.runId };
+function requireDestination({ partitionSnapshots }: Restoring): Repository {
+  if (partitionSnapshots !== undefined) return partitionSnapshots;
   throw new DrError('E_CONFIG', {
     message: 'The plan needs `partitionSnapshots`, and the configuration no longer has it.',
   });
@@ -288,26 +271,6 @@ async function checkApplication(
   return { messages, ...(await checkInvocations(messaging)) };
 }
 
-export async function updateConfiguration(
-  { config, plan }: Pick<Restoring, 'config'> & { readonly plan: Pick<RestoreClusterPlan, 'cluster'> },
-  fingerprint: string,
-): Promise<boolean> {
-  await handOverRuns(config.stateDir, { from: plan.cluster.id, to: fingerprint });
-  return await replaceFingerprint(config.file, BigInt(plan.cluster.id), BigInt(fingerprint));
-}
-
-const SNAPSHOTS_AT_A_TIME = 4;
-const RETRYING = { forMs: 30_000, everyMs: 250 };
-
-export async function takeSnapshots(
-  { cluster, clock }: Pick<Restoring, 'cluster' | 'clock'>,
-  partitions: readonly { readonly id: number }[],
-): Promise<void> {
-  await TaskPool.each(partitions, SNAPSHOTS_AT_A_TIME, ({ id }) =>
-    retry(clock, RETRYING, () => cluster.snapshotPartition(id)),
-  );
-}
-
 export const planRestoreCluster = planner(draftRestoreCluster, restoreSteps);
 
 export const restoreClusterKind: PlanKind<RestoreClusterPlan> = {
@@ -323,29 +286,40 @@ export const restoreClusterKind: PlanKind<RestoreClusterPlan> = {
     refuseByDecision(
       plan,
       plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE',
-      (missing) =>
-        missing.every((flag) => flag === ACCEPT_UNPROVEN)
-          ? `${plan.nearestProven === undefined ? 'Accept' : 'Add --nearest-proven to restore a proven cut, or accept'} the assumption about the clocks with ${missing.join(' ')}.`
-          : `Remove the cause and plan again, or accept the risk with ${missing.join(' ')}.`,
+      (missing) => {
+        const flags = missing.join(' ');
+        if (missing.some((flag) => flag !== ACCEPT_UNPROVEN))
+          return `Remove the cause and plan again, or accept the risk with ${flags}.`;
+        const advice =
+          plan.nearestProven === undefined
+            ? 'Accept'
+            : 'Add --nearest-proven to restore a proven cut, or accept';
+        return `${advice} the assumption about the clocks with ${flags}.`;
+      },
     ),
   apply: async (plan, { connection: plain, journal }) => {
-    const connection = seeingUnlisted(plain);
+    const connection = withUnlistedClusters(plain);
     const { backups } = requireBackups(connection);
-    const { config } = connection;
-    const opened = await openSource(backups, plan.source);
-    const old = plan.copy ? isolateRegisters(opened.old, plan.copy, plan.plannedAt) : opened.old;
-    const input = { ...connection, ...opened, old, plan, journal, backups };
+    const { source, old: saved } = await openSource(backups, plan.source);
+    const { logs, plannedAt, copy } = plan;
+    const old = copy ? isolateRegisters(saved, copy, plannedAt) : saved;
+    const loader = new Loader(connection, {
+      purpose: 'restore',
+      source,
+      old,
+      logs,
+      plannedAt,
+      runId: journal.runId,
+    });
+    const input = { ...connection, plan, journal, backups, old, loader };
     const restored = await runProcedure(restoreSteps(plan), input);
     const isWhole =
       restored.partitions.every(({ writable }) => writable) && !needsAttention(restored.application);
+    const next = isWhole && restored.backedUp ? nextCommand('restore-point create') : undefined;
     return {
       results: restored,
-      text: restoredClusterText(plan, restored, config.file),
-      next: plan.copy
-        ? COPY_ADVICE
-        : isWhole && restored.backedUp
-          ? nextCommand('restore-point create')
-          : undefined,
+      text: restoredClusterText(plan, restored, connection.config.file),
+      next: copy ? COPY_ADVICE : next,
       exit: isWhole ? EXIT.done : EXIT.attention,
     };
   },

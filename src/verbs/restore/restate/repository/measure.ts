@@ -1,12 +1,7 @@
-import { sumBy } from '../../../../core/compare.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { causeOf, isFailure } from '../../../../core/errors.ts';
-import type { RestoreMeasurement } from '../../../../core/restate/restoreTime.ts';
-import { requireBackups } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
-import { WATCH_MS } from '../../../../engines/restate/load/oldCluster.ts';
+import { storeMeasurement, withWatchMs } from '../../../../engines/restate/load/measure.ts';
 import type { PlanKind } from '../../../../plans/flow.ts';
-import { addMeasurement } from '../../../../repository/restate/bases/measurements.ts';
 import { type Clock, steadyClock } from '../../../../system/ports.ts';
 import type { RestoreClusterPlan } from './plan.ts';
 
@@ -27,16 +22,8 @@ export class RestoreTimer {
     this.#startedAt = this.#clock.now();
   }
 
-  get elapsedMs(): number {
+  get #elapsedMs(): number {
     return this.#clock.now() - this.#startedAt;
-  }
-
-  /**
-   * At the end of planning, how much longer a restore after a disaster would still watch the follower's
-   * archive. A test restore does not watch it, so a measurement must add this time.
-   */
-  get remainingWatchMs(): number {
-    return Math.max(0, WATCH_MS - this.elapsedMs);
   }
 
   /**
@@ -47,41 +34,24 @@ export class RestoreTimer {
     // A second plan follows an attempt that found damage, so its time is not that of one restore.
     if (this.#hasPlanned) return kind;
     this.#hasPlanned = true;
-    const planningMs = this.elapsedMs + this.remainingWatchMs;
+    const planningMs = withWatchMs(this.#elapsedMs);
     const apply: typeof kind.apply = async (plan, deps) => {
       const { clock } = this.#connection;
-      const [appliedAt, beforeMs] = [clock.now(), this.elapsedMs];
+      const [appliedAt, beforeMs] = [clock.now(), this.#elapsedMs];
       const applied = await kind.apply(plan, deps);
       // The journal has wall-clock times, which are useless if the clock was set meanwhile.
-      const jumpMs = Math.abs(clock.now() - appliedAt - (this.elapsedMs - beforeMs));
+      const jumpMs = Math.abs(clock.now() - appliedAt - (this.#elapsedMs - beforeMs));
       const answeredAt = deps.journal.report().find(({ step }) => step === LAST_TIMED_STEP)?.finishedAt;
       if (answeredAt === undefined || jumpMs > MAX_JUMP_MS) return applied;
       const durationMs = planningMs + answeredAt - appliedAt;
       if (plan.copy === undefined && applied.exit === EXIT.done)
-        await this.store(BigInt(plan.cluster.id), plan, { source: 'restore', durationMs });
+        await storeMeasurement(this.#connection, BigInt(plan.cluster.id), {
+          source: 'restore',
+          durationMs,
+          logs: plan.logs,
+        });
       return applied;
     };
     return { ...kind, apply };
-  }
-
-  /** A recovery account often may only read the repository, so a failure is merely noted. */
-  async store(
-    fingerprint: bigint,
-    { logs }: Pick<RestoreClusterPlan, 'logs'>,
-    { source, durationMs }: Pick<RestoreMeasurement, 'source' | 'durationMs'>,
-  ): Promise<void> {
-    const { clock, reporter } = this.#connection;
-    try {
-      await addMeasurement(requireBackups(this.#connection).backups.repository, fingerprint, {
-        source,
-        at: clock.now(),
-        durationMs: Math.ceil(durationMs),
-        snapshotBytes: sumBy(logs, ({ snapshotBytes }) => snapshotBytes),
-        records: sumBy(logs, ({ from, end }) => Number(end - from)),
-      });
-    } catch (error) {
-      if (!isFailure(error)) throw error;
-      reporter.note(`The time of this restore was not stored for later estimates: ${causeOf(error)}`);
-    }
   }
 }

@@ -1,20 +1,21 @@
 import { z } from 'zod';
-import { type Frozen, logIdSchema, pointIdSchema, positionSchema } from '../../../../core/codec/common.ts';
+import type { Frozen } from '../../../../core/codec/common.ts';
+import { pointIdSchema } from '../../../../core/codec/common.ts';
 import { encodeConsent } from '../../../../core/consent.ts';
 import { applicationResultSchema } from '../../../../core/restate/application.ts';
-import { PROVISIONING_ADVICE } from '../../../../core/restate/autoProvision.ts';
-import { type ClusterSign, judgeSigns } from '../../../../core/restate/clusterSigns.ts';
-import {
-  type Candidate,
-  findIncompatibilities,
-  listVersionAssumptions,
-  type Requirements,
-} from '../../../../core/restate/compatibility.ts';
+import type { ClusterSign } from '../../../../core/restate/clusterSigns.ts';
+import { judgeSigns } from '../../../../core/restate/clusterSigns.ts';
+import type { Requirements } from '../../../../core/restate/compatibility.ts';
+import { findIncompatibilities, listVersionAssumptions } from '../../../../core/restate/compatibility.ts';
 import { copiesIn } from '../../../../core/restate/endLog.ts';
-import { recordRefSchema, servicesSchema } from '../../../../core/restate/services.ts';
-import type { Replication } from '../../../../core/restate/values.ts';
+import type { Selection } from '../../../../core/restate/selection.ts';
+import { selectedLogsSchema, selectedSourceSchema } from '../../../../core/restate/selection.ts';
+import { servicesSchema } from '../../../../core/restate/services.ts';
+import type { Target } from '../../../../core/restate/target.ts';
+import { byMetadataServer, findTargetObstacles, listEmptyNodes } from '../../../../core/restate/target.ts';
 import { listOf } from '../../../../core/text.ts';
-import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../../plans/plan.ts';
+import type { Draft } from '../../../../plans/plan.ts';
+import { plannedResult, replicationSchema, restateHead } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
 import { restoredLogsStepSchema } from '../volumes/plan.ts';
@@ -38,18 +39,7 @@ export const restoreClusterPlanSchema = z.strictObject({
   /** For an unproven cut, the moment that `--nearest-proven` would restore. Absent if there is none. */
   nearestProven: timeSchema.exactOptional(),
   point: z.strictObject({ id: pointIdSchema, name: pointNameSchema.exactOptional() }).exactOptional(),
-  source: z.strictObject({
-    repository: z.string(),
-    /** The cluster whose data is restored. */
-    fingerprint: z.string().regex(/^\d{1,20}$/),
-    base: z.strictObject({ id: pointIdSchema, at: timeSchema }),
-    /** The history of the record archive that continues the base. */
-    history: z.number().int().min(0).exactOptional(),
-    /** The records with the deployments and rules of the cut, if they are later than those of the base. */
-    registerRecords: z.array(recordRefSchema).exactOptional(),
-    /** Only in plans of earlier releases: the key of the backup that has the deployments. */
-    registers: z.string().exactOptional(),
-  }),
+  source: selectedSourceSchema,
   /** The deployments and rules that were in force at the cut. */
   services: servicesSchema.exactOptional(),
   /** The versions of Restate that the old nodes ran, and the features of their cluster. */
@@ -77,20 +67,7 @@ export const restoreClusterPlanSchema = z.strictObject({
    * starts.
    */
   nodes: z.array(z.strictObject({ address: z.string(), start: z.string().exactOptional() })),
-  logs: z.array(
-    z.strictObject({
-      logId: logIdSchema,
-      /** The records [from, end) are applied on top of the snapshot. */
-      from: positionSchema,
-      end: positionSchema,
-      snapshotBytes: z.number().int().min(0),
-      /**
-       * Present for an unproven cut: how many sequence numbers the partition uses up before it sends a new
-       * message.
-       */
-      fillers: z.strictObject({ count: positionSchema }).exactOptional(),
-    }),
-  ),
+  logs: selectedLogsSchema,
 });
 export type RestoreClusterPlan = Frozen<z.infer<typeof restoreClusterPlanSchema>>;
 
@@ -108,45 +85,6 @@ const restoredSchema = z.object({
 export type RestoredCluster = Frozen<z.infer<typeof restoredSchema>>;
 
 export const restoreClusterResultSchema = plannedResult(restoreClusterPlanSchema.shape, restoredSchema.shape);
-
-/** The part of a plan that says which data is restored. */
-export type Selection = Pick<
-  RestoreClusterPlan,
-  'at' | 'proof' | 'nearestProven' | 'point' | 'source' | 'services' | 'logs'
-> & {
-  /** See `Restorable`. */
-  readonly assumesIdleFrom?: number;
-  readonly assumesClockAhead?: boolean;
-  /** The logs whose snapshots may be from before a rollback. */
-  readonly uncheckedSnapshots?: readonly number[];
-  /** The replication of the old cluster's logs. */
-  readonly replication: Replication;
-  /** Damaged objects that the restore can do without. */
-  readonly warnings: readonly string[];
-};
-
-export interface TargetNode extends Omit<Candidate, 'name'> {
-  readonly address: string;
-  /** The node's name in the configuration. */
-  readonly name?: string;
-  /**
-   * - `empty`: it runs and waits to be provisioned.
-   * - `stopped`: it has no data, and vlog-dr can start it.
-   * - `old data`: it has logs or state of the old cluster, or runs as a part of it.
-   * - `in use`: it belongs to another cluster.
-   */
-  readonly state: 'empty' | 'stopped' | 'silent' | 'old data' | 'in use';
-  /** Known only for a node that runs. */
-  readonly roles?: readonly string[];
-  readonly clusterName?: string;
-}
-
-export interface Target {
-  readonly nodes: readonly TargetNode[];
-  /** Why the metadata store or the snapshot destination cannot be used. */
-  readonly problems: readonly string[];
-  readonly destination?: string;
-}
 
 interface Request {
   readonly cluster: RestoreClusterPlan['cluster'];
@@ -183,8 +121,8 @@ export function draftRestoreCluster(
   const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
   const obstacles = listOf(
     ...running.obstacles,
-    ...findObstacles(target, request.cluster.name),
-    ...findIncompatibilities(requirements, listCandidates(target)),
+    ...findTargetObstacles(target, request.cluster.name),
+    ...findIncompatibilities(requirements, listEmptyNodes(target)),
     target.destination === undefined && selection.logs.some(({ from }) => from > 1n) && NO_DESTINATION,
   );
   const needs = listOf(
@@ -197,7 +135,6 @@ export function draftRestoreCluster(
   );
   const given = needs.filter((need) => accepted.includes(need));
   const usable = target.nodes.filter(({ state }) => state === 'empty' || state === 'stopped');
-  const hasStore = ({ roles }: TargetNode): number => Number(roles?.includes('metadata-server') ?? true);
   return {
     schemaVersion: 1,
     kind: 'restore-cluster',
@@ -210,7 +147,7 @@ export function draftRestoreCluster(
     ...(life && { archiveMarks: life.marks }),
     plannedAt: request.plannedAt,
     nodes: usable
-      .toSorted((a, b) => hasStore(b) - hasStore(a))
+      .toSorted(byMetadataServer)
       .map(({ address, name, state }) => ({ address, ...(state === 'stopped' && name && { start: name }) })),
     needs,
     given,
@@ -225,42 +162,6 @@ export function draftRestoreCluster(
     ),
     assumptions: listAssumptions(selection, target, request),
   };
-}
-
-/** The running nodes that would receive the data. */
-export function listCandidates({ nodes }: Target): Candidate[] {
-  return nodes.flatMap((node) =>
-    node.state === 'empty' ? [{ ...node, name: node.name ?? node.address }] : [],
-  );
-}
-
-const ROLES = ['log-server', 'worker', 'admin'] as const;
-
-/** The reasons why these nodes cannot receive a restored cluster. */
-export function findObstacles({ nodes, problems }: Target, clusterName: string): string[] {
-  const list = (matches: (node: TargetNode) => boolean): string =>
-    nodes.flatMap((node) => (matches(node) ? [node.name ?? node.address] : [])).join(', ');
-  const occupied = list(({ state }) => state === 'old data' || state === 'in use');
-  if (occupied !== '')
-    return listOf(
-      `These nodes are not empty: ${occupied}. A restore from the repository never overwrites a node. ` +
-        'Start nodes with empty data directories. ' +
-        'If these nodes lost their disks and provisioned themselves, `vlog-dr empty-nodes` empties them.',
-      PROVISIONING_ADVICE,
-    );
-  const usable = nodes.filter(({ state }) => state !== 'silent');
-  if (usable.length === 0)
-    return [
-      'No node is reachable. Start nodes with empty data directories and `auto-provision = false`, ' +
-        'and list them in `addresses`.',
-    ];
-  const misnamed = list((node) => (node.clusterName ?? clusterName) !== clusterName);
-  const lacking = ROLES.filter((role) => !usable.some(({ roles }) => roles?.includes(role) ?? true));
-  return listOf(
-    misnamed !== '' && `Set \`cluster-name = "${clusterName}"\` in Restate’s configuration of ${misnamed}.`,
-    lacking.length > 0 && `No reachable node has these roles: ${lacking.join(', ')}.`,
-    ...problems,
-  );
 }
 
 const NO_DESTINATION =
@@ -296,7 +197,7 @@ function listAssumptions(selection: Selection, target: Target, request: Request)
         'The restored one calls the same deployments, and repeats the steps that came after this moment.',
     [...(request.copy?.deployments ?? []), ...(request.copy?.kafkaClusters ?? [])].some(({ to }) => to) &&
       'The mapped addresses do not lead to production. The copy resumes its unfinished invocations there.',
-    ...listVersionAssumptions(request.requirements, listCandidates(target)),
+    ...listVersionAssumptions(request.requirements, listEmptyNodes(target)),
     destination !== undefined &&
       request.copy === undefined &&
       `\`worker.snapshots.destination\` of every new node is ${destination}.`,

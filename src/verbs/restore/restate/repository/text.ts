@@ -1,12 +1,12 @@
+import { formatTime } from '../../../../core/moment.ts';
 import { describeApplication } from '../../../../core/restate/applicationText.ts';
+import { describeServices } from '../../../../core/restate/services.ts';
 import { formatReplication } from '../../../../core/restate/values.ts';
-import { durationText, listOf } from '../../../../core/text.ts';
+import { durationText, listOf, truncateLines } from '../../../../core/text.ts';
 import { describeUnconfirmed } from '../../../../engines/restate/observe/tails.ts';
-import { endingText, pointTitle, titleOf, truncateLines } from '../../../../plans/text.ts';
+import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import { bytesText } from '../../../../system/progress.ts';
 import type { RestoreClusterPlan, RestoredCluster } from './plan.ts';
-import { formatTime } from './select.ts';
-import { describeServices } from './servicesText.ts';
 
 const PROOFS = {
   barrier: 'proven. All logs were paused at this cut.',

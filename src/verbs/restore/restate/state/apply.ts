@@ -16,16 +16,16 @@ import { plural } from '../../../../core/text.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
 import { readAppliedPositions, viewCluster } from '../../../../engines/restate/history/laterRecords.ts';
+import { connectToPast } from '../../../../engines/restate/history/pastMoment.ts';
 import { readBack, sendWrites } from '../../../../engines/restate/history/replaceState.ts';
 import { loadState, savedStatePath, saveState } from '../../../../engines/restate/history/savedState.ts';
 import { readServiceState } from '../../../../engines/restate/history/serviceState.ts';
+import { type NodeOpener, preparePastNode } from '../../../../engines/restate/load/pastNode.ts';
+import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
 import { nextByDecision, type PlanKind, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import type { Journal } from '../../../../plans/runs/journal.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
-import { seeingUnlisted } from '../repository/lineage.ts';
-import { connectToPast } from './moment.ts';
-import { type NodeOpener, preparePastNode } from './pastNode.ts';
 import { draftRestoreState } from './plan.ts';
 import { type ObjectOutcome, outcomesSchema, type PlannedObject, type RestoreStatePlan } from './schema.ts';
 import { restoredStateText, restoreStateText } from './text.ts';
@@ -138,7 +138,7 @@ async function readOrigin(
     const saved = await loadState(savedStatePath(connection.config.stateDir, origin.runId));
     return new Map(saved.map(({ id, before }) => [labelObject(id), { id, state: before }]));
   }
-  const node = await preparePastNode(opener, seeingUnlisted(connection))(origin);
+  const node = await preparePastNode(opener, withUnlistedClusters(connection))(origin);
   return await readServiceState(connectToPast(node), { service, objects: listRestored(plan) });
 }
 

@@ -1,48 +1,27 @@
-import { type Options } from '../../../../cli/options.ts';
+import { assertServiceExists, selectObjects } from '../../../../cli/objectOptions.ts';
+import type { Options } from '../../../../cli/options.ts';
 import { replaceValue } from '../../../../cli/typed.ts';
+import { encodeDifference } from '../../../../cli/valueText.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
 import { usageError } from '../../../../core/errors.ts';
-import { SECOND_MS } from '../../../../core/quantities.ts';
+import { formatTime } from '../../../../core/moment.ts';
 import { diffObjects, labelObject, type ObjectDifference } from '../../../../core/restate/objectState.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import type { ClusterView } from '../../../../engines/restate/archive/clusterWatch.ts';
 import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
 import { viewCluster } from '../../../../engines/restate/history/laterRecords.ts';
+import { findChanges, openMoment } from '../../../../engines/restate/history/pastMoment.ts';
 import { listKeyedServices, readServiceState } from '../../../../engines/restate/history/serviceState.ts';
-import { finishPlan, type PlanApp } from '../../../../plans/flow.ts';
-import { formatTime } from '../repository/select.ts';
+import { resolveMomentFlag, resolveTimeFlag } from '../../../../engines/restate/moments/relativeTime.ts';
+import { finishPlan } from '../../../../plans/flow.ts';
+import type { App } from '../../../app.ts';
+import type { StateJob } from '../../job.ts';
 import { createRestoreStateKind, planRestoreState } from './apply.ts';
-import { findChanges } from './changes.ts';
-import { openMoment, requireRestate, resolveMoment, resolveTime } from './moment.ts';
 import { type Candidates, chooseCandidates, type StateRequest } from './plan.ts';
-import { assertServiceExists, readObjectOptions, selectObjects } from './request.ts';
 import type { RestoreStatePlan } from './schema.ts';
-import { encodeDifference, planValuesText, restoreStateText } from './text.ts';
+import { planValuesText, restoreStateText } from './text.ts';
 import { compareWithRun, readEarlierRun } from './undo.ts';
-
-const SELECTING = ['service', 'key', 'keysFrom', 'scope', 'handler', 'deployment', 'damagedUntil'] as const;
-const APPLYING = ['acceptOverwrite', 'skipChanged', 'showValues', 'wait'] as const;
-const OF_CLUSTERS = [
-  'acceptUnproven',
-  'from',
-  'asCopy',
-  'mapDeployment',
-  'mapKafka',
-  'acceptRunning',
-  'lost',
-  'acceptLoss',
-] as const;
-const WAIT_MS = 60 * SECOND_MS;
-
-/**
- * Throws if an option for objects is given without `--service`, because the whole cluster would be restored.
- */
-export function restoresObjects(options: Options<'restore'>): boolean {
-  if (options.has('service', 'undo')) return true;
-  options.refuse([...SELECTING, ...APPLYING], 'needs --service');
-  return false;
-}
 
 interface Live {
   readonly connection: RestateConnection;
@@ -60,22 +39,15 @@ interface Observed extends Candidates, Pick<StateRequest, 'service' | 'origin' |
  * `restore --to MOMENT --service NAME` and `restore --undo RUN_ID`: put state back into the running cluster.
  */
 export async function restoreObjects(
-  app: PlanApp,
-  log: string | undefined,
+  app: App,
+  job: StateJob,
   options: Options<'restore'>,
 ): Promise<ExitCode> {
-  const runId = options.text('undo');
-  const subject = runId === undefined ? '--service' : '--undo';
-  if (log !== undefined) throw usageError(`${subject} cannot be combined with a log.`);
-  options.refuse(OF_CLUSTERS, `cannot be combined with ${subject}`);
-  if (runId === undefined) options.required('to');
-  else options.refuse([...SELECTING, 'to', 'nearestProven'], 'cannot be combined with --undo');
-  const waitMs = options.duration('wait') ?? WAIT_MS;
-  const connection = requireRestate(await app.connectAny(), subject);
+  const { connection, waitMs } = job;
   const view = await viewCluster(connection);
   const live = { connection, view, admin: await AdminClient.open(connection.cluster) };
   const observed =
-    runId === undefined ? await observeMoment(app, live, options) : await observeRun(app, live, runId);
+    job.kind === 'undo' ? await observeRun(app, live, job.runId) : await observeMoment(app, live, options);
   const { service, origin, missing = [], differences, resolved = {} } = observed;
   const plan = planRestoreState(observed, {
     cluster: { id: String(view.nodes.fingerprint), name: connection.config.cluster.name },
@@ -101,16 +73,18 @@ export async function restoreObjects(
 }
 
 async function observeMoment(
-  app: PlanApp,
+  app: App,
   { connection, view, admin }: Live,
   options: Options<'restore'>,
 ): Promise<Observed> {
-  const selected = await selectObjects(app, readObjectOptions(options));
+  const selected = await selectObjects(app, options);
   const { service, objects } = selected;
-  const wanted = await resolveMoment(connection, '--to', options.required('to'));
+  const wanted = await resolveMomentFlag(connection, '--to', options.required('to'));
   const damagedUntil = options.text('damagedUntil');
   const until =
-    damagedUntil === undefined ? undefined : await resolveTime(connection, '--damaged-until', damagedUntil);
+    damagedUntil === undefined
+      ? undefined
+      : await resolveTimeFlag(connection, '--damaged-until', damagedUntil);
   if (until === Infinity) throw usageError('--damaged-until takes a time or a restore point.');
   const moment = await openMoment(app, connection, { wanted, nearestProven: options.flag('nearestProven') });
   const { at, proof, point, source, logs } = moment.selection;
@@ -146,7 +120,7 @@ async function observeMoment(
   };
 }
 
-async function observeRun(app: PlanApp, { connection, admin }: Live, runId: string): Promise<Observed> {
+async function observeRun(app: App, { connection, admin }: Live, runId: string): Promise<Observed> {
   const run = await readEarlierRun(app, connection, runId);
   const { service } = run;
   const current = await readServiceState(admin, { service, objects: run.writes.map(({ id }) => id) });
@@ -159,7 +133,7 @@ async function observeRun(app: PlanApp, { connection, admin }: Live, runId: stri
  * default.
  */
 async function reviewAndApply(
-  app: PlanApp,
+  app: App,
   connection: RestateConnection,
   { plan, differences }: Pick<Observed, 'differences'> & { readonly plan: RestoreStatePlan },
   options: Options<'restore'>,
@@ -176,7 +150,7 @@ async function reviewAndApply(
     ...createRestoreStateKind(past),
     text: (shown, out) => restoreStateText(shown, out, showsValues ? listed : undefined),
   };
-  const out: PlanApp['out'] = {
+  const out: App['out'] = {
     ...app.out,
     result: (document, text, next) =>
       app.out.result(

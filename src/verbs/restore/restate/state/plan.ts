@@ -1,10 +1,12 @@
 import { omitUndefined } from '../../../../core/compare.ts';
 import { planConsents } from '../../../../core/consent.ts';
-import type { Change, Replayed } from '../../../../core/restate/objectHistory.ts';
+import type { Replayed } from '../../../../core/restate/objectHistory.ts';
+import { describeChange } from '../../../../core/restate/objectSchemas.ts';
 import {
   ALL_OBJECTS,
   hashState,
   labelObject,
+  listObjects,
   type ObjectDifference,
   type ObjectId,
 } from '../../../../core/restate/objectState.ts';
@@ -71,11 +73,6 @@ export function chooseCandidates(
       });
   }
   return { candidates, leftOut };
-}
-
-export function describeChange({ at, call }: Change): NonNullable<PlannedObject['damage']> {
-  const { handler, invocation, deployment } = call ?? {};
-  return { at, ...omitUndefined({ handler, invocation, deployment }) };
 }
 
 export interface StateRequest extends Pick<RestoreStatePlan, 'cluster' | 'service' | 'origin' | 'waitMs'> {
@@ -165,11 +162,4 @@ function matchConsents(values: readonly string[], objects: readonly ObjectId[]):
     }),
   );
   return (id) => accepted.has(labelObject(id));
-}
-
-const MOST_LISTED = 10;
-
-export function listObjects(objects: readonly ObjectId[]): string {
-  const listed = objects.slice(0, MOST_LISTED).map(labelObject).join(', ');
-  return objects.length > MOST_LISTED ? `${listed}, and ${objects.length - MOST_LISTED} more` : listed;
 }

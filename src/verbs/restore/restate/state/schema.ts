@@ -1,21 +1,9 @@
 import { z } from 'zod';
 import type { Frozen } from '../../../../core/codec/common.ts';
+import { changeSchema, objectIdShape, objectValuesSchema } from '../../../../core/restate/objectSchemas.ts';
 import { OUTCOMES } from '../../../../core/restate/stateRepair.ts';
 import { plannedResult, restateHead } from '../../../../plans/plan.ts';
 import { restoreClusterPlanSchema } from '../repository/plan.ts';
-
-const objectIdShape = { key: z.string(), scope: z.string().exactOptional() };
-
-/** A call that wrote to an object. An edit through the admin API has only a time. */
-export const changeSchema = z.strictObject({
-  at: z.number().int().min(0),
-  handler: z.string().exactOptional(),
-  invocation: z.string().exactOptional(),
-  deployment: z.string().exactOptional(),
-});
-
-/** A value is given as text if it is valid UTF-8. */
-export const valueSchema = z.union([z.object({ utf8: z.string() }), z.object({ hex: z.string() })]);
 
 const { at, verdict, point, source, logs } = restoreClusterPlanSchema.shape;
 
@@ -73,14 +61,6 @@ export const outcomesSchema = z.array(
   }),
 );
 export type ObjectOutcome = Frozen<z.infer<typeof outcomesSchema.element>>;
-
-/**
- * The values in which two states of an object differ. `null` means that a state has no value of that name.
- */
-export const objectValuesSchema = z.object({
-  ...objectIdShape,
-  values: z.array(z.object({ name: z.string(), from: valueSchema.nullable(), to: valueSchema.nullable() })),
-});
 
 export const restoreStateResultSchema = plannedResult(restoreStatePlanSchema.shape, {
   outcomes: outcomesSchema,

@@ -1,53 +1,17 @@
 import type { Output } from '../../../../cli/app.ts';
-import { encodeValue, escapeText, formatLongTable, formatValues } from '../../../../cli/valueText.ts';
+import { formatDifferences, formatLongTable, formatObject } from '../../../../cli/valueText.ts';
 import type { NextCommand } from '../../../../core/commandLine.ts';
 import { grouped } from '../../../../core/compare.ts';
 import { missingFlags } from '../../../../core/consent.ts';
-import {
-  diffValues,
-  labelObject,
-  type ObjectDifference,
-  type ObjectId,
-} from '../../../../core/restate/objectState.ts';
+import { formatTime } from '../../../../core/moment.ts';
+import { labelObject, listObjects, type ObjectDifference } from '../../../../core/restate/objectState.ts';
 import type { Outcome } from '../../../../core/restate/stateRepair.ts';
 import { listOf, plural } from '../../../../core/text.ts';
 import { actionsText, titleOf } from '../../../../plans/text.ts';
-import { formatTime } from '../repository/select.ts';
-import { listObjects } from './plan.ts';
 import type { ObjectOutcome, PlannedObject, RestoreStatePlan } from './schema.ts';
 
 /** Without `--verbose`, a table shows this many objects. */
 const MOST_SHOWN = 20;
-
-/** The name of an object in a table. Unlike its label, it keeps letters of any script readable. */
-export function formatObject({ key, scope }: ObjectId): string {
-  return `${escapeText(key) || '""'}${scope === undefined ? '' : ` (scope ${escapeText(scope)})`}`;
-}
-
-/** A table with one row for each value that differs. */
-export function formatDifferences(
-  differences: readonly ObjectDifference[],
-  titles: readonly [from: string, to: string],
-  out: Output,
-): string {
-  const rows = differences.flatMap(({ id, from, to }) =>
-    diffValues(from, to).map((one) => [
-      formatObject(id),
-      escapeText(one.name),
-      ...formatValues([one.from, one.to], out),
-    ]),
-  );
-  return formatLongTable(out, ['KEY', 'VALUE', ...titles], rows);
-}
-
-export function encodeDifference({ id, from, to }: ObjectDifference) {
-  const values = diffValues(from, to).map((one) => ({
-    name: one.name,
-    from: one.from === undefined ? null : encodeValue(one.from),
-    to: one.to === undefined ? null : encodeValue(one.to),
-  }));
-  return { ...id, values };
-}
 
 /** The objects that need a decision come first, because the table may be cut. */
 function listShown({ objects }: RestoreStatePlan, { isVerbose }: Output): PlannedObject[] {

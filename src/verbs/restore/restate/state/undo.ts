@@ -13,7 +13,7 @@ import {
   savedStatePath,
 } from '../../../../engines/restate/history/savedState.ts';
 import { decodeSavedPlan } from '../../../../plans/file.ts';
-import type { PlanApp } from '../../../../plans/flow.ts';
+import type { App } from '../../../app.ts';
 import { STEPS } from './apply.ts';
 import type { Candidate, Candidates } from './plan.ts';
 import { outcomesSchema, restoreStatePlanSchema } from './schema.ts';
@@ -27,7 +27,7 @@ export interface EarlierRun {
 }
 
 export async function readEarlierRun(
-  app: Pick<PlanApp, 'runs'>,
+  app: Pick<App, 'runs'>,
   { config }: RestateConnection,
   runId: string,
 ): Promise<EarlierRun> {

@@ -1,26 +1,20 @@
 import { z } from 'zod';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { attempt, DrError, isPortError, reasonOf, refusal } from '../../../../core/errors.ts';
+import { attempt, DrError, isPortError, refusal } from '../../../../core/errors.ts';
 import { logsText } from '../../../../core/logNames.ts';
 import { registersAtPoint } from '../../../../core/restate/atPoint.ts';
 import { PROVISIONING_ADVICE } from '../../../../core/restate/autoProvision.ts';
 import { CHAINS } from '../../../../core/restate/values.ts';
 import { listOf, momentText } from '../../../../core/text.ts';
-import {
-  askForCopies,
-  copiesStepSchema,
-  type HeldLog,
-  lackingText,
-  setOf,
-} from '../../../../engines/restate/backup/pointCopies.ts';
-import { saveSet, takeSet } from '../../../../engines/restate/backup/registerSets.ts';
+import { copiesStepSchema, type HeldLog, setOf } from '../../../../engines/restate/backup/pointCopies.ts';
+import { checkCopies } from '../../../../engines/restate/backup/pointVolumes.ts';
+import { backUpRestored } from '../../../../engines/restate/backup/registerSets.ts';
 import type { RegisterKeep } from '../../../../engines/restate/cluster.ts';
 import { registerValue } from '../../../../engines/restate/format/encode.ts';
 import {
   awaitNodesJoined,
   identAt,
   missingStepSchema,
-  pollNodes,
 } from '../../../../engines/restate/nodes/nodeControl.ts';
 import { beginWith } from '../../../../engines/restate/observe/partitionSnapshots.ts';
 import { describeUnconfirmed, findTail } from '../../../../engines/restate/observe/tails.ts';
@@ -103,7 +97,8 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       held.from({
         name: 'check the copies',
         describe: 'Continue only if the copies together hold every record up to the restore point.',
-        run: checkCopies,
+        run: (input: RestoreInput) =>
+          checkCopies(input, { point: input.point, copies: nodes.filter(hasCopy), logs: plan.logs }),
       }),
       hasSnapshots && {
         name: 'partition snapshots',
@@ -135,7 +130,7 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
         describe:
           'Back up these registers, ' +
           'because a rebuild from the log-servers alone would bring back the records that were left out.',
-        run: backUp,
+        run: (input: RestoreInput) => backUpRestored(input, input.fingerprint),
       }),
       tails.from({
         name: 'verify',
@@ -191,39 +186,6 @@ async function assertNoOtherCluster({ cluster, plan }: RestoreInput): Promise<vo
   });
 }
 
-/** A node that was started a moment ago may be too busy to answer in time. */
-const MOST_TRIES = 3;
-
-/** Every node that has a volume copy must answer, because any of them may hold the only copy of a record. */
-async function checkCopies(input: RestoreInput): Promise<readonly HeldLog[]> {
-  const { cluster, plan, point } = input;
-  const copies = plan.nodes.filter(hasCopy);
-  await pollNodes(input, (nodes) => copies.every(({ address }) => identAt(nodes, address) !== undefined));
-  const ask = () => askForCopies(cluster, { point, copies, logs: plan.logs });
-  let { logs, silent } = await ask();
-  for (let tries = 1; silent.length > 0 && tries < MOST_TRIES; tries += 1) ({ logs, silent } = await ask());
-  const names = copies.filter(({ address }) => silent.includes(address)).map(({ name }) => name);
-  if (names.length > 0)
-    throw new DrError('E_UNREACHABLE', {
-      message:
-        `${names.join(', ')} did not report which records their logs hold. ` +
-        'No register was written; the nodes are waiting, and their logs are unchanged.',
-      hint:
-        'Check the output of the node. ' +
-        `If its volume copy cannot be used, plan again with \`--lost ${names[0]}\`.`,
-    });
-  const lacking = lackingText(logs);
-  if (lacking.length === 0) return logs;
-  throw new DrError('E_POSITIONS_LOST', {
-    message:
-      `The copies lack records from before the restore point: ${lacking.join('; ')}. ` +
-      'No register was written; the nodes are waiting, and their logs are unchanged.',
-    hint:
-      'A copy taken before the restore point lacks the records written in between. ' +
-      'Use copies taken after it, or choose an earlier point from `vlog-dr restore-point list`.',
-  });
-}
-
 async function beginWithSnapshots({ plan, partitionSnapshots, journal }: RestoreInput): Promise<void> {
   if (partitionSnapshots === undefined) return;
   await Promise.all(
@@ -250,16 +212,6 @@ async function saveRegisters({ plan, point, name, keep, journal }: RestoreInput,
   const registers = registersAtPoint(evidence, new Map(held.map((log) => [Number(log.logId), log])));
   const values = new Map(registers.map((register) => [register.key, registerValue(register)]));
   return await keep.save(journal.runId, values);
-}
-
-/** Returns false if the repository cannot be written. The restored cluster works without the backup. */
-async function backUp({ cluster, backups, name, fingerprint, reporter }: RestoreInput): Promise<boolean> {
-  if (backups === undefined) return false;
-  const expected = { name, ...(fingerprint !== undefined && { fingerprint }) };
-  const taken = await takeSet(cluster, expected);
-  const failure = await attempt(() => saveSet({ cluster, backups, expected }, taken));
-  if (isPortError(failure)) reporter.warn(`The registers were not backed up: ${reasonOf(failure)}`);
-  return !isPortError(failure);
 }
 
 export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {

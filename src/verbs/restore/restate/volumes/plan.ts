@@ -1,24 +1,20 @@
 import { z } from 'zod';
-import {
-  type Frozen,
-  logIdSchema,
-  pointIdSchema,
-  positionSchema,
-  serverIdSchema,
-} from '../../../../core/codec/common.ts';
+import type { Frozen } from '../../../../core/codec/common.ts';
+import { logIdSchema, pointIdSchema, positionSchema, serverIdSchema } from '../../../../core/codec/common.ts';
 import { planConsents } from '../../../../core/consent.ts';
+import { findTrimmedLogs } from '../../../../core/restate/atPoint.ts';
 import { canExtend } from '../../../../core/restate/endLog.ts';
-import { type OfflineMarker, STORE_KINDS, type StoreKind } from '../../../../core/restate/evidence.ts';
+import { STORE_KINDS } from '../../../../core/restate/evidence.ts';
 import { restateLogResultSchema } from '../../../../core/restate/rebuildPlan.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
-import { type ClusterNode, formatReplication, toServerId } from '../../../../core/restate/values.ts';
+import { formatReplication, toServerId } from '../../../../core/restate/values.ts';
 import { inflect, listOf } from '../../../../core/text.ts';
 import type { HeldLog } from '../../../../engines/restate/backup/pointCopies.ts';
-import type { NodeControl } from '../../../../engines/restate/cluster.ts';
-import type { PartitionSnapshot } from '../../../../engines/restate/format/partitionSnapshots.ts';
-import { type Draft, restateHead } from '../../../../plans/plan.ts';
+import type { RestoreState } from '../../../../engines/restate/backup/pointVolumes.ts';
+import type { Draft } from '../../../../plans/plan.ts';
+import { restateHead } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
-import { pointNameSchema, type RestatePoint } from '../../../../repository/restorePoint.ts';
+import { pointNameSchema } from '../../../../repository/restorePoint.ts';
 
 /** `restore --to POINT` for a Restate cluster whose nodes have been given copies of their volumes. */
 export const restoreRegistersPlanSchema = z.strictObject({
@@ -87,27 +83,6 @@ export interface Restored {
 
 export type PlannedNode = RestoreRegistersPlan['nodes'][number];
 
-export interface RestoreState {
-  readonly point: RestatePoint;
-  readonly repository: string;
-  readonly isSigned: boolean;
-  readonly set: FoundSet;
-  readonly controlledBy: NodeControl['controlledBy'];
-  readonly nodes: readonly {
-    readonly node: ClusterNode;
-    /** The node's current address. A volume may be restored on another host. */
-    readonly address: string;
-    readonly hasPlace: boolean;
-    readonly copy: PlannedNode['copy'];
-    readonly state: PlannedNode['state'];
-    readonly marker?: OfflineMarker;
-  }[];
-  readonly store: { readonly kind: StoreKind; readonly isEmpty: boolean };
-  /** For each partition, the snapshot that was the newest at the point, if it still exists. */
-  readonly snapshots: ReadonlyMap<number, PartitionSnapshot>;
-  readonly hasSnapshots: boolean;
-}
-
 /** Plans the restart of the cluster at a restore point. Pure. */
 export function draftRestore(
   observed: RestoreState,
@@ -118,7 +93,7 @@ export function draftRestore(
     ...unplacedIn(observed),
     ...strangersIn(observed),
     ...tooFewIn(observed),
-    ...trimmedIn(observed),
+    ...findTrimmedLogs(observed.set, observed.logs),
     ...takenIn(observed),
   ];
   const serving = observed.nodes.filter(({ state }) => state === 'serves').map(({ node }) => node.name);
@@ -142,11 +117,7 @@ export function draftRestore(
       copy,
       state,
     })),
-    logs: point.logs.map(({ logId, end }) => {
-      const snapshot = observed.snapshots.get(Number(logId));
-      if (snapshot === undefined) return { logId, end, from: 1n };
-      return { logId, end, from: snapshot.lsn + 1n, snapshot };
-    }),
+    logs: observed.logs,
     hasSnapshots: observed.hasSnapshots,
     decision: problems.length > 0 || needs.length > given.length ? 'refuse' : 'apply',
     problems: listOf(
@@ -198,24 +169,6 @@ function tooFewIn({ nodes, set }: RestoreState): string[] {
       `The other nodes are too few for ${formatReplication(replication)}, ` +
       'so the cluster could not accept records. Restore the copies of more volumes.',
   ];
-}
-
-/**
- * Reports logs with trimmed records that no remaining snapshot covers. Trimmed records survive only in
- * snapshots.
- */
-export function trimmedIn({ set, snapshots }: RestoreState): string[] {
-  const trimmed = [...(set.chains?.logs ?? [])].flatMap(([logId, segments]) => {
-    const begins = segments[0]?.base ?? 1n;
-    return begins > (snapshots.get(logId)?.lsn ?? 0n) + 1n ? [`log ${logId} begins at ${begins}`] : [];
-  });
-  return listOf(
-    trimmed.length > 0 &&
-      `Logs were already trimmed when the restore point was created (${trimmed.join(', ')}), ` +
-        'and Restate no longer retains the partition snapshots from that time. Choose a later point. ' +
-        'To keep points restorable, set `worker.snapshots.num-retained` in Restate’s configuration ' +
-        'to the number of snapshots that it takes during the lifetime of a point.',
-  );
 }
 
 function takenIn({ store }: RestoreState): string[] {

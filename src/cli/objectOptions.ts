@@ -1,37 +1,23 @@
 import { z } from 'zod';
-import type { Files } from '../../../../cli/app.ts';
-import { type Options } from '../../../../cli/options.ts';
-import { escapeText } from '../../../../cli/valueText.ts';
-import { usageError } from '../../../../core/errors.ts';
-import { labelObject, type ObjectId, toObjectId } from '../../../../core/restate/objectState.ts';
-import type { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
+import { usageError } from '../core/errors.ts';
+import { labelObject, type ObjectId, toObjectId } from '../core/restate/objectState.ts';
+import type { AdminClient } from '../engines/restate/history/adminClient.ts';
 import {
   listKeyedServices,
   listServicesWithState,
   type ObjectSelection,
-} from '../../../../engines/restate/history/serviceState.ts';
+} from '../engines/restate/history/serviceState.ts';
+import type { Files } from './app.ts';
+import type { Options } from './options.ts';
+import { escapeText } from './valueText.ts';
 
-/** The options with which `restore --service` and `history diff` select objects. */
-export interface ObjectOptions {
-  readonly service: string;
-  readonly keys: readonly string[];
-  readonly keysFrom: string | undefined;
-  readonly scope: string | undefined;
-}
-
-export function readObjectOptions(options: Options<'restore' | 'history diff'>): ObjectOptions {
-  return {
-    service: options.required('service'),
-    keys: options.texts('key'),
-    keysFrom: options.text('keysFrom'),
-    scope: options.text('scope'),
-  };
-}
-
+/** Reads the options with which `restore --service` and `history diff` select objects. */
 export async function selectObjects(
   files: Pick<Files, 'readText'>,
-  { service, keys, keysFrom, scope }: ObjectOptions,
+  options: Options<'restore' | 'history diff'>,
 ): Promise<ObjectSelection> {
+  const service = options.required('service');
+  const [keys, keysFrom, scope] = [options.texts('key'), options.text('keysFrom'), options.text('scope')];
   if (keys.length === 0 && keysFrom === undefined) return { service, scope };
   const listed = keysFrom === undefined ? [] : parseKeyFile(keysFrom, await files.readText(keysFrom), scope);
   const objects = [...keys.map((key) => toObjectId(key, scope)), ...listed];

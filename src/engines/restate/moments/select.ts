@@ -1,98 +1,30 @@
-import { omitUndefined } from '../../../../core/compare.ts';
-import { type DrError, refusal, usageError } from '../../../../core/errors.ts';
-import { logId } from '../../../../core/ids.ts';
-import { MOMENT_FORMS, parseMoment } from '../../../../core/moment.ts';
-import type { FoundSet } from '../../../../core/restate/sets.ts';
-import { requireBackups } from '../../../../engines/backups.ts';
-import type { RestateConnection } from '../../../../engines/connection.ts';
-import { theOnlyCluster } from '../../../../engines/restate/backup/registerSets.ts';
-import { decodeSet } from '../../../../engines/restate/format/decode.ts';
-import {
-  checkPoint,
-  findRestorable,
-  type Restorable,
-  type Search,
-  type SearchDeps,
-} from '../../../../engines/restate/moments/cut.ts';
-import {
-  countSnapshotBytes,
-  type Damage,
-  readRegistersAt,
-  toDamage,
-} from '../../../../engines/restate/moments/source.ts';
-import { openPoints } from '../../../../engines/restorePoints.ts';
-import { Bases } from '../../../../repository/restate/bases/bases.ts';
-import { type Ancestor, listLineage } from '../../../../repository/restate/bases/origins.ts';
-import { listUncheckedSnapshots } from '../../../../repository/restate/records/moments.ts';
-import type { RestatePoint } from '../../../../repository/restorePoint.ts';
-import { pickPoint } from '../../../../repository/restorePoints.ts';
-import type { Selection } from './plan.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import type { DrError } from '../../../core/errors.ts';
+import { ignoreDrError, refusal } from '../../../core/errors.ts';
+import { logId } from '../../../core/ids.ts';
+import { formatTime, parseTime } from '../../../core/moment.ts';
+import type { Selection } from '../../../core/restate/selection.ts';
+import type { FoundSet } from '../../../core/restate/sets.ts';
+import { Bases } from '../../../repository/restate/bases/bases.ts';
+import { listUncheckedSnapshots } from '../../../repository/restate/records/moments.ts';
+import type { RestatePoint } from '../../../repository/restorePoint.ts';
+import { unknownPoint } from '../../../repository/restorePoints.ts';
+import { requireBackups } from '../../backups.ts';
+import type { RestateConnection } from '../../connection.ts';
+import { openPoints } from '../../restorePoints.ts';
+import { decodeSet } from '../format/decode.ts';
+import type { CutSearch, Restorable, Search } from './cut.ts';
+import { checkPoint, findRestorable } from './cut.ts';
+import { findPoint, listOwnLineage } from './lineage.ts';
+import type { Damage } from './source.ts';
+import { countSnapshotBytes, readRegistersAt, SnapshotDamage, toDamage } from './source.ts';
 
-/** Turns the value of `--to` into a checked cut. */
+/** Chooses the branch, the base and the cut of a moment, and checks the objects that they need. */
 
-/**
- * Returns `undefined` if the text names a restore point. No name or id of a point looks like a time. A
- * relative time must have been made absolute before.
- */
-export function parseTime(text: string): number | undefined {
-  const moment = parseMoment(text);
-  if (moment !== undefined && 'at' in moment) return moment.at;
-  if (!/^\d{4}-|^\d\d?:|\s/.test(text)) return undefined;
-  throw usageError(`--to takes ${MOMENT_FORMS}, not ${JSON.stringify(text)}.`);
-}
-
-/** Formats a moment so that `--to` accepts it and restores exactly that moment. */
-export function formatTime(at: number): string {
-  return new Date(at).toISOString();
-}
-
-export interface SelectOptions {
+interface SelectOptions {
   readonly nearestProven?: boolean;
-  /** See `SearchDeps`. */
+  /** See `CutSearch`. */
   readonly skipsSnapshots?: boolean;
-}
-
-function searchDeps(
-  connection: RestateConnection,
-  { skipsSnapshots = false }: SelectOptions = {},
-): SearchDeps {
-  const { reporter, clock } = connection;
-  return { skipsSnapshots, backups: requireBackups(connection).backups, reporter, clock };
-}
-
-/** The configured cluster, followed by the clusters that earlier restores have replaced. */
-async function* listOwnLineage(connection: RestateConnection): AsyncIterable<Ancestor> {
-  const { backups } = searchDeps(connection);
-  yield* listLineage(
-    backups.repository,
-    connection.config.cluster.fingerprint ?? (await theOnlyCluster(backups)),
-  );
-}
-
-/** Finds a restore point of the configured cluster, or of one that it has replaced. */
-export async function findPoint(
-  connection: RestateConnection,
-  wanted: string,
-): Promise<RestatePoint | undefined> {
-  const points = openPoints(connection);
-  const { fingerprint } = connection.config.cluster;
-  const clusters = fingerprint === undefined ? [undefined] : listLineage(points.repository, fingerprint);
-  for await (const ancestor of clusters) {
-    const cluster = ancestor?.fingerprint.toString();
-    if (pickPoint(await points.list(cluster), wanted) === undefined) continue;
-    const point = await points.find(wanted, cluster);
-    return point.engine === 'restate' ? point : undefined;
-  }
-  return undefined;
-}
-
-/** Finds the cluster that ran at this time. For `Infinity`, it is the newest one that has a base. */
-export async function findClusterAt(connection: RestateConnection, at: number): Promise<bigint | undefined> {
-  const { repository } = searchDeps(connection).backups;
-  for await (const { fingerprint, since } of listOwnLineage(connection))
-    if (at === Infinity ? (await new Bases(repository, fingerprint).list()).length > 0 : since <= at)
-      return fingerprint;
-  return undefined;
 }
 
 export interface Selected {
@@ -101,16 +33,52 @@ export interface Selected {
   readonly old: FoundSet;
 }
 
+/** Resolves a restore point, a time or `latest`, and reads everything that it needs. */
+export async function selectMoment(
+  connection: RestateConnection,
+  wanted: string,
+  options: SelectOptions,
+): Promise<Selected> {
+  const time = wanted === 'latest' ? Infinity : parseTime(wanted);
+  if (time !== undefined) return await selectTime(connection, time, options);
+  const point = await findPoint(connection, wanted);
+  if (point === undefined) throw unknownPoint(openPoints(connection).repository, wanted);
+  return await selectPoint(connection, point, options);
+}
+
+/**
+ * Selects a moment without downloading its snapshots, and passes it to `restore`, which must begin with
+ * `Loader.copySnapshots`. If anything is damaged, this selects again and reads every object. That finds an older
+ * base, or names the latest moment that can really be restored.
+ */
+export async function useMoment<T>(
+  connection: RestateConnection,
+  { wanted, nearestProven }: { readonly wanted: string; readonly nearestProven: boolean },
+  restore: (selected: Selected) => Promise<T>,
+): Promise<T> {
+  const selected = await ignoreDrError(
+    () => selectMoment(connection, wanted, { nearestProven, skipsSnapshots: true }),
+    'E_NOT_RESTORABLE',
+  );
+  try {
+    if (selected !== undefined) return await restore(selected);
+  } catch (error) {
+    if (!(error instanceof SnapshotDamage)) throw error;
+    connection.reporter.warn(`${error.message} Checking whether another base can be used.`);
+  }
+  return await restore(await selectMoment(connection, wanted, { nearestProven }));
+}
+
 /**
  * Reads everything that a point needs. Throws `E_NOT_RESTORABLE`, with the alternative, if an object is
  * unusable.
  */
-export async function selectPoint(
+async function selectPoint(
   connection: RestateConnection,
   point: RestatePoint,
   options: SelectOptions,
 ): Promise<Selected> {
-  const deps = searchDeps(connection, options);
+  const context = { ...requireBackups(connection), ...options };
   const fingerprint = BigInt(point.cluster.fingerprint);
   if (point.base === undefined)
     throw refusal('E_NOT_RESTORABLE', {
@@ -121,10 +89,13 @@ export async function selectPoint(
     });
   try {
     const named = { id: point.id, ...omitUndefined({ name: point.name }) };
-    return await toSelected(await checkPoint(deps, fingerprint, point.base), { point: named, warnings: [] });
+    return await toSelected(await checkPoint(context, fingerprint, point.base), {
+      point: named,
+      warnings: [],
+    });
   } catch (error) {
     const damage = [toDamage(error)];
-    const { found } = await findRestorable(deps, fingerprint, point.base.at);
+    const { found } = await findRestorable(context, fingerprint, point.base.at);
     throw notRestorable(`Restore point ${point.name ?? point.id}`, damage, found?.cut.at);
   }
 }
@@ -138,7 +109,7 @@ export async function verifyPointData(
 ): Promise<{ readonly problems: readonly string[]; readonly bytes?: number } | undefined> {
   if (base === undefined) return undefined;
   try {
-    const { bytes } = await checkPoint(searchDeps(connection), BigInt(cluster.fingerprint), base);
+    const { bytes } = await checkPoint(requireBackups(connection), BigInt(cluster.fingerprint), base);
     return { problems: [], bytes };
   } catch (error) {
     return { problems: [toDamage(error).message] };
@@ -158,9 +129,9 @@ export async function selectTime(
   options: SelectOptions,
 ): Promise<Selected> {
   const { nearestProven = false } = options;
-  const deps = searchDeps(connection, options);
+  const context = { ...requireBackups(connection), ...options };
   const title = wanted === Infinity ? 'The latest moment' : formatTime(wanted);
-  const { found, damage, isShortened } = await searchLineage(connection, deps, wanted);
+  const { found, damage, isShortened } = await searchLineage(connection, context, wanted);
   const isShort = isShortened || (wanted !== Infinity && !nearestProven && found?.cut.at !== wanted);
   if (found === undefined || isShort) throw notRestorable(title, damage, found?.cut.at);
   const warnings = damage.map(({ message }) => `${message} This restore does not need it.`);
@@ -191,14 +162,14 @@ export async function selectTime(
  */
 async function searchLineage(
   connection: RestateConnection,
-  deps: SearchDeps,
+  context: CutSearch,
   wanted: number,
 ): Promise<Search> {
   let byDate: Search | undefined;
   for await (const { fingerprint, since } of listOwnLineage(connection)) {
-    if (wanted === Infinity && (await new Bases(deps.backups.repository, fingerprint).list()).length === 0)
+    if (wanted === Infinity && (await new Bases(context.backups.repository, fingerprint).list()).length === 0)
       continue;
-    const search = await findRestorable(deps, fingerprint, wanted);
+    const search = await findRestorable(context, fingerprint, wanted);
     if (search.found !== undefined) return search.found.cut.at === wanted ? search : (byDate ?? search);
     if (since > wanted) continue;
     byDate ??= search;

@@ -1,21 +1,52 @@
-import { ignoreDrError, ignorePortError, refusal, usageError } from '../../../../core/errors.ts';
-import { standstill } from '../../../../core/restate/atPoint.ts';
-import type { NodeEvidence, OfflineMarker } from '../../../../core/restate/evidence.ts';
-import { sameAddress } from '../../../../core/restate/setEvidence.ts';
-import { type ClusterNode, toServerId } from '../../../../core/restate/values.ts';
-import { askForCopies, lackingText } from '../../../../engines/restate/backup/pointCopies.ts';
-import type { NodeControl, NodeLocation } from '../../../../engines/restate/cluster.ts';
-import type { RestateContext } from '../../../../engines/restate/context.ts';
-import { decodeSet } from '../../../../engines/restate/format/decode.ts';
-import type { PartitionSnapshot } from '../../../../engines/restate/format/partitionSnapshots.ts';
-import { detectStoreKind, isOfAnother } from '../../../../engines/restate/observe/observe.ts';
-import { isThere } from '../../../../engines/restate/observe/partitionSnapshots.ts';
-import type { FoundPoint } from '../../../../engines/restorePoints.ts';
-import type { Repository } from '../../../../repository/repository.ts';
-import { decodeRegisters } from '../../../../repository/restate/registerSet.ts';
-import type { RestatePoint } from '../../../../repository/restorePoint.ts';
-import { planRestore } from './apply.ts';
-import { type PlannedNode, type RestoreState, trimmedIn } from './plan.ts';
+import { DrError, ignoreDrError, ignorePortError, refusal, usageError } from '../../../core/errors.ts';
+import type { LogId, ServerId } from '../../../core/ids.ts';
+import { findTrimmedLogs, standstill } from '../../../core/restate/atPoint.ts';
+import type { NodeEvidence, OfflineMarker, StoreKind } from '../../../core/restate/evidence.ts';
+import { sameAddress } from '../../../core/restate/setEvidence.ts';
+import type { FoundSet } from '../../../core/restate/sets.ts';
+import type { ClusterNode } from '../../../core/restate/values.ts';
+import { toServerId } from '../../../core/restate/values.ts';
+import type { Repository } from '../../../repository/repository.ts';
+import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
+import type { RestatePoint } from '../../../repository/restorePoint.ts';
+import type { FoundPoint } from '../../restorePoints.ts';
+import type { NodeControl, NodeLocation } from '../cluster.ts';
+import type { RestateContext } from '../context.ts';
+import { decodeSet } from '../format/decode.ts';
+import type { PartitionSnapshot } from '../format/partitionSnapshots.ts';
+import { identAt, pollNodes } from '../nodes/nodeControl.ts';
+import { detectStoreKind, isOfAnother } from '../observe/observe.ts';
+import { isThere } from '../observe/partitionSnapshots.ts';
+import type { HeldLog } from './pointCopies.ts';
+import { askForCopies, lackingText } from './pointCopies.ts';
+
+export interface RestoreState {
+  readonly point: RestatePoint;
+  readonly repository: string;
+  readonly isSigned: boolean;
+  readonly set: FoundSet;
+  readonly controlledBy: NodeControl['controlledBy'];
+  readonly nodes: readonly {
+    readonly node: ClusterNode;
+    /** The node's current address. A volume may be restored on another host. */
+    readonly address: string;
+    readonly hasPlace: boolean;
+    readonly copy: 'found' | 'told' | 'missing' | 'not needed';
+    readonly state: 'serves' | 'waits' | 'silent';
+    readonly marker?: OfflineMarker;
+  }[];
+  readonly store: { readonly kind: StoreKind; readonly isEmpty: boolean };
+  /** `snapshot` is the one that was the newest at the point, if it still exists. */
+  readonly logs: readonly {
+    readonly logId: LogId;
+    readonly from: bigint;
+    readonly end: bigint;
+    readonly snapshot?: PartitionSnapshot;
+  }[];
+  readonly hasSnapshots: boolean;
+}
+
+type VolumeNode = RestoreState['nodes'][number];
 
 /** Observes the point and the current state of its nodes and volumes. Changes nothing, and starts no node. */
 export async function observeForRestore(
@@ -54,12 +85,13 @@ export async function observeForRestore(
         address,
         hasPlace: location !== undefined,
         state: stateOf(observed, address),
-        copy: marker !== undefined ? 'found' : isLost ? 'missing' : withoutMarker(processControl, node),
+        copy: marker !== undefined ? 'found' : withoutMarker(processControl, node, isLost),
         ...(marker !== undefined && { marker }),
       } as const;
     }),
   );
   const kind = detectStoreKind(cluster.registers);
+  const snapshots = await snapshotsLeft(point, partitionSnapshots);
   return {
     point,
     repository,
@@ -67,7 +99,12 @@ export async function observeForRestore(
     nodes,
     controlledBy: processControl.controlledBy,
     isSigned: backups?.repository.signed !== undefined,
-    snapshots: await snapshotsLeft(point, partitionSnapshots),
+    logs: point.logs.map(({ logId, end }) => {
+      const snapshot = snapshots.get(Number(logId));
+      return snapshot === undefined
+        ? { logId, end, from: 1n }
+        : { logId, end, from: snapshot.lsn + 1n, snapshot };
+    }),
     hasSnapshots: partitionSnapshots !== undefined,
     store: { kind, isEmpty: kind !== 'builtin' && (await isEmpty(cluster.registers)) },
   };
@@ -96,7 +133,12 @@ async function snapshotsLeft(
   return new Map((await Promise.all(left)).flat());
 }
 
-function withoutMarker({ controlledBy }: NodeControl, { roles }: ClusterNode): PlannedNode['copy'] {
+function withoutMarker(
+  { controlledBy }: NodeControl,
+  { roles }: ClusterNode,
+  isLost: boolean,
+): VolumeNode['copy'] {
+  if (isLost) return 'missing';
   if (controlledBy === 'operator') return 'told';
   return roles.includes('log-server') ? 'missing' : 'not needed';
 }
@@ -110,7 +152,7 @@ async function readMarker(
   return marker && isOfAnother(marker, name, processControl.locations) ? undefined : marker;
 }
 
-function stateOf(observed: readonly NodeEvidence[], address: string): PlannedNode['state'] {
+function stateOf(observed: readonly NodeEvidence[], address: string): VolumeNode['state'] {
   const answer = observed.find((observed) => sameAddress(observed.address, address))?.answer;
   if (answer?.kind !== 'answered') return 'silent';
   return answer.ident.node === undefined ? 'waits' : 'serves';
@@ -121,21 +163,20 @@ async function isEmpty(registers: RestateContext['cluster']['registers']): Promi
 }
 
 /** Whether the point could be restored from copies of the volumes that are taken now. */
-export async function verifyRestatePoint(deps: RestateContext, found: FoundPoint): Promise<PointCheck> {
-  const observed = await observeForRestore(deps, found, []);
-  const { point, set } = observed;
+export async function verifyRestatePoint(context: RestateContext, found: FoundPoint): Promise<PointCheck> {
+  const observed = await observeForRestore(context, found, []);
+  const { point, set, logs } = observed;
   const ends = set.chains && standstill(set.chains);
   const isMoment = point.logs.every(({ logId, end }) => ends?.get(Number(logId)) === end);
   if (!isMoment) return { problems: ['Its chains do not show a moment at which all logs were paused.'] };
-  const trimmed = trimmedIn(observed);
+  const trimmed = findTrimmedLogs(set, logs);
   if (trimmed.length > 0) return { problems: trimmed };
-  const { nodes, logs } = planRestore(observed, { plannedAt: 0, acceptLoss: new Set() });
   const logServers = observed.nodes.filter(
     ({ node }) => node.roles.includes('log-server') && node.storageState !== 'disabled',
   );
-  const copies = nodes.filter(
-    ({ address, state }) => state === 'serves' && logServers.some((one) => one.address === address),
-  );
+  const copies = logServers
+    .filter(({ state }) => state === 'serves')
+    .map(({ node, address }) => ({ id: toServerId(node.id), address }));
   if (copies.length === 0)
     return {
       problems: [],
@@ -143,7 +184,7 @@ export async function verifyRestatePoint(deps: RestateContext, found: FoundPoint
         `No node is serving, so no log was read. \`vlog-dr restore --to ${point.id} --apply\` ` +
         'checks the copies of the volumes before it writes anything.',
     };
-  const held = await askForCopies(deps.cluster, { point, copies, logs });
+  const held = await askForCopies(context.cluster, { point, copies, logs });
   const lacking = lackingText(held.logs);
   if (lacking.length === 0) return { problems: [] };
   const silent = logServers.filter(
@@ -168,4 +209,41 @@ interface PointCheck {
   readonly problems: readonly string[];
   /** Why it is unknown whether the point could be restored. */
   readonly unchecked?: string;
+}
+
+/** A node that was started a moment ago may be too busy to answer in time. */
+const MOST_TRIES = 3;
+
+/** Every node that has a volume copy must answer, because any of them may hold the only copy of a record. */
+export async function checkCopies(
+  context: RestateContext,
+  request: Pick<RestoreState, 'point' | 'logs'> & {
+    readonly copies: readonly { readonly id: ServerId; readonly name: string; readonly address: string }[];
+  },
+): Promise<readonly HeldLog[]> {
+  const { copies } = request;
+  await pollNodes(context, (nodes) => copies.every(({ address }) => identAt(nodes, address) !== undefined));
+  const ask = () => askForCopies(context.cluster, request);
+  let { logs, silent } = await ask();
+  for (let tries = 1; silent.length > 0 && tries < MOST_TRIES; tries += 1) ({ logs, silent } = await ask());
+  const names = copies.filter(({ address }) => silent.includes(address)).map(({ name }) => name);
+  if (names.length > 0)
+    throw new DrError('E_UNREACHABLE', {
+      message:
+        `${names.join(', ')} did not report which records their logs hold. ` +
+        'No register was written; the nodes are waiting, and their logs are unchanged.',
+      hint:
+        'Check the output of the node. ' +
+        `If its volume copy cannot be used, plan again with \`--lost ${names[0]}\`.`,
+    });
+  const lacking = lackingText(logs);
+  if (lacking.length === 0) return logs;
+  throw new DrError('E_POSITIONS_LOST', {
+    message:
+      `The copies lack records from before the restore point: ${lacking.join('; ')}. ` +
+      'No register was written; the nodes are waiting, and their logs are unchanged.',
+    hint:
+      'A copy taken before the restore point lacks the records written in between. ' +
+      'Use copies taken after it, or choose an earlier point from `vlog-dr restore-point list`.',
+  });
 }

@@ -1,0 +1,151 @@
+import { digestOf } from '../../../core/canonical.ts';
+import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
+import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import { makeLogletId, showsExistence } from '../../../core/restate/loglets.ts';
+import type { Selection } from '../../../core/restate/selection.ts';
+import { sameAddress } from '../../../core/restate/setEvidence.ts';
+import type { FoundSet } from '../../../core/restate/sets.ts';
+import type { Target, TargetNode } from '../../../core/restate/target.ts';
+import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
+import type { RestatePoint } from '../../../repository/restorePoint.ts';
+import type { RestateConnection } from '../../connection.ts';
+import type { NodeLocation } from '../cluster.ts';
+import type { RestateContext } from '../context.ts';
+import { decodeSet } from '../format/decode.ts';
+import { findClusterAt, findPoint } from '../moments/lineage.ts';
+import { cachedNodes } from '../observe/identity.ts';
+import { detectStoreKind, isOfAnother, observeAllNodes } from '../observe/observe.ts';
+import { CLAIMED_BY_ANOTHER, readClaim } from './claim.ts';
+import type { CopyMapping } from './copySchema.ts';
+
+interface Content extends Pick<Selection, 'source' | 'logs'> {
+  readonly plannedAt: number;
+  readonly copy?: CopyMapping | undefined;
+}
+
+/** Equal for two plans that store the same records, deployments and rules. */
+export function digestContent({ source, logs, copy, plannedAt }: Content): string {
+  const { repository: _, ...data } = source;
+  // The probes that follow the fillers are named after the time of planning.
+  const hasProbes = logs.some(({ fillers }) => fillers !== undefined);
+  return digestOf({ data, logs, ...(copy && { copy }), ...(hasProbes && { plannedAt }) });
+}
+
+/**
+ * Observes the nodes onto which the cluster with the registers `old` would be restored. Changes nothing.
+ * `content` is the `digestContent` of that restore.
+ */
+export async function observeTarget(
+  context: RestateContext,
+  old: FoundSet,
+  content?: string,
+): Promise<Target> {
+  const { cluster } = context;
+  const observed = await observeAllNodes(context);
+  const store = await attempt(() => cluster.registers.readAll());
+  const stored = isPortError(store) ? undefined : decodeSet('store', 'the store', store).set;
+  // An interrupted restore leaves a cluster that has neither logs nor partitions.
+  const isUsed = (stored?.table?.partitions.length ?? 0) + (stored?.chains?.logs.size ?? 0) > 0;
+  const isBare = stored?.nodes !== undefined && !isUsed;
+  const nodes = await Promise.all(observed.map((node) => classify(context, node, { old, isBare })));
+  const problems: string[] = [];
+  if (isUsed) problems.push('The metadata store is not empty. Give the new nodes an empty one.');
+  else if (isPortError(store) && detectStoreKind(cluster.registers) === 'etcd')
+    problems.push(`The etcd is unreachable (${store.message}). Start an empty one.`);
+  if (isBare && (await holdsOtherRestore(context, { nodes, old, content })))
+    problems.push(CLAIMED_BY_ANOTHER);
+  return { nodes, problems };
+}
+
+/** The restores of earlier releases left no claim, so their records are looked for too. */
+async function holdsOtherRestore(
+  context: RestateContext,
+  {
+    nodes,
+    old,
+    content,
+  }: Pick<Target, 'nodes'> & { readonly old: FoundSet; readonly content: string | undefined },
+): Promise<boolean> {
+  const claim = await readClaim(context.cluster);
+  if (claim !== undefined) return claim !== content;
+  const logServers = nodes.filter(({ roles }) => roles?.includes('log-server'));
+  return (await Promise.all(logServers.map(({ address }) => hasLoglets(context, address, old)))).includes(
+    true,
+  );
+}
+
+async function classify(
+  context: RestateContext,
+  { address, answer }: NodeEvidence,
+  { old, isBare }: { readonly old: FoundSet; readonly isBare: boolean },
+): Promise<TargetNode> {
+  const location = context.processControl.locations.find((one) => sameAddress(one.address, address));
+  const named = { address, ...(location && { name: location.name }) };
+  if (answer.kind === 'silent') return { ...named, state: await classifyStopped(context, location) };
+  const { roles, clusterName, node, metadataServer } = answer.ident;
+  const joined = cachedNodes({ address, answer });
+  const version = joined?.nodes.find(({ id }) => id === node?.id)?.version;
+  const capabilities = await ignorePortError(() => context.cluster.capabilities(address));
+  const running = { ...named, roles, clusterName, version, capabilities };
+  if (isBare) return { ...running, state: 'empty' };
+  if (node !== undefined) {
+    const isOld = joined?.fingerprint === old.nodes?.fingerprint;
+    return { ...running, state: isOld ? 'old data' : 'in use' };
+  }
+  const hasStore = metadataServer === 'MEMBER' || metadataServer === 'STANDBY';
+  const hasData = hasStore || (roles.includes('log-server') && (await hasLoglets(context, address, old)));
+  return { ...running, state: hasData ? 'old data' : 'empty' };
+}
+
+async function classifyStopped(
+  { processControl }: RestateContext,
+  location?: NodeLocation,
+): Promise<TargetNode['state']> {
+  if (location?.dataDir === undefined) return 'silent';
+  const withoutData = processControl.controlledBy === 'tool' ? 'stopped' : 'silent';
+  try {
+    const marker = await processControl.marker(location.dataDir, location.name);
+    if (isOfAnother(marker, location.name, processControl.locations)) return withoutData;
+    return (marker.nodeId ?? marker.fingerprint) === undefined ? withoutData : 'old data';
+  } catch (error) {
+    if (error instanceof DrError && error.code === 'E_USAGE') return withoutData;
+    if (isPortError(error) || (error instanceof DrError && error.code === 'E_NODE_CONTROL')) return 'silent';
+    throw error;
+  }
+}
+
+const NEWEST_SEGMENTS = 4;
+
+/** Looks for the old cluster's newest loglets, and for the ones that the restore is going to write. */
+async function hasLoglets(
+  { cluster }: RestateContext,
+  address: string,
+  { chains }: FoundSet,
+): Promise<boolean> {
+  const ids = [...(chains?.logs ?? [])].flatMap(([logId, segments]) => [
+    makeLogletId(logId, 0),
+    ...segments.slice(-NEWEST_SEGMENTS).flatMap((one) => (one.kind === 'replicated' ? [one.logletId] : [])),
+  ]);
+  return ((await ignorePortError(() => cluster.copies(address, ids))) ?? []).some(showsExistence);
+}
+
+/** Whether a restore of this point, or of `latest`, should take its data from the nodes' volumes. They are preferred. */
+export async function prefersVolumes(connection: RestateConnection, wanted: string): Promise<boolean> {
+  const point = await findPoint(connection, wanted);
+  if (point !== undefined && (await mayHaveVolumes(connection, point))) return true;
+  if (wanted !== 'latest') return point?.base === undefined;
+  // Without a fingerprint or a backup there is no cluster to look for in the repository. The restore from
+  // volumes reports that problem.
+  const isKnown =
+    connection.config.cluster.fingerprint !== undefined ||
+    (await connection.backups?.clusters())?.length === 1;
+  return !isKnown || (await findClusterAt(connection, Infinity)) === undefined;
+}
+
+async function mayHaveVolumes(connection: RestateConnection, point: RestatePoint): Promise<boolean> {
+  const { fingerprint = BigInt(point.cluster.fingerprint) } = connection.config.cluster;
+  if (fingerprint !== BigInt(point.cluster.fingerprint)) return false;
+  const { set } = decodeSet('backup', `restore point ${point.id}`, decodeRegisters(point.registers));
+  const { nodes } = await observeTarget(connection, set);
+  return nodes.some(({ state }) => state === 'old data') || nodes.every(({ state }) => state === 'silent');
+}

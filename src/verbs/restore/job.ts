@@ -1,0 +1,145 @@
+import type { Clusters } from '../../cli/app.ts';
+import type { Options } from '../../cli/options.ts';
+import { usageError } from '../../core/errors.ts';
+import { parseTime } from '../../core/moment.ts';
+import { SECOND_MS } from '../../core/quantities.ts';
+import type { Connection, RestateConnection } from '../../engines/connection.ts';
+import type { CopyRequest } from '../../engines/restate/load/copyMapping.ts';
+import { withoutPassword } from '../../engines/restate/load/copySchema.ts';
+import { prefersVolumes } from '../../engines/restate/load/target.ts';
+import { requireRestate, withUnlistedClusters } from '../../engines/restate/moments/lineage.ts';
+import { toAbsoluteTime } from '../../engines/restate/moments/relativeTime.ts';
+
+interface RestateJob {
+  readonly connection: RestateConnection;
+  /** The value of `--to`. A relative time was made absolute. */
+  readonly wanted: string;
+}
+
+/** Restores a whole Restate cluster from the repository, onto empty nodes. */
+export interface RepositoryJob extends RestateJob {
+  readonly kind: 'repository';
+  /** Present with `--as-copy`. */
+  readonly copy: CopyRequest | undefined;
+}
+
+/** Puts the state of a moment, or the state before a run, back into the running Restate cluster. */
+export type StateJob = { readonly connection: RestateConnection; readonly waitMs: number } & (
+  | { readonly kind: 'objects' }
+  | { readonly kind: 'undo'; readonly runId: string }
+);
+
+type RestoreJob =
+  | { readonly kind: 'native log'; readonly connection: Connection; readonly name: string }
+  | { readonly kind: 'native point'; readonly connection: Connection; readonly wanted: string }
+  | ({ readonly kind: 'volumes' } & RestateJob)
+  | RepositoryJob
+  | StateJob;
+
+const SELECTING = ['service', 'key', 'keysFrom', 'scope', 'handler', 'deployment', 'damagedUntil'] as const;
+const APPLYING = ['acceptOverwrite', 'skipChanged', 'showValues', 'wait'] as const;
+const OF_RESTATE = [
+  'acceptUnproven',
+  'from',
+  'asCopy',
+  'mapDeployment',
+  'mapKafka',
+  'acceptRunning',
+] as const;
+const WAIT_MS = 60 * SECOND_MS;
+
+/** Decides which job `restore` was asked to do, and rejects the options of the other jobs. Changes no cluster. */
+export async function chooseJob(
+  app: Clusters,
+  name: string | undefined,
+  options: Options<'restore'>,
+): Promise<RestoreJob> {
+  if (options.has('service', 'undo')) return await chooseStateJob(app, name, options);
+  // Without this check, a forgotten `--service` would restore the whole cluster.
+  options.refuse([...SELECTING, ...APPLYING], 'needs --service');
+  const to = options.text('to');
+  if ((to === undefined) === (name === undefined))
+    throw usageError('Specify a log, or pass --to POINT to restore a whole cluster.');
+  const connection = await app.connectAny({ create: to !== undefined && !options.flag('asCopy') });
+  if (connection.engine === 'native') {
+    if (options.has(...OF_RESTATE, 'nearestProven'))
+      throw usageError(
+        '--from, --nearest-proven, --accept-unproven, --accept-running, ' +
+          '--as-copy and its mappings apply only to Restate.',
+      );
+    if (name !== undefined) return { kind: 'native log', connection, name };
+    return { kind: 'native point', connection, wanted: to ?? '' };
+  }
+  if (to === undefined)
+    throw usageError(
+      'A Restate cluster is restored as a whole: `vlog-dr restore --to latest`. ' +
+        '`vlog-dr restore-point list` shows the points.',
+    );
+  const job = { connection: withUnlistedClusters(connection), wanted: await toAbsoluteTime(connection, to) };
+  const copy = parseCopyRequest(options);
+  if (await usesVolumes(job, options)) return { ...job, kind: 'volumes' };
+  if (options.texts('acceptUnproven').some((value) => value !== 'cluster'))
+    throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
+  return { ...job, kind: 'repository', copy };
+}
+
+async function chooseStateJob(
+  app: Clusters,
+  log: string | undefined,
+  options: Options<'restore'>,
+): Promise<StateJob> {
+  const runId = options.text('undo');
+  const subject = runId === undefined ? '--service' : '--undo';
+  if (log !== undefined) throw usageError(`${subject} cannot be combined with a log.`);
+  options.refuse([...OF_RESTATE, 'lost', 'acceptLoss'], `cannot be combined with ${subject}`);
+  if (runId === undefined) options.required('to');
+  else options.refuse([...SELECTING, 'to', 'nearestProven'], 'cannot be combined with --undo');
+  const waitMs = options.duration('wait') ?? WAIT_MS;
+  const connection = requireRestate(await app.connectAny(), subject);
+  return runId === undefined
+    ? { kind: 'objects', connection, waitMs }
+    : { kind: 'undo', connection, waitMs, runId };
+}
+
+/** The options decide if they can, and otherwise the state of the nodes does. */
+async function usesVolumes(
+  { connection, wanted }: RestateJob,
+  options: Options<'restore'>,
+): Promise<boolean> {
+  const from = options.text('from');
+  if (from !== undefined && from !== 'volumes' && from !== 'repository')
+    throw usageError(`--from takes \`repository\` or \`volumes\`, not ${JSON.stringify(from)}.`);
+  const hasVolumeFlags =
+    from === 'volumes' || options.texts('lost').length + options.texts('acceptLoss').length > 0;
+  const hasRepositoryFlags =
+    from === 'repository' ||
+    options.flag('nearestProven') ||
+    options.flag('asCopy') ||
+    parseTime(wanted) !== undefined;
+  if (hasVolumeFlags && hasRepositoryFlags)
+    throw usageError(
+      '--lost, --accept-loss and `--from volumes` apply only to restoring a point onto volume copies. ' +
+        'A restore from the repository needs empty nodes.',
+    );
+  if (hasVolumeFlags || hasRepositoryFlags) return hasVolumeFlags;
+  return await prefersVolumes(connection, wanted);
+}
+
+/** Returns `undefined` without `--as-copy`. */
+export function parseCopyRequest(options: Options<'restore'>): CopyRequest | undefined {
+  const deployments = options.texts('mapDeployment').map((text) => parsePair('--map-deployment', text));
+  const kafkaClusters = options.texts('mapKafka').map((text) => parsePair('--map-kafka', text));
+  for (const [, to] of kafkaClusters)
+    if (!to.split(',').every((broker) => /^(\w+:\/\/)?[\w.[\]:-]+:\d+$/.test(broker)))
+      throw usageError('--map-kafka takes brokers of the form host:port, separated by commas.');
+  if (options.flag('asCopy')) return { deployments, kafkaClusters };
+  if (deployments.length + kafkaClusters.length === 0) return undefined;
+  throw usageError('--map-deployment and --map-kafka apply only with --as-copy.');
+}
+
+function parsePair(flag: string, text: string): [from: string, to: string] {
+  const [, from, to] = /^([^=]+)=(.+)$/.exec(text) ?? [];
+  if (from === undefined || to === undefined) throw usageError(`${flag} takes a value of the form OLD=NEW.`);
+  if (withoutPassword(to) !== to) throw usageError(`The new address of ${flag} must not contain a password.`);
+  return [from, to];
+}
