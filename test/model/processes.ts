@@ -3,6 +3,7 @@ import { DrError, isPortError } from '../../src/core/errors.ts';
 import { logId } from '../../src/core/ids.ts';
 import { requireBackups } from '../../src/engines/backups.ts';
 import type { FollowEvent } from '../../src/engines/follow/status.ts';
+import { backupRecords } from '../../src/engines/restate/backup/backupRecords.ts';
 import { ClusterClock } from '../../src/engines/restate/client/clusterClock.ts';
 import { BaseKeeper } from '../../src/engines/restate/follow/baseKeeper.ts';
 import { DataFollower } from '../../src/engines/restate/follow/dataFollower.ts';
@@ -10,7 +11,6 @@ import { RecordFollower } from '../../src/engines/restate/follow/recordFollower.
 import { SetFollower } from '../../src/engines/restate/follow/setFollower.ts';
 import { encodeRegisters } from '../../src/repository/restate/registerSet.ts';
 import { RestorePoints } from '../../src/repository/restorePoints.ts';
-import { backupRecords } from '../../src/verbs/backup/restateData.ts';
 import { beginPointBase } from '../../src/verbs/restore-point/restate/create.ts';
 import { HOUR_MS, KEEP_MS, type Process, type World } from './world.ts';
 

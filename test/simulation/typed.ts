@@ -1,10 +1,10 @@
 import { acceptedLogs } from '../../src/cli/options.ts';
+import { backupNow } from '../../src/engines/native/backupChains.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { verify } from '../../src/engines/native/verify.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
 import type { Journal } from '../../src/plans/runs/journal.ts';
 import { logsThatNeed } from '../../src/plans/severalLogs/flow.ts';
-import { backupNow } from '../../src/verbs/backup/command.ts';
 import { applyDismiss, planDismiss } from '../../src/verbs/log/dismissal.ts';
 import { admit, type Chore, chore, fence, reconfigure, repair, seal } from './chores.ts';
 import { type Recovery, recover } from './recovery.ts';

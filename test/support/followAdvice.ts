@@ -1,10 +1,10 @@
 import type { NextCommand } from '../../src/core/commandLine.ts';
 import { logletId, serverId } from '../../src/core/ids.ts';
+import { backupNow } from '../../src/engines/native/backupChains.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { observeSeal } from '../../src/engines/native/observeSeal.ts';
 import { verify } from '../../src/engines/native/verify.ts';
 import { assess } from '../../src/verbs/assess/native.ts';
-import { backupNow } from '../../src/verbs/backup/command.ts';
 import { applyDismiss, planDismiss } from '../../src/verbs/log/dismissal.ts';
 import { applyReconfigure, planReconfigure } from '../../src/verbs/reconfigure/apply.ts';
 import { observeReconfigure } from '../../src/verbs/reconfigure/observe.ts';

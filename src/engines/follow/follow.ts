@@ -6,6 +6,7 @@ import type { MetaStoreHealth } from '../../log/metaStore.ts';
 import type { RepositoryGuarantees } from '../../repository/repository.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { withMethods } from '../../system/ports.ts';
+import { assessNative } from '../assess/native.ts';
 import { LogFollower } from '../native/follow/logFollower.ts';
 import type { RecordsStatus } from '../restate/follow/recordFollower.ts';
 import type { ForecastStatus } from '../restate/follow/restoreForecast.ts';
@@ -223,7 +224,7 @@ export class Follower implements BackupFollower {
  * rebuild now.
  */
 async function assessLogs(
-  { cluster, snapshots, assess }: FollowDeps,
+  { cluster, snapshots }: FollowDeps,
   guarantees: RepositoryGuarantees,
   statusOf: (logId: LogId) => LogStatus | undefined,
 ): Promise<void> {
@@ -231,9 +232,12 @@ async function assessLogs(
   // are locked.
   const known = snapshots.through((repository) => withMethods(repository, { probe: async () => guarantees }));
   try {
-    for (const { logId, margin, verdict } of await assess({ ...cluster, snapshots: known })) {
+    const { logs } = await assessNative({ ...cluster, snapshots: known });
+    for (const { logId, segments, ifMetaStoreLost } of logs) {
       const status = statusOf(logId);
-      if (status !== undefined) Object.assign(status, { margin, verdict });
+      if (status === undefined) continue;
+      status.margin = segments.at(-1)?.lossesUntilUnsealable ?? null;
+      status.verdict = ifMetaStoreLost.verdict;
     }
   } catch (error) {
     if (!mayHeal(error)) throw error;

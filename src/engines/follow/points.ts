@@ -6,6 +6,10 @@ import type { Limits } from '../retention.ts';
 import { runTask, type TaskDeps } from './loop.ts';
 import type { FollowEvent } from './status.ts';
 
+export type PointMaker = () => Promise<
+  Omit<Extract<FollowEvent, { event: 'restorePoint' }>, 'event' | 'deleted'>
+>;
+
 interface KeeperOptions {
   readonly everyMs: number;
   /** The newest `keep` points are kept. Other points are also kept until they are older than `keepMs`. */
@@ -18,10 +22,10 @@ interface KeeperDeps extends TaskDeps {
    * The `clusterKey` of the cluster. If it is not configured, it is taken from the first point that is
    * created.
    */
-  readonly cluster?: string;
-  readonly make: () => Promise<Omit<Extract<FollowEvent, { event: 'restorePoint' }>, 'event' | 'deleted'>>;
+  readonly cluster?: string | undefined;
+  readonly make: PointMaker;
   /** Deletes the data that only deleted points of this cluster needed. */
-  readonly pruneData?: (cluster: string) => Promise<unknown>;
+  readonly pruneData?: ((cluster: string) => Promise<unknown>) | undefined;
 }
 
 /** The delay before a retry. It is not shorter, because each try pauses the appends of all logs. */

@@ -195,7 +195,6 @@ export interface FollowDeps {
   readonly options: FollowOptions;
   /** Called in the order in which things happen; must not throw. */
   readonly emit: (event: FollowEvent) => void;
-  readonly assess: (cluster: Cluster) => Promise<readonly Pick<LogStatus, 'logId' | 'margin' | 'verdict'>[]>;
 }
 
 export interface FollowOptions {

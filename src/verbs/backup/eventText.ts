@@ -46,7 +46,9 @@ export function formatEvent(event: FollowEvent): string {
         `${event.deleted.length === 0 ? '' : `, ${event.deleted.length} older ones deleted`}`
       );
     case 'history':
-      return `archiving records into ${event.isNew ? `the new history ${event.number}${HISTORY_REASONS[event.reason]}` : `history ${event.number}`}`;
+      return event.isNew
+        ? `archiving records into the new history ${event.number}${HISTORY_REASONS[event.reason]}`
+        : `archiving records into history ${event.number}`;
     case 'base':
       return (
         `base ${event.id}: moments from ${momentText(event.at)} on can be ` +

@@ -10,6 +10,7 @@ import { logId, recoveryId } from '../../../src/core/ids.ts';
 import * as results from '../../../src/engines/backupReports.ts';
 import { backupsVerifyResultSchema } from '../../../src/engines/backupReports.ts';
 import type { BackupDeps } from '../../../src/engines/backups.ts';
+import { backupNow } from '../../../src/engines/native/backupChains.ts';
 import { diffBackups, listBackups, showBackup } from '../../../src/engines/native/listBackups.ts';
 import { applyPrune, describePrune, planPruneBackups } from '../../../src/engines/native/prune.ts';
 import { verifyBackups } from '../../../src/engines/native/verifyBackups.ts';
@@ -19,7 +20,6 @@ import { documentKey, withDigest } from '../../../src/repository/native/snapshot
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
-import { backupNow } from '../../../src/verbs/backup/command.ts';
 import { backupResultSchema } from '../../../src/verbs/backup/results.ts';
 import { aChain, CLUSTER, chainVersions, extended } from '../../support/chains.ts';
 import { fixedParts } from '../../support/snapshots.ts';

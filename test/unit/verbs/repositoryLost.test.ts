@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { PortError } from '../../../src/core/errors.ts';
+import { backupNow } from '../../../src/engines/native/backupChains.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
-import { backupNow } from '../../../src/verbs/backup/command.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';

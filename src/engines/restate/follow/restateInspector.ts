@@ -23,7 +23,7 @@ interface RestateInspectorDeps extends Pick<ArchiverDeps, 'cluster' | 'clock' | 
   readonly damage: KnownDamage;
   /** The text of the configuration, which the follower saves with its first backup. */
   readonly config: string | undefined;
-  readonly partitionSnapshots: Repository | undefined;
+  readonly partitionSnapshots?: Repository | undefined;
   readonly registers: Pick<SetFollower, 'saved' | 'saveAgain'>;
   /** Absent without `--data`. */
   readonly data:

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
+import { backupNow } from '../../../../src/engines/native/backupChains.ts';
 import { backupData } from '../../../../src/engines/native/backupData.ts';
 import { applyPrune, planPruneBackups } from '../../../../src/engines/native/prune.ts';
 import { verifyBackups } from '../../../../src/engines/native/verifyBackups.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
-import { backupNow } from '../../../../src/verbs/backup/command.ts';
 import { LOG, payloads, TestCluster } from '../../../support/cluster.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 import { collect } from '../../../support/snapshots.ts';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { type Chain, chainDigest } from '../../../../src/core/chain.ts';
+import { backupNow } from '../../../../src/engines/native/backupChains.ts';
 import type { MetaStore } from '../../../../src/log/metaStore.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
-import { backupNow } from '../../../../src/verbs/backup/command.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../../support/cluster.ts';
 import { around } from '../../../support/faults.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';

@@ -1,14 +1,30 @@
-import { DrError } from '../../core/errors.ts';
-import { toLogRange } from '../../core/restate/archiveReport.ts';
-import { archiveNow } from '../../engines/restate/archive/archiveNow.ts';
-import { repairArchive } from '../../engines/restate/archive/repairArchive.ts';
-import { takeContinuedBase } from '../../engines/restate/backup/continuedBase.ts';
-import type { BackedUpRestate } from '../../engines/restate/context.ts';
-import { KnownDamage } from '../../repository/checks/knownDamage.ts';
-import type { BaseRef } from '../../repository/restate/bases/bases.ts';
-import { ArchiveCheck, findUsableBase } from '../../repository/restate/records/check.ts';
-import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
-import type { BackupResult } from './results.ts';
+import { z } from 'zod';
+import { DrError } from '../../../core/errors.ts';
+import { logRangeSchema, toLogRange } from '../../../core/restate/archiveReport.ts';
+import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import type { BaseRef } from '../../../repository/restate/bases/bases.ts';
+import { ArchiveCheck, findUsableBase } from '../../../repository/restate/records/check.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { archiveNow } from '../archive/archiveNow.ts';
+import { repairArchive } from '../archive/repairArchive.ts';
+import type { BackedUpRestate } from '../context.ts';
+import { takeContinuedBase } from './continuedBase.ts';
+
+export const recordsBackupSchema = z.object({
+  history: z.number(),
+  /** All records that were committed before this time are archived. */
+  completeUntil: z.number(),
+  logs: z.array(logRangeSchema),
+  sentRecords: z.number(),
+  sentBytes: z.number(),
+  /** The records that were trimmed or lost since the previous backup. */
+  gaps: z.array(logRangeSchema),
+  /** The newest base that the records continue. Without one, they cannot be restored. */
+  base: z.object({ id: z.string(), at: z.number() }).nullable(),
+  /** Why no new base was taken although one was due. */
+  problem: z.string().exactOptional(),
+});
+export type RecordsBackup = z.output<typeof recordsBackupSchema>;
 
 /** How old the newest base may be before another is taken. It bounds the records that a restore replays. */
 export const BASE_EVERY_MS = 3_600_000;
@@ -18,11 +34,11 @@ export const BASE_EVERY_MS = 3_600_000;
  * one is intact.
  */
 export async function backupRecords(
-  deps: BackedUpRestate,
+  context: BackedUpRestate,
   { stopFollowing }: { readonly stopFollowing: boolean },
-): Promise<NonNullable<BackupResult['records']>> {
-  const stage = deps.reporter.stage('archiving the records');
-  let last = await archiveNow(deps, (count) => stage.update(`${count} records`));
+): Promise<RecordsBackup> {
+  const stage = context.reporter.stage('archiving the records');
+  let last = await archiveNow(context, (count) => stage.update(`${count} records`));
   const { archive, isNewHistory } = last;
   let { records, storedBytes } = last;
   stage.done(`${records} records`);
@@ -32,14 +48,14 @@ export async function backupRecords(
   const intact = new RecordArchive(damage.intact, archive.fingerprint);
   try {
     const check = new ArchiveCheck(damage, archive.fingerprint, { checksEveryBase: true });
-    await repairArchive(deps, intact, await check.runTwiceIfDamaged());
+    await repairArchive(context, intact, await check.runTwiceIfDamaged());
     base = await findUsableBase(intact, last.history);
     if (base === undefined || Math.abs((last.history.completeUntil ?? 0) - base.at) > BASE_EVERY_MS)
       base = await takeContinuedBase(
-        { ...deps, repository: damage.intact },
-        { id: deps.random.ulid(), history: last.history.number },
+        { ...context, repository: damage.intact },
+        { id: context.random.ulid(), history: last.history.number },
         async (at) => {
-          last = await archiveNow({ ...deps, notBefore: at });
+          last = await archiveNow({ ...context, notBefore: at });
           records += last.records;
           storedBytes += last.storedBytes;
           return last.history;
@@ -55,7 +71,7 @@ export async function backupRecords(
     if (!(error instanceof DrError) || error.code === 'E_INTERRUPTED') throw error;
     problem = [error.message, error.hint].join(' ').trim();
   }
-  if (stopFollowing) await archive.stopFollowing(deps.random.ulid());
+  if (stopFollowing) await archive.stopFollowing(context.random.ulid());
   const { number, start, completeUntil = start.at, logs } = last.history;
   return {
     history: number,

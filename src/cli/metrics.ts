@@ -1,0 +1,19 @@
+import type { Cli, Servers } from './app.ts';
+import type { Options } from './options.ts';
+
+/** Implements `--metrics-port` until the command ends. Returns the URL, or `null` without that option. */
+export async function openMetrics(
+  app: Cli & Servers,
+  options: Options<'backup' | 'standby follow'>,
+  source: Pick<Parameters<Servers['serveMetrics']>[0], 'metrics' | 'isHealthy'>,
+): Promise<string | null> {
+  const port = options.count('metricsPort');
+  if (port === undefined) return null;
+  const server = await app.serveMetrics({
+    ...source,
+    host: options.text('metricsHost') ?? '127.0.0.1',
+    port,
+  });
+  app.defer(() => server.stop());
+  return server.url;
+}
