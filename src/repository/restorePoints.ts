@@ -4,6 +4,7 @@ import { encodeDocument, withDigest } from './native/snapshots/format.ts';
 import { lockPointData } from './native/snapshots/locks.ts';
 import { listed, type Repository, readObject } from './repository.ts';
 import { Bases } from './restate/bases/bases.ts';
+import type { NativePoint, RestatePoint } from './restorePoint.ts';
 import { decodeRestorePoint, type RestorePoint } from './restorePoint.ts';
 
 /** The facts about a restore point that its key reveals without a read. */
@@ -169,4 +170,12 @@ function bad({ url }: Repository, { key, id }: PointRef, problem: string): DrErr
     hint: 'Run `vlog-dr restore-point list` to see the other restore points.',
     context: { key },
   });
+}
+
+export interface CreatedPoint<Point = NewPoint<NativePoint> | NewPoint<RestatePoint>> {
+  readonly point: Point;
+  readonly tries: number;
+  readonly warnings: readonly string[];
+  /** Restate only: the repository lacks the point's data, so a restore needs copies of the volumes. */
+  readonly needsVolumes?: boolean;
 }

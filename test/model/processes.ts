@@ -4,6 +4,7 @@ import { logId } from '../../src/core/ids.ts';
 import { requireBackups } from '../../src/engines/backups.ts';
 import type { FollowEvent } from '../../src/engines/follow/status.ts';
 import { backupRecords } from '../../src/engines/restate/backup/backupRecords.ts';
+import { beginPointBase } from '../../src/engines/restate/backup/createPoint.ts';
 import { ClusterClock } from '../../src/engines/restate/client/clusterClock.ts';
 import { BaseKeeper } from '../../src/engines/restate/follow/baseKeeper.ts';
 import { DataFollower } from '../../src/engines/restate/follow/dataFollower.ts';
@@ -11,8 +12,8 @@ import { RecordFollower } from '../../src/engines/restate/follow/recordFollower.
 import { SetFollower } from '../../src/engines/restate/follow/setFollower.ts';
 import { encodeRegisters } from '../../src/repository/restate/registerSet.ts';
 import { RestorePoints } from '../../src/repository/restorePoints.ts';
-import { beginPointBase } from '../../src/verbs/restore-point/restate/create.ts';
-import { HOUR_MS, KEEP_MS, type Process, type World } from './world.ts';
+import type { Process, World } from './world.ts';
+import { HOUR_MS, KEEP_MS } from './world.ts';
 
 /** The processes that write to the repository. */
 

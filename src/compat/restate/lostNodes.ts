@@ -2,10 +2,9 @@ import type { Options } from '../../cli/options.ts';
 import { hasConsent } from '../../core/consent.ts';
 import type { RestateLogPlan } from '../../core/restate/rebuildPlan.ts';
 import { toServerId } from '../../core/restate/values.ts';
+import { type EndLogState, observeEnd } from '../../engines/restate/observe/logEnd.ts';
 import { rebuildMetastoreCommand } from '../../verbs/rebuild-metastore/command.ts';
 import type { RegistersPlan } from '../../verbs/rebuild-metastore/restate/schema.ts';
-import { observeEnd } from '../../verbs/seal/restate/observe.ts';
-import type { EndLogState } from '../../verbs/seal/restate/plan.ts';
 import { ignoreFlags } from '../ignoredFlags.ts';
 import { mapDocuments, type Wrapper } from '../wrapper.ts';
 

@@ -204,3 +204,11 @@ export function formatReplication(replication: Replication): string {
   });
   return `{${parts.join(', ')}}`;
 }
+
+/** The parameters of a new segment. */
+export interface ExtendRequest {
+  readonly logId: number;
+  readonly replication: Replication;
+  readonly nodeset: readonly number[];
+  readonly sequencer: number;
+}

@@ -14,7 +14,7 @@ import type { LogServer, PausedLoglet } from '../../log/logServer.ts';
 import { type SegmentRef, segmentKey } from '../../repository/native/data/format.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { NativePoint } from '../../repository/restorePoint.ts';
-import type { NewPoint, RestorePoints } from '../../repository/restorePoints.ts';
+import type { CreatedPoint, NewPoint, RestorePoints } from '../../repository/restorePoints.ts';
 import { backOffMs } from '../../system/retry.ts';
 import { backupData } from './backupData.ts';
 import { type Cluster, logContext, requireRegister } from './cluster.ts';
@@ -28,12 +28,6 @@ interface PointDeps {
   readonly points: RestorePoints;
   /** The program that creates the point. It is only informational. */
   readonly writtenBy: string;
-}
-
-export interface CreatedPoint {
-  readonly point: NewPoint<NativePoint>;
-  readonly tries: number;
-  readonly warnings: readonly string[];
 }
 
 const MOST_TRIES = 5;
@@ -57,7 +51,10 @@ interface Moment {
  *   2. Back up the entries before that moment.
  *   3. Write the point. This comes last, so that any point that can be read can also be restored.
  */
-export async function createNativePoint(deps: PointDeps, name?: string): Promise<CreatedPoint> {
+export async function createNativePoint(
+  deps: PointDeps,
+  name?: string,
+): Promise<CreatedPoint<NewPoint<NativePoint>>> {
   const { cluster, points, writtenBy } = deps;
   const seen = await observe(cluster, { useRepository: false });
   await assertCurrent(cluster, { seen });

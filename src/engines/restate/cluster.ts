@@ -15,7 +15,7 @@ import type {
 import type { ArchivedRecord } from '../../core/restate/history.ts';
 import type { NewRecord, StoredRecord } from '../../core/restate/records.ts';
 import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
-import type { Loglet, Replication, Value } from '../../core/restate/values.ts';
+import type { ExtendRequest, Loglet, Replication, Value } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
 import type { HostedServer } from '../hosts/driver.ts';
 
@@ -32,14 +32,6 @@ export interface AdminStatus {
   readonly address: string;
   /** Why this machine cannot use the address. Absent if Restate's admin API answers there. */
   readonly problem?: string;
-}
-
-/** The parameters of a new segment. */
-export interface ExtendRequest {
-  readonly logId: number;
-  readonly replication: Replication;
-  readonly nodeset: readonly number[];
-  readonly sequencer: number;
 }
 
 export type LogletWrite = Pick<Loglet, 'logletId' | 'sequencer'>;

@@ -1,6 +1,5 @@
 import type { Command } from '../../cli/app.ts';
-import type { Options } from '../../cli/options.ts';
-import { replicationIn } from '../../cli/options.ts';
+import { type Options, replicationIn } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import type { ClusterObservation } from '../../core/findings/native/clusterState.ts';
@@ -8,12 +7,10 @@ import { MIB } from '../../core/quantities.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import { observeCluster } from '../../engines/native/clusterState.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
-import type { PlanApp } from '../../plans/flow.ts';
-import { finishPlan } from '../../plans/flow.ts';
+import { examineCopies, readDirectories } from '../../engines/restate/observe/copies.ts';
+import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { planRepair, repairKind } from './native/apply.ts';
 import { planCopies, restateRepairKind } from './restate/apply.ts';
-import { readDirectories } from './restate/nodeSteps.ts';
-import { examineCopies } from './restate/observe.ts';
 
 /** `repair`: restores missing and damaged copies from intact ones. */
 export const repairCommand: Command<PlanApp, 'repair'> = async (app, _, options) => {

@@ -2,13 +2,14 @@ import { type Cli, orInterrupted, type Servers } from '../../cli/app.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
 import { dataDeps, requireBackups } from '../../engines/backups.ts';
-import type { AnyConnection, RestateConnection } from '../../engines/connection.ts';
+import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
 import { extendLocks } from '../../engines/locks.ts';
 import { createNativePoint } from '../../engines/native/createPoint.ts';
 import { prepareDataBackup } from '../../engines/native/repairData.ts';
+import { createRestatePoint } from '../../engines/restate/backup/createPoint.ts';
 import { openPoints, ownClusterKey } from '../../engines/restorePoints.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
-import { createRestatePoint } from './restate/create.ts';
+import type { CreatedPoint } from '../../repository/restorePoints.ts';
 import type { PointCreated } from './results.ts';
 
 /** Creates a restore point of a native or a Restate cluster. */
@@ -26,20 +27,27 @@ export async function createPoint(
     });
   // A recovery from the point also needs the saved configuration or registers, which may be much older.
   await extendLocks(connection, { skipsBatches: true });
-  if (connection.engine === 'restate') return await createOfRestate(app, connection, name);
-  const data = await orInterrupted(app, prepareDataBackup(dataDeps(connection)));
-  const deps = { ...data, points, writtenBy: `vlog-dr ${app.version}` };
-  const { point, tries, warnings } = await orInterrupted(app, createNativePoint(deps, name));
+  const { point, warnings, ...created } =
+    connection.engine === 'restate'
+      ? await createOfRestate(app, connection, name)
+      : await createOfNative(app, connection, name);
+  const { id, at, pauseMs } = point;
   return {
-    id: point.id,
-    at: point.at,
-    pauseMs: point.pauseMs,
-    tries,
-    warnings: [...warnings],
-    ...(name !== undefined && { name }),
-    repository: points.repository.url,
+    id,
+    ...omitUndefined({ name }),
+    at,
+    pauseMs,
     logs: point.logs.map(({ logId, end }) => ({ logId, end })),
+    ...created,
+    repository: points.repository.url,
+    warnings: [...warnings],
   };
+}
+
+async function createOfNative(app: Cli, connection: Connection, name?: string): Promise<CreatedPoint> {
+  const data = await orInterrupted(app, prepareDataBackup(dataDeps(connection)));
+  const deps = { ...data, points: openPoints(connection), writtenBy: `vlog-dr ${app.version}` };
+  return await orInterrupted(app, createNativePoint(deps, name));
 }
 
 /** The watchdog command, which resumes the logs if this process dies while they are paused. */
@@ -49,25 +57,18 @@ async function createOfRestate(
   app: Cli & Servers,
   connection: RestateConnection,
   name?: string,
-): Promise<PointCreated> {
+): Promise<CreatedPoint> {
   const points = openPoints(connection);
-  const { cluster, clock, reporter, config, random, partitionSnapshots, snapshotCache } = connection;
+  const context = requireBackups(connection);
+  const { reporter, config, random } = connection;
   const repository = await withoutKnownDamage(points.repository, config.cluster.fingerprint);
   const stage = reporter.stage('pausing all logs');
   const watch = () =>
     app.startWatchdog([...RELEASE, '--config', config.file, ...(app.typed?.cluster.flat() ?? [])]);
-  const deps = { cluster, clock, reporter };
-  const owner = { expected: config.cluster, writtenBy: `vlog-dr ${app.version}` };
-  const request = {
-    ...owner,
-    points,
-    backups: requireBackups(connection).backups,
-    id: random.ulid(),
-    copying: { ...deps, ...owner, repository, partitionSnapshots, snapshotCache, signal: app.signal },
-    ...omitUndefined({ name, partitionSnapshots }),
-  };
-  const created = await createRestatePoint({ ...deps, watch }, request);
-  stage.done(`${created.logs.length} logs`);
+  const copying = { ...context, repository, signal: app.signal };
+  const request = { ...context, points, id: random.ulid(), name, copying };
+  const created = await createRestatePoint({ ...context, watch }, request);
+  stage.done(`${created.point.logs.length} logs`);
   if (created.needsVolumes)
     reporter.note(
       'Copies of the nodes’ volumes taken at any time from now on can be restored to this point, ' +

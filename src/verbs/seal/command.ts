@@ -1,17 +1,15 @@
 import type { Command } from '../../cli/app.ts';
-import type { Options } from '../../cli/options.ts';
-import { acceptedLogs, theOnly } from '../../cli/options.ts';
+import { acceptedLogs, type Options, theOnly } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logletId } from '../../core/ids.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import { observeSeal } from '../../engines/native/observeSeal.ts';
-import type { PlanApp } from '../../plans/flow.ts';
-import { finishPlan } from '../../plans/flow.ts';
+import { observeEnd } from '../../engines/restate/observe/logEnd.ts';
+import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { planForLogs, requireLogNames } from '../../plans/severalLogs/flow.ts';
 import { planSeal, sealKind } from './native/apply.ts';
 import { endLogKind, planEndLog } from './restate/apply.ts';
-import { observeEnd } from './restate/observe.ts';
 import type { EndLogPlanInput } from './restate/plan.ts';
 
 /** `seal LOG`: seals the last loglet, or another one, with the surviving servers. */

@@ -1,22 +1,14 @@
-import type { Span } from '../../core/archive.ts';
-import { ascending, sumBy } from '../../core/compare.ts';
-import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
+import { sumBy } from '../../core/compare.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
-import { logId as asLogId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
-import { containsCommitQuorum } from '../../core/quorum.ts';
-import type { DigestRange } from '../../core/restate/evidence.ts';
-import { logletName, membersOf, writeSystem } from '../../core/restate/loglets.ts';
-import type { ClusterNode, Segment } from '../../core/restate/values.ts';
-import { EPOCH_PREFIX, lastReplicated, toServerId } from '../../core/restate/values.ts';
+import { type ClusterNode, EPOCH_PREFIX } from '../../core/restate/values.ts';
 import type { Verification, VerifyProblem } from '../../core/verification.ts';
 import { decideVerdict, heaviestFirst, problemsIn } from '../../core/verification.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
-import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';
 import { decodeSet } from '../../engines/restate/format/decode.ts';
-import { extendLike } from '../../engines/restate/registers/extend.ts';
+import { type LocatedNode, verifyLog } from '../../engines/restate/observe/verifyLog.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 
 export interface RestateVerifyRequest extends RestateContext {
@@ -79,80 +71,6 @@ function located(nodes: readonly ClusterNode[], { logServers }: Assessment): Loc
   });
 }
 
-interface LogRequest {
-  readonly cluster: RestateCluster;
-  readonly logId: number;
-  readonly segments: readonly Segment[];
-  readonly nodes: readonly LocatedNode[];
-  readonly probe: boolean;
-}
-
-async function verifyLog(request: LogRequest) {
-  const { cluster, logId: id, segments, nodes } = request;
-  const logId = asLogId(String(id));
-  const problems: VerifyProblem[] = [];
-  const orProblem = async <T>(kind: VerifyProblem['kind'], what: string, ask: () => Promise<T>) => {
-    const answer = await attempt(ask);
-    if (!isPortError(answer)) return answer;
-    problems.push({ weighs: 'risk', kind, logId, message: `${what}: ${answer.message}.`, next: null });
-    return undefined;
-  };
-  const tail = await orProblem('no tail', `Cannot find the tail of log ${id}`, () => cluster.findTail(id));
-  const checked: RecordCheck[] = [];
-  for (const [index, segment] of segments.entries()) {
-    const end = segments[index + 1]?.base ?? tail?.lsn;
-    if (segment.kind !== 'replicated' || end === undefined) continue;
-    const found = await checkRecords(cluster, segment, end, nodes);
-    checked.push(found);
-    problems.push(...findProblems(found, logletName(segment.logletId)).map((one) => ({ ...one, logId })));
-  }
-  const last = lastReplicated(segments);
-  if (request.probe && last !== undefined)
-    await orProblem('no new segment', `Cannot add a new segment to log ${id}`, () =>
-      extendLike(cluster, {
-        logId: id,
-        last,
-        nodes: nodes.filter(({ address }) => address !== undefined).map(({ node }) => node),
-      }),
-    );
-  return { segments: checked, problems };
-}
-
-function findProblems({ missing, thin, silent }: RecordCheck, logletId: string): VerifyProblem[] {
-  const about = { logletId, next: null };
-  const problems: VerifyProblem[] = [];
-  if (missing.length > 0 && silent.length > 0)
-    problems.push({
-      ...about,
-      weighs: 'risk',
-      kind: 'unreachable',
-      servers: silent,
-      positions: missing,
-      message:
-        `Some records of loglet ${logletId} are not on any reachable node. ` +
-        `Do not delete the data of ${listed(silent)}, which may hold them.`,
-    });
-  else if (missing.length > 0)
-    problems.push({
-      ...about,
-      weighs: 'loss',
-      kind: 'lost',
-      positions: missing,
-      message: `Some records of loglet ${logletId} are not on any node.`,
-    });
-  if (thin.length > 0)
-    problems.push({
-      ...about,
-      weighs: 'risk',
-      kind: 'too few copies',
-      positions: thin,
-      message:
-        `Some records of loglet ${logletId} are on fewer nodes than they should ` +
-        `be${silent.length > 0 ? `, not counting ${listed(silent)}, which could not be queried` : ''}.`,
-    });
-  return problems;
-}
-
 /**
  * Reports nodes whose cached registers are out of date. Epochs are skipped, because nodes do not cache them.
  */
@@ -166,78 +84,4 @@ function oldRegisters({ logServers, metaStore: { registers = {} } }: Assessment)
     const message = `${id} has an older version of ${listed(old.map(([key]) => key))} than the metadata store.`;
     return [{ weighs: 'risk', kind: 'old registers', servers: [id], message, next: null }];
   });
-}
-
-/** The ranges of offsets that each node of a loglet holds, by node id. */
-type Held = ReadonlyMap<number, readonly DigestRange[]>;
-
-/** A node of the cluster and the address at which it answers. A node without an address is unreachable. */
-interface LocatedNode {
-  readonly node: ClusterNode;
-  readonly address?: string;
-}
-
-/** The records of one segment that the nodes hold. Spans are given as LSNs. */
-interface RecordCheck {
-  readonly positions: bigint;
-  readonly copies: number;
-  /** The records that no reachable node has. */
-  readonly missing: readonly Span[];
-  /** The records that are on too few nodes to be durable. */
-  readonly thin: readonly Span[];
-  /** The members that did not report their records and have not been given up. */
-  readonly silent: readonly string[];
-}
-
-/**
- * Looks for the records of [segment.base, end) on every node. Restate repairs under-replicated records when
- * it seals a loglet. Records below a trim point are not required.
- */
-async function checkRecords(
-  cluster: RestateCluster,
-  segment: Extract<Segment, { kind: 'replicated' }>,
-  end: bigint,
-  nodes: readonly LocatedNode[],
-): Promise<RecordCheck> {
-  const last = end - segment.base;
-  if (last < 1n) return { positions: 0n, copies: 0, missing: [], thin: [], silent: [] };
-  const held = new Map<number, readonly DigestRange[]>();
-  const silent: string[] = [];
-  const own = nodes.filter(({ node }) => segment.nodeset.includes(node.id));
-  await Promise.all(
-    own.map(async ({ node, address }) => {
-      // With many records the request may time out, although they are all there.
-      const request = { logletId: segment.logletId, from: 1n, to: last };
-      const ranges = address && (await ignorePortError(() => cluster.digest(address, request)));
-      if (ranges) held.set(node.id, ranges);
-      else if (node.storageState !== 'disabled') silent.push(node.name);
-    }),
-  );
-  const known = nodes.map(({ node }) => node);
-  const system = writeSystem(segment.replication, membersOf(segment.nodeset, known));
-  const missing: Span[] = [];
-  const thin: Span[] = [];
-  for (const { from, to } of toPieces(held, last)) {
-    const holders = [...held].filter(([, ranges]) => isIn(ranges, from)).map(([id]) => toServerId(id));
-    const range = { from: segment.base + from - 1n, to: segment.base + to - 1n };
-    if (holders.length === 0) missing.push(range);
-    else if (!containsCommitQuorum(system, new Set(holders))) thin.push(range);
-  }
-  return { positions: last, copies: held.size, missing, thin, silent: silent.sort() };
-}
-
-/** Splits [1, last] into spans of which each node holds either all records or none. */
-function toPieces(held: Held, last: bigint): Span[] {
-  const cuts = new Set<bigint>([1n, last + 1n]);
-  for (const { from, to } of [...held.values()].flat()) {
-    if (from > 1n && from <= last) cuts.add(from);
-    if (to < last) cuts.add(to + 1n);
-  }
-  const sorted = [...cuts].sort(ascending);
-  return sorted.slice(0, -1).map((from, index) => ({ from, to: sorted[index + 1] ?? from }));
-}
-
-/** A trimmed record counts as held, because it is no longer needed. */
-function isIn(ranges: readonly DigestRange[], offset: bigint): boolean {
-  return ranges.some(({ from, to, state }) => from <= offset && offset <= to && state !== 'missing');
 }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { Segment } from '../../../src/core/restate/values.ts';
-import type { ExtendRequest, RestateCluster } from '../../../src/engines/restate/cluster.ts';
+import type { ExtendRequest, Segment } from '../../../src/core/restate/values.ts';
+import type { RestateCluster } from '../../../src/engines/restate/cluster.ts';
 import { encodeChains } from '../../../src/engines/restate/format/encode.ts';
 import { awaitServing } from '../../../src/lab/sandbox/restate/up.ts';
 import { realClock } from '../../support/realClock.ts';

@@ -3,13 +3,14 @@ import { listJoined } from '../../../core/restate/evidence.ts';
 import {
   CHAINS,
   type ClusterNode,
+  type ExtendRequest,
   type Loglet,
   lastReplicated,
   NODES,
   sameReplication,
 } from '../../../core/restate/values.ts';
 import type { Clock } from '../../../system/ports.ts';
-import type { ExtendRequest, RestateCluster } from '../cluster.ts';
+import type { RestateCluster } from '../cluster.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 import { outdatedStore } from './cached.ts';
 

@@ -1,20 +1,21 @@
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
+import { type CopiesResult, copiesResultSchema } from '../../../core/restate/copies.ts';
 import { formatReplication } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
+import { awaitCopies } from '../../../engines/restate/observe/awaitCopies.ts';
+import { RETRYING } from '../../../engines/restate/registers/patch.ts';
 import type { PlanKind } from '../../../plans/flow.ts';
 import { setDataAsideStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, type Step, StepResult } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
-import { awaitCopies } from './awaitCopies.ts';
-import { type CopiesResult, copiesResultSchema } from './copies.ts';
+import { retry } from '../../../system/retry.ts';
 import {
   drainStep,
   forgetStep,
   joinStoreStep,
-  keepTrying,
   type RepairInput,
   readmitStep,
   removeStep,
@@ -66,7 +67,9 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
           `Set the replication of logs and partitions to ${formatReplication(replication)}. ` +
           'Restate makes the copies.',
         run: (input) =>
-          keepTrying(input, () => input.cluster.setReplication({ log: replication, partition: replication })),
+          retry(input.clock, RETRYING, () =>
+            input.cluster.setReplication({ log: replication, partition: replication }),
+          ),
       },
       drain.length > 0 && drainStep(drain),
       !skipsCopies &&
@@ -75,7 +78,7 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
           describe:
             'Wait until every log and every partition has its copies. ' +
             `A log that still depends on a departing node gets a new segment.${snapshots ? TRIMMING : ''}`,
-          run: awaitCopies,
+          run: (input) => awaitCopies(input, plan),
         }),
       ...drain.flatMap((node) => [node.isStoreMember && forgetStep(node), stopStep(node)]),
       ...remove.filter((node) => !rejoins(node)).map(removeStep),
@@ -95,7 +98,7 @@ function snapshotStep(partitionId: number, advancesLog: boolean): Step<RepairInp
     run: async (input) => {
       const { cluster } = input;
       if (advancesLog) await cluster.answers(partitionId);
-      await keepTrying(input, () => cluster.snapshotPartition(partitionId));
+      await retry(input.clock, RETRYING, () => cluster.snapshotPartition(partitionId));
     },
   };
 }

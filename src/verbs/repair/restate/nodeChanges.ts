@@ -1,9 +1,14 @@
+import {
+  type CopiesState,
+  listIncompleteLogs,
+  listLogsAtRisk,
+  listWorkingReplicas,
+  withoutNodes,
+} from '../../../core/restate/copies.ts';
 import { objectToReadmission } from '../../../core/restate/readmission.ts';
 import { objectToGivingUp } from '../../../core/restate/signsOfLife.ts';
 import { type ClusterNode, toServerId } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
-import { listIncompleteLogs, listLogsAtRisk, listWorkingReplicas, withoutNodes } from './copies.ts';
-import type { CopiesState } from './observe.ts';
 
 /** The nodes that the operator has named, each by its name or its id. */
 export interface NodeRequest {

@@ -1,33 +1,21 @@
-import { asFailure, DrError, isFailure } from '../../../core/errors.ts';
-import type { OfflineMarker } from '../../../core/restate/evidence.ts';
+import { DrError } from '../../../core/errors.ts';
 import { objectToReadmission } from '../../../core/restate/readmission.ts';
-import { NODES, toNodeId, toServerId } from '../../../core/restate/values.ts';
-import { awaitsMembership } from '../../../core/restate/workingCopies.ts';
+import { NODES, toNodeId } from '../../../core/restate/values.ts';
 import { names } from '../../../core/text.ts';
-import type { NodeControl } from '../../../engines/restate/cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { type NodeChange, patchNodes, removeNodes } from '../../../engines/restate/format/encode.ts';
 import { awaitNodesJoined } from '../../../engines/restate/nodes/nodeControl.ts';
-import { detectStoreKind } from '../../../engines/restate/observe/observe.ts';
-import { patchRegister } from '../../../engines/restate/registers/patch.ts';
+import { observeCopies, readDirectory, staysOutsideStore } from '../../../engines/restate/observe/copies.ts';
+import { patchRegister, RETRYING } from '../../../engines/restate/registers/patch.ts';
 import type { RestateApplying } from '../../../plans/flow.ts';
 import { findLocation, nodeStep, stopNodeStep } from '../../../plans/nodeSteps.ts';
 import type { Step } from '../../../plans/steps.ts';
-import { pollUntil, retry } from '../../../system/retry.ts';
+import { retry } from '../../../system/retry.ts';
 import { type NodeProcess, objectToLoss } from './nodeChanges.ts';
-import { type CopiesState, observeCopies } from './observe.ts';
 import type { RestateRepairPlan } from './plan.ts';
 
 export type RepairInput = RestateApplying<RestateRepairPlan>;
 type NamedNode = RestateRepairPlan['replace'][number];
-
-const RETRYING = { forMs: 60_000, everyMs: 250 };
-const JOINING_STORE = { forMs: 15_000, everyMs: 250 };
-
-/** Retries a change, because the cluster writes to the same registers concurrently. */
-export function keepTrying<T>({ clock }: RepairInput, act: () => Promise<T>): Promise<T> {
-  return retry(clock, RETRYING, act);
-}
 
 export function takeOutStep(nodes: readonly NamedNode[]): Step<RepairInput> {
   return {
@@ -56,7 +44,7 @@ export function forgetStep({ id, name }: NamedNode): Step<RepairInput> {
     describe:
       `Remove ${name} from the metadata store, ` +
       'where it would otherwise still count towards the majority.',
-    run: (input) => keepTrying(input, () => input.cluster.removeFromStore(toNodeId(id))),
+    run: (input) => retry(input.clock, RETRYING, () => input.cluster.removeFromStore(toNodeId(id))),
   };
 }
 
@@ -110,12 +98,12 @@ export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
       `If ${node.name} has yet to join the built-in metadata store, wait for that. ` +
       'If it does not join, restart it once with its metadata directory moved aside.',
     run: async (input) => {
-      if (!(await staysOutsideStore(input, node))) return;
+      if (!(await staysOutsideStore(input, node.address))) return;
       await stopStep(node).run(input);
       const { processControl } = input;
       await processControl.setMetadataAside(findLocation(processControl, node), input.journal.runId);
       await startStep(node).run(input);
-      if (!(await staysOutsideStore(input, node))) return;
+      if (!(await staysOutsideStore(input, node.address))) return;
       throw new DrError('E_UNREACHABLE', {
         message:
           `${node.name} has joined the cluster, but not its metadata store. ` +
@@ -124,22 +112,6 @@ export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
       });
     },
   };
-}
-
-/**
- * Reads the metadata store itself rather than a cache, because the directory of a node that has just become a
- * member must not be moved aside.
- */
-async function staysOutsideStore(input: RepairInput, { address }: NodeProcess): Promise<boolean> {
-  const { cluster } = input;
-  if (detectStoreKind(cluster.registers) !== 'builtin') return false;
-  const isOutside = async (): Promise<boolean> => {
-    const { answer } = await cluster.observeNode(address);
-    const register = await keepTrying(input, () => cluster.registers.get(NODES));
-    const nodes = decodedOrUndefined(register, decodeNodes)?.nodes ?? [];
-    return answer.kind === 'answered' && awaitsMembership(answer.ident, nodes);
-  };
-  return await pollUntil(input.clock, JOINING_STORE, isOutside, (outside) => !outside);
 }
 
 /** A plan may be applied long after it was made, and a node may have returned since. */
@@ -155,33 +127,11 @@ function changeNodes(input: RepairInput, nodes: readonly NamedNode[], change: No
   return patchRegister(input, NODES, (bytes, version) => patchNodes(bytes, version, changes));
 }
 
-export function outOfDate(reason: string): DrError {
+function outOfDate(reason: string): DrError {
   return new DrError('E_PLAN_OUT_OF_DATE', {
     message: `${reason} This step changed nothing.`,
     hint: 'Plan again.',
   });
-}
-
-/** Reads the directories of the named nodes that are marked `data-loss`. The result is keyed by node name. */
-export async function readDirectories(
-  processControl: NodeControl,
-  { nodes }: CopiesState,
-  named: readonly string[],
-): Promise<NonNullable<CopiesState['directories']>> {
-  const marked = nodes.filter(
-    ({ id, name, storageState }) =>
-      storageState === 'data-loss' && (named.includes(name) || named.includes(toServerId(id))),
-  );
-  const reads = marked.map(async ({ name }) => [name, await readDirectory(processControl, name)] as const);
-  return new Map(await Promise.all(reads));
-}
-
-/** Returns a sentence if the directory cannot be read. */
-async function readDirectory(processControl: NodeControl, name: string): Promise<OfflineMarker | string> {
-  const dataDir = processControl.locations.find((node) => node.name === name)?.dataDir;
-  if (dataDir === undefined) return 'the configuration has no `dataDir` for it.';
-  const marker = await processControl.marker(dataDir, name).catch(asFailure);
-  return isFailure(marker) ? marker.message.replace(/\.?$/, '.') : marker;
 }
 
 /** Checks the directory again, because the plan may be applied long after it was made. */

@@ -1,5 +1,13 @@
 import { z } from 'zod';
 import { type Frozen, serverIdSchema } from '../../../core/codec/common.ts';
+import {
+  type CopiesState,
+  copiesOf,
+  copiesResultSchema,
+  isStoring,
+  listIncompleteLogs,
+  withoutNodes,
+} from '../../../core/restate/copies.ts';
 import { canExtend, configuredReplication, copiesIn, mostCopies } from '../../../core/restate/endLog.ts';
 import {
   type ClusterNode,
@@ -10,9 +18,7 @@ import {
 } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../plans/plan.ts';
-import { copiesOf, copiesResultSchema, isStoring, listIncompleteLogs, withoutNodes } from './copies.ts';
 import { type NodeChanges, type NodeRequest, planNodeChanges } from './nodeChanges.ts';
-import type { CopiesState } from './observe.ts';
 
 const nodeSchema = z.strictObject({ id: serverIdSchema, name: z.string() });
 const processSchema = z.strictObject({ name: z.string(), address: z.string() });

@@ -1,16 +1,13 @@
 import { z } from 'zod';
-import type { Frozen } from '../../../core/codec/common.ts';
-import { logIdSchema, positionSchema, serverIdSchema } from '../../../core/codec/common.ts';
+import { type Frozen, logIdSchema, positionSchema, serverIdSchema } from '../../../core/codec/common.ts';
 import { logId as asLogId } from '../../../core/ids.ts';
-import type { EndOfLog } from '../../../core/restate/endLog.ts';
 import { canExtend } from '../../../core/restate/endLog.ts';
-import type { PartitionStatus } from '../../../core/restate/evidence.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
-import type { Chains, ClusterNode, Loglet, Replication, Segment } from '../../../core/restate/values.ts';
+import type { ClusterNode, Replication } from '../../../core/restate/values.ts';
 import { formatReplication, toNodeId, toServerId } from '../../../core/restate/values.ts';
 import { anyOfText, listOf } from '../../../core/text.ts';
-import type { Draft } from '../../../plans/plan.ts';
-import { replicationSchema, restateHead } from '../../../plans/plan.ts';
+import type { EndLogState } from '../../../engines/restate/observe/logEnd.ts';
+import { type Draft, replicationSchema, restateHead } from '../../../plans/plan.ts';
 
 export const endLogPlanSchema = z.strictObject({
   ...restateHead,
@@ -48,20 +45,6 @@ export type EndLogPlan = Frozen<z.infer<typeof endLogPlanSchema>>;
 
 /** The result of a step, as stored in the journal. */
 export const endedStepSchema = z.object({ lsn: positionSchema });
-
-export interface EndLogState {
-  readonly logId: number;
-  readonly store: EndLogPlan['store'];
-  readonly fingerprint: bigint;
-  readonly nodes: readonly ClusterNode[];
-  readonly answering: ReadonlySet<number>;
-  readonly chains: Chains;
-  readonly segments: readonly Segment[];
-  /** The last loglet, whether or not a seal mark follows it. */
-  readonly last: Loglet;
-  readonly end: EndOfLog;
-  readonly partition?: PartitionStatus;
-}
 
 export interface EndLogRequest {
   readonly replication?: Replication;

@@ -1,8 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { endOfLog } from '../../../../src/core/restate/endLog.ts';
 import { toServerId } from '../../../../src/core/restate/values.ts';
+import type { EndLogState } from '../../../../src/engines/restate/observe/logEnd.ts';
 import { planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
-import type { EndLogRequest, EndLogState } from '../../../../src/verbs/seal/restate/plan.ts';
+import type { EndLogRequest } from '../../../../src/verbs/seal/restate/plan.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 
 const nodes = [node(1), node(2), node(3)];

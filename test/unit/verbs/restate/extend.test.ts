@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
-import { CHAINS, NODES, type Segment } from '../../../../src/core/restate/values.ts';
-import type { ExtendRequest, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
+import { CHAINS, type ExtendRequest, NODES, type Segment } from '../../../../src/core/restate/values.ts';
+import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes } from '../../../../src/engines/restate/format/encode.ts';
 import { extendBehind, extendHalfSealed } from '../../../../src/engines/restate/registers/extend.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';

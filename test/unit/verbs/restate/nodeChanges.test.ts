@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
+import type { CopiesState } from '../../../../src/core/restate/copies.ts';
 import type { OfflineMarker } from '../../../../src/core/restate/evidence.ts';
 import { NODES, type StorageState } from '../../../../src/core/restate/values.ts';
 import { decodeNodes } from '../../../../src/engines/restate/format/decode.ts';
 import { removeNodes } from '../../../../src/engines/restate/format/encode.ts';
 import { decodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { planCopies } from '../../../../src/verbs/repair/restate/apply.ts';
-import type { CopiesState } from '../../../../src/verbs/repair/restate/observe.ts';
 import type { RepairRequest } from '../../../../src/verbs/repair/restate/plan.ts';
 import { node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { registersOfThree } from '../../../support/restate/standingCluster.ts';

@@ -9,9 +9,9 @@ import {
   encodeEpoch,
   encodePartitionTable,
 } from '../../../../src/engines/restate/format/encode.ts';
+import { observeEnd } from '../../../../src/engines/restate/observe/logEnd.ts';
 import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
 import { planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
-import { observeEnd } from '../../../../src/verbs/seal/restate/observe.ts';
 import { verifyRestate } from '../../../../src/verbs/verify/restate.ts';
 import { REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';

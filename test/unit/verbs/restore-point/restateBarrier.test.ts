@@ -8,6 +8,7 @@ import {
   type Segment,
 } from '../../../../src/core/restate/values.ts';
 import { pauseLogs, resumeLogs } from '../../../../src/engines/restate/backup/barrier.ts';
+import { createRestatePoint } from '../../../../src/engines/restate/backup/createPoint.ts';
 import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { decodeChains } from '../../../../src/engines/restate/format/decode.ts';
 import {
@@ -18,7 +19,6 @@ import {
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
-import { createRestatePoint } from '../../../../src/verbs/restore-point/restate/create.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { copy, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';

@@ -1,28 +1,28 @@
 import { sumBy } from '../../../core/compare.ts';
 import { DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
+import { listJoined } from '../../../core/restate/evidence.ts';
 import type { PartitionTable } from '../../../core/restate/values.ts';
-import { type BarrierDeps, pauseLogs } from '../../../engines/restate/backup/barrier.ts';
-import { type BaseDeps, copySnapshots } from '../../../engines/restate/backup/base.ts';
-import { setOf, type UnwrittenPoint } from '../../../engines/restate/backup/pointCopies.ts';
-import { copyRecords } from '../../../engines/restate/backup/pointRecords.ts';
-import { saveSet, takeSet } from '../../../engines/restate/backup/registerSets.ts';
-import { describeUnusable, usableAdmins } from '../../../engines/restate/client/adminApi.ts';
-import { ClusterClock } from '../../../engines/restate/client/clusterClock.ts';
-import type { ExpectedOwner } from '../../../engines/restate/context.ts';
-import { decodeSet } from '../../../engines/restate/format/decode.ts';
-import { readNewest } from '../../../engines/restate/observe/partitionSnapshots.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import type { Base, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
 import { encodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
-import type { RestorePoints } from '../../../repository/restorePoints.ts';
+import type { CreatedPoint, RestorePoints } from '../../../repository/restorePoints.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
 import { pollUntil } from '../../../system/retry.ts';
-import type { PointCreated } from '../results.ts';
+import { describeUnusable, usableAdmins } from '../client/adminApi.ts';
+import { ClusterClock } from '../client/clusterClock.ts';
+import type { ExpectedOwner } from '../context.ts';
+import { decodeSet } from '../format/decode.ts';
+import { readNewest } from '../observe/partitionSnapshots.ts';
+import { type BarrierDeps, pauseLogs } from './barrier.ts';
+import { type BaseDeps, copySnapshots } from './base.ts';
+import { setOf, type UnwrittenPoint } from './pointCopies.ts';
+import { copyRecords } from './pointRecords.ts';
+import { saveSet, takeSet } from './registerSets.ts';
 import { checkSettings, findMissingRecords, missingRecordsError } from './restorable.ts';
 
 interface CreateRequest {
@@ -30,7 +30,7 @@ interface CreateRequest {
   readonly backups: SetBackups;
   readonly expected: ExpectedOwner;
   readonly id: string;
-  readonly name?: string;
+  readonly name?: string | undefined;
   readonly writtenBy: string;
   /** The configured location of Restate's partition snapshots. */
   readonly partitionSnapshots?: Repository;
@@ -44,8 +44,8 @@ interface CreateRequest {
  * size of the data. Every later copy of the volumes also contains the records, because sealed segments do not
  * change.
  */
-export async function createRestatePoint(deps: BarrierDeps, request: CreateRequest): Promise<PointCreated> {
-  const { points, backups, expected, id, name, writtenBy } = request;
+export async function createRestatePoint(deps: BarrierDeps, request: CreateRequest): Promise<CreatedPoint> {
+  const { points, backups, expected, id, name, writtenBy, copying } = request;
   const taken = await takeSet(deps.cluster, expected);
   const { owner, source, because } = taken;
   if (source !== 'store')
@@ -64,7 +64,7 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
   const tryPoint = async () => {
     // Back up first, so that an unwritable repository is detected before the logs are paused.
     await saveSet({ cluster, backups, expected }, taken);
-    const { copying } = request;
+
     const partitions = set.table?.partitions ?? [];
     const completeBase =
       copying &&
@@ -106,24 +106,10 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
     typeof completeBase === 'function' ? await orVolumesOnly(() => completeBase(point)) : completeBase;
   if (typeof base === 'string') warnings.push(base);
   const hasBase = typeof base === 'object';
-  const { at } = await points.write({ ...point, ...(hasBase && { base: { id: base.id, at: base.at } }) });
+  const written = await points.write({ ...point, ...(hasBase && { base: { id: base.id, at: base.at } }) });
   if (hasBase)
-    await request.copying?.snapshotCache?.fill(
-      request.copying,
-      new Bases(points.repository, owner.fingerprint),
-      base,
-    );
-  return {
-    id,
-    ...(name !== undefined && { name }),
-    at,
-    pauseMs: point.pauseMs,
-    logs: [...point.logs],
-    tries,
-    needsVolumes: !hasBase,
-    repository: points.repository.url,
-    warnings: [...warnings, ...settingWarnings],
-  };
+    await copying?.snapshotCache?.fill(copying, new Bases(points.repository, owner.fingerprint), base);
+  return { point: written, tries, warnings: [...warnings, ...settingWarnings], needsVolumes: !hasBase };
 }
 
 /** An idle log gets its next segment only when its partition is called, which needs the admin API. */
@@ -210,11 +196,7 @@ async function completeBase(
 ): Promise<Base> {
   const { cluster } = deps;
   const { chains } = setOf(point);
-  const logServers = new Map(
-    (await cluster.observe()).flatMap(({ address, answer }) =>
-      answer.kind === 'answered' && answer.ident.node ? [[answer.ident.node.id, address] as const] : [],
-    ),
-  );
+  const logServers = new Map(listJoined(await cluster.observe()).map(({ id, address }) => [id, address]));
   const spans = point.logs.map(({ logId, end }) => {
     const snapshot = snapshots.get(Number(logId));
     const from = (snapshot?.lsn ?? 0n) + 1n;

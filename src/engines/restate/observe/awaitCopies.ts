@@ -1,12 +1,8 @@
 import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
-import { CHAINS, type Chains, toNodeId } from '../../../core/restate/values.ts';
-import { listOf } from '../../../core/text.ts';
-import type { ExtendRequest, RestateCluster } from '../../../engines/restate/cluster.ts';
-import { patchChains } from '../../../engines/restate/format/encode.ts';
-import { assertTakesChains } from '../../../engines/restate/registers/extend.ts';
-import { pollUntil } from '../../../system/retry.ts';
+import type { ServerId } from '../../../core/ids.ts';
 import {
   type CopiesResult,
+  type CopiesState,
   copiesOf,
   listLogsAtRisk,
   newSegments,
@@ -14,9 +10,24 @@ import {
   thinLogs,
   withoutNodes,
   withoutThin,
-} from './copies.ts';
-import type { RepairInput } from './nodeSteps.ts';
-import { type CopiesState, findStalled, observeCopies } from './observe.ts';
+} from '../../../core/restate/copies.ts';
+import type { ExtendRequest, Replication } from '../../../core/restate/values.ts';
+import { CHAINS, type Chains, toNodeId } from '../../../core/restate/values.ts';
+import { listOf } from '../../../core/text.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import type { RestateCluster } from '../cluster.ts';
+import type { RestateContext } from '../context.ts';
+import { patchChains } from '../format/encode.ts';
+import { assertTakesChains } from '../registers/extend.ts';
+import { findStalled, observeCopies } from './copies.ts';
+
+interface CopiesGoal {
+  readonly replication: Replication;
+  readonly partitions: readonly number[];
+  readonly snapshots: boolean;
+  /** The running nodes that must end up without copies. */
+  readonly drain?: readonly { readonly id: ServerId }[];
+}
 
 /**
  * A large state takes a long time to copy. The cluster keeps working meanwhile, and finishes the copy by
@@ -33,8 +44,11 @@ const CHANGE_AGAIN_MS = 1_000;
  * log can get stuck at a record that is gone. The replica restarts from a snapshot only once that record is
  * trimmed.
  */
-export async function awaitCopies(input: RepairInput): Promise<readonly CopiesResult[]> {
-  const { plan, cluster, clock } = input;
+export async function awaitCopies(
+  context: RestateContext,
+  plan: CopiesGoal,
+): Promise<readonly CopiesResult[]> {
+  const { cluster, clock } = context;
   const leaving = (plan.drain ?? []).map(({ id }) => ({ id: toNodeId(id) }));
   const count = (state: CopiesState) => plan.partitions.map((id) => copiesOf(state, id, plan.replication));
   const trims = new Map<number, number>();
@@ -42,11 +56,11 @@ export async function awaitCopies(input: RepairInput): Promise<readonly CopiesRe
   let failed = new Map<number, string>();
   let pauseMs = POLL_MS;
   const observe = async () => {
-    const state = withoutNodes(await observeCopies(input, { isPatient: false }), leaving);
+    const state = withoutNodes(await observeCopies(context, { isPatient: false }), leaving);
     const thin = plan.snapshots ? thinLogs(state, covered) : [];
     const seemsDone = thin.length === 0 && count(state).every(({ isWhole }) => isWhole);
     // A replica that is listed as active may still be stalled.
-    const copies = count(seemsDone ? { ...state, stalled: await findStalled(input, state) } : state);
+    const copies = count(seemsDone ? { ...state, stalled: await findStalled(context, state) } : state);
     return { state, thin, copies, isDone: seemsDone && copies.every(({ isWhole }) => isWhole) };
   };
   const schedule = { forMs: COPIES_MS, everyMs: () => pauseMs };

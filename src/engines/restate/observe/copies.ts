@@ -1,54 +1,28 @@
-import { attempt, type DrError, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
-import type { SnapshotDefect } from '../../../core/findings/restate/clusterState.ts';
 import {
-  listJoined,
-  type NodeSettings,
-  type OfflineMarker,
-  type ReplicaStatus,
-  type StoreKind,
-} from '../../../core/restate/evidence.ts';
-import { type SignOfLife, showsParticipation } from '../../../core/restate/signsOfLife.ts';
+  asFailure,
+  attempt,
+  type DrError,
+  ignorePortError,
+  isFailure,
+  isPortError,
+  refusal,
+} from '../../../core/errors.ts';
+import type { CopiesState } from '../../../core/restate/copies.ts';
+import { listJoined, type OfflineMarker } from '../../../core/restate/evidence.ts';
+import { showsParticipation } from '../../../core/restate/signsOfLife.ts';
 import { findLastTrimmed, listLogletIds } from '../../../core/restate/trimPoints.ts';
-import type { Chains, ClusterNode, PartitionTable } from '../../../core/restate/values.ts';
-import type { StalledReplica } from '../../../core/restate/workingCopies.ts';
+import { NODES, toServerId } from '../../../core/restate/values.ts';
+import { awaitsMembership, type StalledReplica } from '../../../core/restate/workingCopies.ts';
 import { listOf } from '../../../core/text.ts';
-import type { NodeControl, NodeLocation, RestateCluster } from '../../../engines/restate/cluster.ts';
-import type { RestateContext } from '../../../engines/restate/context.ts';
-import { decodeSet } from '../../../engines/restate/format/decode.ts';
-import { assertOneRestateCluster } from '../../../engines/restate/observe/identity.ts';
-import { detectStoreKind } from '../../../engines/restate/observe/observe.ts';
-import { watchReplicas } from '../../../engines/restate/observe/replicaProgress.ts';
-import { findSnapshotDefects } from '../../../engines/restate/observe/snapshotHealth.ts';
-import { pollUntil } from '../../../system/retry.ts';
-
-export interface CopiesState {
-  readonly cluster: { readonly id: string; readonly name: string };
-  readonly nodes: readonly ClusterNode[];
-  readonly removedIds?: readonly number[];
-  /** The ids of the nodes that take part in the cluster, including those that only other nodes can reach. */
-  readonly answering: ReadonlySet<number>;
-  /** The address at which each node is reachable from this machine. */
-  readonly addresses?: ReadonlyMap<number, string>;
-  readonly signsOfLife?: readonly SignOfLife[];
-  readonly storageFailed?: ReadonlySet<number>;
-  readonly chains: Chains;
-  readonly table: PartitionTable;
-  readonly replicas: readonly ReplicaStatus[];
-  readonly stalled?: readonly StalledReplica[];
-  readonly snapshots: 'configured' | 'none' | 'unknown';
-  readonly store: StoreKind;
-  readonly controlledBy?: NodeControl['controlledBy'];
-  readonly locations?: readonly NodeLocation[];
-  /** The last trimmed LSN of each log. This and the following fields are observed only for a plan. */
-  readonly trimmed?: ReadonlyMap<number, bigint>;
-  readonly snapshotDefects?: readonly SnapshotDefect[];
-  readonly settings?: readonly NodeSettings[];
-  /**
-   * The directories of the nodes that are to be readmitted, by name. A sentence says why one could not be
-   * read.
-   */
-  readonly directories?: ReadonlyMap<string, OfflineMarker | string>;
-}
+import { pollUntil, retry } from '../../../system/retry.ts';
+import type { NodeControl, RestateCluster } from '../cluster.ts';
+import type { RestateContext } from '../context.ts';
+import { decodedOrUndefined, decodeNodes, decodeSet } from '../format/decode.ts';
+import { RETRYING } from '../registers/patch.ts';
+import { assertOneRestateCluster } from './identity.ts';
+import { detectStoreKind } from './observe.ts';
+import { watchReplicas } from './replicaProgress.ts';
+import { findSnapshotDefects } from './snapshotHealth.ts';
 
 /**
  * Some queries need a reply from every node, so one node that is busy or has just died can fail the whole
@@ -143,4 +117,49 @@ function storeUnavailable(detail: string): DrError {
     message: `Cannot determine from the metadata store which copies should exist (${detail}).`,
     hint: 'Run `vlog-dr rebuild-metastore` first.',
   });
+}
+
+/** Reads the directories of the named nodes that are marked `data-loss`. The result is keyed by node name. */
+export async function readDirectories(
+  processControl: NodeControl,
+  { nodes }: CopiesState,
+  named: readonly string[],
+): Promise<NonNullable<CopiesState['directories']>> {
+  const marked = nodes.filter(
+    ({ id, name, storageState }) =>
+      storageState === 'data-loss' && (named.includes(name) || named.includes(toServerId(id))),
+  );
+  const reads = marked.map(async ({ name }) => [name, await readDirectory(processControl, name)] as const);
+  return new Map(await Promise.all(reads));
+}
+
+/** Returns a sentence if the directory cannot be read. */
+export async function readDirectory(
+  processControl: NodeControl,
+  name: string,
+): Promise<OfflineMarker | string> {
+  const dataDir = processControl.locations.find((node) => node.name === name)?.dataDir;
+  if (dataDir === undefined) return 'the configuration has no `dataDir` for it.';
+  const marker = await processControl.marker(dataDir, name).catch(asFailure);
+  return isFailure(marker) ? marker.message.replace(/\.?$/, '.') : marker;
+}
+
+const JOINING_STORE = { forMs: 15_000, everyMs: 250 };
+
+/**
+ * Reads the metadata store itself rather than a cache, because the directory of a node that has just become a
+ * member must not be moved aside.
+ */
+export async function staysOutsideStore(
+  { cluster, clock }: RestateContext,
+  address: string,
+): Promise<boolean> {
+  if (detectStoreKind(cluster.registers) !== 'builtin') return false;
+  const isOutside = async (): Promise<boolean> => {
+    const { answer } = await cluster.observeNode(address);
+    const register = await retry(clock, RETRYING, () => cluster.registers.get(NODES));
+    const nodes = decodedOrUndefined(register, decodeNodes)?.nodes ?? [];
+    return answer.kind === 'answered' && awaitsMembership(answer.ident, nodes);
+  };
+  return await pollUntil(clock, JOINING_STORE, isOutside, (outside) => !outside);
 }

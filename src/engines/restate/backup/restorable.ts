@@ -1,16 +1,11 @@
 import { DrError } from '../../../core/errors.ts';
 import { copiesIn } from '../../../core/restate/endLog.ts';
-import type { NodeSettings } from '../../../core/restate/evidence.ts';
+import { listJoined, type NodeSettings } from '../../../core/restate/evidence.ts';
 import { nodeName } from '../../../core/restate/nodeName.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { toServerId } from '../../../core/restate/values.ts';
-import {
-  askForCopies,
-  lackingText,
-  setOf,
-  type UnwrittenPoint,
-} from '../../../engines/restate/backup/pointCopies.ts';
-import type { RestateCluster } from '../../../engines/restate/cluster.ts';
+import type { RestateCluster } from '../cluster.ts';
+import { askForCopies, lackingText, setOf, type UnwrittenPoint } from './pointCopies.ts';
 
 /**
  * A restore discards the partitions' state, because it is later than the point, and rebuilds it from a
@@ -68,10 +63,8 @@ function trimsWithoutSnapshots(settings: readonly NodeSettings[], { nodes, table
 
 /** The records that this point needs and that no running node holds, as `log 0: 12 to 40`. */
 export async function findMissingRecords(cluster: RestateCluster, point: UnwrittenPoint): Promise<string[]> {
-  const copies = (await cluster.observe()).flatMap(({ address, answer }) =>
-    answer.kind === 'answered' && answer.ident.node !== undefined && answer.ident.roles.includes('log-server')
-      ? [{ id: toServerId(answer.ident.node.id), address }]
-      : [],
+  const copies = listJoined(await cluster.observe()).flatMap(({ id, address, ident }) =>
+    ident.roles.includes('log-server') ? { id: toServerId(id), address } : [],
   );
   const logs = point.logs.map(({ logId }) => {
     const snapshot = point.partitionSnapshots?.find(

@@ -1,23 +1,56 @@
 import { z } from 'zod';
-import { type Frozen, serverIdSchema } from '../../../core/codec/common.ts';
-import { largest } from '../../../core/compare.ts';
-import { canExtend, copiesIn, listGivenUp } from '../../../core/restate/endLog.ts';
-import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
-import { fMajority, membersOf } from '../../../core/restate/loglets.ts';
+import { type Frozen, serverIdSchema } from '../codec/common.ts';
+import { largest } from '../compare.ts';
+import type { SnapshotDefect } from '../findings/restate/clusterState.ts';
+import { listOf } from '../text.ts';
+import { canExtend, copiesIn, listGivenUp } from './endLog.ts';
+import type { NodeSettings, OfflineMarker, ReplicaStatus, StoreKind } from './evidence.ts';
+import { fMajority, membersOf } from './loglets.ts';
+import type { SignOfLife } from './signsOfLife.ts';
 import {
   type Chains,
+  type ClusterNode,
+  type ExtendRequest,
   formatReplication,
   isReplicated,
   type Loglet,
   lastReplicated,
+  type PartitionTable,
   type Replication,
   type Segment,
   sameReplication,
   toServerId,
-} from '../../../core/restate/values.ts';
-import { listOf } from '../../../core/text.ts';
-import type { ExtendRequest } from '../../../engines/restate/cluster.ts';
-import type { CopiesState } from './observe.ts';
+} from './values.ts';
+import type { StalledReplica } from './workingCopies.ts';
+
+export interface CopiesState {
+  readonly cluster: { readonly id: string; readonly name: string };
+  readonly nodes: readonly ClusterNode[];
+  readonly removedIds?: readonly number[];
+  /** The ids of the nodes that take part in the cluster, including those that only other nodes can reach. */
+  readonly answering: ReadonlySet<number>;
+  /** The address at which each node is reachable from this machine. */
+  readonly addresses?: ReadonlyMap<number, string>;
+  readonly signsOfLife?: readonly SignOfLife[];
+  readonly storageFailed?: ReadonlySet<number>;
+  readonly chains: Chains;
+  readonly table: PartitionTable;
+  readonly replicas: readonly ReplicaStatus[];
+  readonly stalled?: readonly StalledReplica[];
+  readonly snapshots: 'configured' | 'none' | 'unknown';
+  readonly store: StoreKind;
+  readonly controlledBy?: 'tool' | 'operator';
+  readonly locations?: readonly Pick<ClusterNode, 'name' | 'address'>[];
+  /** The last trimmed LSN of each log. This and the following fields are observed only for a plan. */
+  readonly trimmed?: ReadonlyMap<number, bigint>;
+  readonly snapshotDefects?: readonly SnapshotDefect[];
+  readonly settings?: readonly NodeSettings[];
+  /**
+   * The directories of the nodes that are to be readmitted, by name. A sentence says why one could not be
+   * read.
+   */
+  readonly directories?: ReadonlyMap<string, OfflineMarker | string>;
+}
 
 export const copiesResultSchema = z.object({
   partition: z.number(),

@@ -1,25 +1,37 @@
 import { attempt, isPortError, refusal } from '../../../core/errors.ts';
-import { endOfLog } from '../../../core/restate/endLog.ts';
-import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import { type EndOfLog, endOfLog } from '../../../core/restate/endLog.ts';
+import { listAnswered, type NodeEvidence, type PartitionStatus } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
-import type { RestateCluster } from '../../../engines/restate/cluster.ts';
-import type { RestateContext } from '../../../engines/restate/context.ts';
-import { decodeSet } from '../../../engines/restate/format/decode.ts';
-import { assertOneRestateCluster } from '../../../engines/restate/observe/identity.ts';
-import { findResponders } from '../../../engines/restate/observe/observeLogs.ts';
-import { outdatedStore } from '../../../engines/restate/registers/cached.ts';
-import type { EndLogState } from './plan.ts';
+import type { Chains, ClusterNode, Loglet, Segment } from '../../../core/restate/values.ts';
+import { CHAINS, lastReplicated, NODES, toServerId } from '../../../core/restate/values.ts';
+import type { RestateCluster } from '../cluster.ts';
+import type { RestateContext } from '../context.ts';
+import { decodeSet } from '../format/decode.ts';
+import { outdatedStore } from '../registers/cached.ts';
+import { assertOneRestateCluster } from './identity.ts';
+import { findResponders } from './observeLogs.ts';
+
+export interface EndLogState {
+  readonly logId: number;
+  readonly store: { readonly state: 'serves' | 'empty' | 'lost'; readonly detail?: string };
+  readonly fingerprint: bigint;
+  readonly nodes: readonly ClusterNode[];
+  readonly answering: ReadonlySet<number>;
+  readonly chains: Chains;
+  readonly segments: readonly Segment[];
+  /** The last loglet, whether or not a seal mark follows it. */
+  readonly last: Loglet;
+  readonly end: EndOfLog;
+  readonly partition?: PartitionStatus;
+}
 
 /** Observes the end of one log, using the metadata store and the reachable log-servers. Changes nothing. */
 export async function observeEnd({ cluster, name }: RestateContext, logId: number): Promise<EndLogState> {
   const observed = await cluster.observe();
   assertOneRestateCluster(observed);
   const store = await readStore(cluster, observed);
-  const caches = observed.flatMap(({ address, answer }) =>
-    answer.kind === 'answered' ? [decodeSet('cache', address, answer.caches).set] : [],
-  );
+  const caches = listAnswered(observed).map(({ address, caches }) => decodeSet('cache', address, caches).set);
   const sets = [decodeSet('store', 'the store', store.registers).set, ...caches];
   const nodes = newestCopy(NODES, sets)?.set.nodes;
   const chains = newestCopy(CHAINS, sets)?.set.chains;
@@ -32,21 +44,19 @@ export async function observeEnd({ cluster, name }: RestateContext, logId: numbe
   if (segments === undefined) throw refusal('E_UNKNOWN_LOG', { message: `The chains have no log ${logId}.` });
   // Identify each node by the id that it reports, because operators may reach it at an address other than the
   // one that it advertises.
-  const there = new Map(
-    observed.flatMap(({ address, answer }) => {
-      if (answer.kind === 'silent') return [];
-      const known = nodes.nodes.find((node) => sameAddress(node.address, address));
-      const id = answer.ident.node?.id ?? known?.id;
+  const addresses = new Map(
+    listAnswered(observed).flatMap(({ address, ident }) => {
+      const id = ident.node?.id ?? nodes.nodes.find((node) => sameAddress(node.address, address))?.id;
       return id === undefined ? [] : [[id, address] as const];
     }),
   );
-  const answering = new Set(there.keys());
-  const last = segments.findLast((segment) => segment.kind === 'replicated');
-  if (last?.kind !== 'replicated')
+  const answering = new Set(addresses.keys());
+  const last = lastReplicated(segments);
+  if (last === undefined)
     throw refusal('E_UNKNOWN_LOG', { message: `The chains have no loglet of log ${logId}.` });
   const partitions = await cluster.partitions();
   const partition = partitions?.find((one) => one.partitionId === logId);
-  const asked = [...there].flatMap(([id, address]) =>
+  const members = [...addresses].flatMap(([id, address]) =>
     last.nodeset.includes(id) ? [{ id: toServerId(id), address }] : [],
   );
   return {
@@ -57,7 +67,7 @@ export async function observeEnd({ cluster, name }: RestateContext, logId: numbe
     last,
     end: endOfLog(last, {
       nodes: nodes.nodes,
-      answering: new Set(await findResponders(cluster, asked, [last.logletId])),
+      answering: new Set(await findResponders(cluster, members, [last.logletId])),
     }),
     store: { state: store.state, ...(store.detail !== undefined && { detail: store.detail }) },
     fingerprint: nodes.fingerprint,
