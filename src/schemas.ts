@@ -16,9 +16,11 @@ import {
   backupsShowResultSchema,
   backupsVerifyResultSchema,
 } from './engines/backupReports.ts';
+import { doctorResultSchema } from './engines/doctor/result.ts';
 import { followEventSchema } from './engines/follow/status.ts';
 import { testRestoreResultSchema } from './engines/native/restore/testSnapshots.ts';
 import { ackedResultSchema } from './engines/native/verifyAcked.ts';
+import { standbyEventSchema } from './engines/restate/standby/follower.ts';
 import {
   guideSchema,
   playbookAnswersSchema,
@@ -45,7 +47,6 @@ import type { App } from './verbs/app.ts';
 import { backupResultSchema } from './verbs/backup/results.ts';
 import { pointTestedSchema } from './verbs/backups/testPoint.ts';
 import { restateTestedSchema } from './verbs/backups/testRestate.ts';
-import { doctorResultSchema } from './verbs/doctor/result.ts';
 import { emptyNodesResultSchema } from './verbs/empty-nodes/plan.ts';
 import { fenceResultSchema } from './verbs/fence/plan.ts';
 import { forceNewClusterResultSchema } from './verbs/force-new-cluster/schema.ts';
@@ -84,7 +85,7 @@ import { runResultSchema, runsResultSchema } from './verbs/runs/command.ts';
 import { severalLogsResultDocumentSchema } from './verbs/savedPlans.ts';
 import { sealResultSchema } from './verbs/seal/native/plan.ts';
 import { endLogPlanSchema } from './verbs/seal/restate/plan.ts';
-import { promoteResultSchema, standbyEventSchema, standbyStatusSchema } from './verbs/standby/schema.ts';
+import { promoteResultSchema, standbyStatusSchema } from './verbs/standby/schema.ts';
 
 /** `rebuild-metastore` and `force-new-cluster` of a Restate cluster. */
 const registersResultSchema = plannedResult(registersPlanSchema.shape, {

@@ -10,11 +10,11 @@ import { assessNative } from '../assess/native.ts';
 import { LogFollower } from '../native/follow/logFollower.ts';
 import type { RecordsStatus } from '../restate/follow/recordFollower.ts';
 import type { ForecastStatus } from '../restate/follow/restoreForecast.ts';
-import { Alarms } from './alarms.ts';
+import { type Alarm, Alarms } from './alarms.ts';
 import type { CheckStatus } from './checks/repositoryChecker.ts';
 import type { TestRestoreStatus } from './checks/testRestorer.ts';
 import { retryPauseMs, runTask } from './loop.ts';
-import { type Alarm, type FollowDeps, type LogStatus, mayHeal, newLogStatus } from './status.ts';
+import { type FollowDeps, type LogStatus, mayHeal, newLogStatus } from './status.ts';
 
 /** The current state of a follower, for the metrics and the final `ended` event. */
 export interface FollowStatus {

@@ -187,7 +187,6 @@ export const followEventSchema = z.discriminatedUnion('event', [
 ]);
 
 export type FollowEvent = Frozen<z.output<typeof followEventSchema>>;
-export type Alarm = Extract<FollowEvent, { event: 'ended' }>['alarms'][number];
 
 export interface FollowDeps {
   readonly cluster: Cluster;

@@ -4,21 +4,23 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { hasConsent } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { causeOf, DrError, isFailure } from '../../core/errors.ts';
+import { causeOf, DrError } from '../../core/errors.ts';
 import { lossSchema } from '../../core/restate/standby.ts';
 import { findPromotionObstacles } from '../../core/restate/standbyHealth.ts';
 import { listOf } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import { backUpRestored } from '../../engines/restate/backup/registerSets.ts';
-import { readClusterTime } from '../../engines/restate/client/clusterClock.ts';
 import { takeSnapshots } from '../../engines/restate/load/snapshots.ts';
 import { findTail } from '../../engines/restate/observe/tails.ts';
+import { openStandby, type Standby } from '../../engines/restate/standby/context.ts';
 import { observeStandby } from '../../engines/restate/standby/observe.ts';
+import { checkProduction, findSignsOfLife } from '../../engines/restate/standby/production.ts';
 import {
   activateServices,
   electLeaders,
   finishAtArchive,
   finishAtEnds,
+  recordPromotion,
   sealAtCut,
 } from '../../engines/restate/standby/promotion.ts';
 import { enterPhase, requireState } from '../../engines/restate/standby/state.ts';
@@ -28,12 +30,7 @@ import type { Draft } from '../../plans/plan.ts';
 import { adoptFingerprint } from '../../plans/runs/directory.ts';
 import type { Journal } from '../../plans/runs/journal.ts';
 import { type Procedure, runProcedure, stepResult } from '../../plans/steps.ts';
-import type { Repository } from '../../repository/repository.ts';
-import { writeOrigin } from '../../repository/restate/bases/origins.ts';
-import { readPromotion, writePromotion } from '../../repository/restate/bases/promotions.ts';
-import { openStandby, type Standby } from './context.ts';
 import { describeSign, findSwitchoverObstacles } from './plan.ts';
-import { checkProduction, findSignsOfLife } from './production.ts';
 import { type Promoted, type PromotePlan, promotedSchema } from './schema.ts';
 import { planText, promotedText, summarizeLoss } from './text.ts';
 
@@ -83,7 +80,7 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
         name: 'look again',
         describe:
           'Continue only if the standby is still ' +
-          `ready${plan.archiveMarks ? ', and production shows no sign of life' : ''}.`,
+          (plan.archiveMarks ? 'ready, and production shows no sign of life.' : 'ready.'),
         isReadOnly: true,
         run: check,
       },
@@ -118,7 +115,7 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
         describe:
           'Link the new cluster to the earlier backups, which also stops the old follower. The run ' +
           'continues if the repository cannot be written.',
-        run: checked(recordPromotion),
+        run: checked((input) => recordPromotion(input, plan)),
       }),
       {
         name: 'write deployments',
@@ -206,43 +203,6 @@ async function assertPlanHolds(input: Promoting, isProductionStopped: boolean): 
   );
   if (problems.length > 0)
     throw new DrError('E_PLAN_OUT_OF_DATE', { message: problems.join(' '), hint: 'Plan again.' });
-}
-
-/**
- * Returns whether the repository was written. Otherwise the new cluster's first base copies the documents
- * there.
- */
-async function recordPromotion(input: Promoting): Promise<boolean> {
-  const { plan, cluster, backups, partitionSnapshots, reporter } = input;
-  const { fingerprint, replaces } = plan;
-  const [{ cut }, now] = await Promise.all([requireState(cluster), readClusterTime(input)]);
-  let successor = fingerprint;
-  const record = async (repository: Repository): Promise<boolean> => {
-    try {
-      await writePromotion(repository, { fingerprint: replaces, successor, promotedAt: now });
-      successor = (await readPromotion(repository, replaces))?.successor ?? successor;
-      if (successor === fingerprint)
-        await writeOrigin(repository, {
-          fingerprint,
-          replaces,
-          source: { fingerprint: plan.source, at: cut.at },
-          restoredAt: now,
-        });
-      return true;
-    } catch (error) {
-      if (!isFailure(error)) throw error;
-      reporter.warn(`Cannot write to ${repository.url}: ${causeOf(error)} The promotion continues.`);
-      return false;
-    }
-  };
-  const isRecorded = plan.isRepositoryReadable && (await record(backups.repository));
-  if (successor !== fingerprint)
-    throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `Another standby, cluster ${successor}, was promoted first. This one has no leaders.`,
-      hint: 'Use that cluster, and seed this standby again.',
-    });
-  if (!isRecorded && partitionSnapshots !== undefined) await record(partitionSnapshots);
-  return isRecorded;
 }
 
 export const promoteKind: PlanKind<PromotePlan> = {

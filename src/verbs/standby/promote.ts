@@ -1,13 +1,13 @@
 import type { Command } from '../../cli/app.ts';
 import { usageError } from '../../core/errors.ts';
+import { openStandby, type Standby } from '../../engines/restate/standby/context.ts';
 import { observeStandby, previewPromotion } from '../../engines/restate/standby/observe.ts';
+import { checkProduction, findSignsOfLife } from '../../engines/restate/standby/production.ts';
 import { requireState } from '../../engines/restate/standby/state.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { completePlan } from '../../plans/steps.ts';
 import { promoteKind as kind } from './apply.ts';
-import { openStandby, type Standby } from './context.ts';
 import { draftFailover, draftSwitchover, type Evidence } from './plan.ts';
-import { checkProduction, findSignsOfLife } from './production.ts';
 
 export const promoteCommand: Command<PlanApp, 'standby promote'> = async (app, _, options) => {
   const accepted = options.texts('acceptLoss');

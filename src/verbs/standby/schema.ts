@@ -62,19 +62,3 @@ export const standbyStatusSchema = z.object({
   alarms: z.array(standbyAlarmSchema),
 });
 export type StandbyStatus = Frozen<z.infer<typeof standbyStatusSchema>>;
-
-/** The events that `standby follow` prints, one document per line. */
-export const standbyEventSchema = z.discriminatedUnion('event', [
-  z.object({ event: z.literal('started'), repository: z.string(), metrics: z.string().nullable() }),
-  z.object({
-    event: z.literal('following'),
-    fingerprint: fingerprintSchema,
-    source: fingerprintSchema,
-    at: z.number(),
-  }),
-  z.object({ event: z.literal('trimmed'), snapshots: z.number() }),
-  standbyAlarmSchema.extend({ event: z.literal('alarm') }),
-  standbyAlarmSchema.extend({ event: z.literal('cleared') }),
-  z.object({ event: z.literal('ended'), isPromoted: z.boolean(), alarms: z.array(standbyAlarmSchema) }),
-]);
-export type StandbyEvent = Frozen<z.infer<typeof standbyEventSchema>>;

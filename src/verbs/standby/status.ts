@@ -1,9 +1,9 @@
 import type { Cli, Clusters, Command } from '../../cli/app.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { judgeStandby } from '../../core/restate/standbyHealth.ts';
+import { openStandby } from '../../engines/restate/standby/context.ts';
 import { observeStandby, previewPromotion } from '../../engines/restate/standby/observe.ts';
 import { requireState } from '../../engines/restate/standby/state.ts';
-import { openStandby } from './context.ts';
 import type { StandbyStatus } from './schema.ts';
 import { statusText } from './text.ts';
 

@@ -4,8 +4,9 @@ import { describeServices } from '../../core/restate/services.ts';
 import type { StandbyLoss } from '../../core/restate/standby.ts';
 import { durationText, listOf, plural, truncateLines } from '../../core/text.ts';
 import { describeUnconfirmed } from '../../engines/restate/observe/tails.ts';
+import type { StandbyEvent } from '../../engines/restate/standby/follower.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
-import type { Promoted, PromotePlan, StandbyEvent, StandbyStatus } from './schema.ts';
+import type { Promoted, PromotePlan, StandbyStatus } from './schema.ts';
 
 export function summarizeLoss(loss: StandbyLoss | undefined): string {
   if (loss === undefined)

@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { DoctorResult } from '../../../src/verbs/doctor/result.ts';
+import type { DoctorResult } from '../../../src/engines/doctor/result.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { describeWith } from '../../support/programs.ts';
 import { type S3, startS3 } from '../../support/s3/s3.ts';

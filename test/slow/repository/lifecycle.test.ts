@@ -1,6 +1,6 @@
 import { type LifecycleRule, PutBucketLifecycleConfigurationCommand } from '@aws-sdk/client-s3';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { checkLifecycle } from '../../../src/verbs/doctor/backups.ts';
+import { checkLifecycle } from '../../../src/engines/doctor/backups.ts';
 import { describeWith } from '../../support/programs.ts';
 import { startS3 } from '../../support/s3/s3.ts';
 

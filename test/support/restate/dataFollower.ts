@@ -2,8 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { FollowEvent } from '../../../src/engines/follow/status.ts';
+import type { StandbyEvent } from '../../../src/engines/restate/standby/follower.ts';
 import { RESULT_SCHEMAS } from '../../../src/schemas.ts';
-import type { StandbyEvent } from '../../../src/verbs/standby/schema.ts';
 import { eventually } from '../restate.ts';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;

@@ -97,7 +97,7 @@ export class BaseKeeper {
     if (archive === undefined || history === undefined || !isCurrent) return;
     await this.forecast.update(archive.fingerprint, this.#newest);
     // After a failure, the round continues even if the load has dropped, so that it clears the alarm.
-    if (!this.#isDue(history) && !alarms.all().some(({ kind }) => kind === 'baseFailing')) return;
+    if (!this.#isDue(history) && !alarms.has('baseFailing')) return;
     // A restore point or another follower may have taken a base meanwhile.
     const known = await findUsableBase(
       new RecordArchive(this.#deps.repository, archive.fingerprint),

@@ -15,9 +15,9 @@ import { readClusterTime } from '../client/clusterClock.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeChains, decodeNodes } from '../format/decode.ts';
 import { ServiceLedger } from '../moments/serviceLedger.ts';
+import type { Standby } from './context.ts';
 import { CutFinder } from './cutFinder.ts';
 import { openHistory } from './replicator.ts';
-import type { StandbyContext } from './state.ts';
 import { loadServices, readRegister } from './state.ts';
 
 /**
@@ -127,7 +127,7 @@ export interface Preview {
 
 /** Finds the cut that a promotion would reach now, without storing anything. */
 export async function previewPromotion(
-  context: StandbyContext,
+  context: Standby,
   { state, archive }: Pick<StandbyObservation, 'state' | 'archive'>,
 ): Promise<Preview> {
   const saved = await loadServices(context.cluster);

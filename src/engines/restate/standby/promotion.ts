@@ -1,5 +1,5 @@
 import { largest } from '../../../core/compare.ts';
-import { DrError, PortError } from '../../../core/errors.ts';
+import { causeOf, DrError, isFailure, PortError } from '../../../core/errors.ts';
 import {
   hasOwnSegment,
   hasReached,
@@ -8,22 +8,19 @@ import {
   type StandbyLoss,
 } from '../../../core/restate/standby.ts';
 import { CHAINS, SCHEMA } from '../../../core/restate/values.ts';
+import type { Repository } from '../../../repository/repository.ts';
+import { writeOrigin } from '../../../repository/restate/bases/origins.ts';
+import { readPromotion, writePromotion } from '../../../repository/restate/bases/promotions.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
+import { readClusterTime } from '../client/clusterClock.ts';
 import { decodeChains } from '../format/decode.ts';
 import { writeServices } from '../load/registers.ts';
 import { rereadEpochs } from '../registers/patch.ts';
+import type { Standby } from './context.ts';
 import { raiseEpochs } from './epochs.ts';
 import { describeUnknownLoss } from './observe.ts';
 import { Replicator, watchStandby } from './replicator.ts';
-import {
-  enterPhase,
-  loadServices,
-  RETRYING,
-  readRegister,
-  requireState,
-  type StandbyContext,
-  writeState,
-} from './state.ts';
+import { enterPhase, loadServices, RETRYING, readRegister, requireState, writeState } from './state.ts';
 
 /**
  * The changes that turn a standby into a working cluster, in their order. Every function here is idempotent.
@@ -39,7 +36,7 @@ function findEnd({ logs }: Ends, wanted: number): bigint {
 
 /** Takes the standby over from its follower, applies the rest of the archive, and makes that cut final. */
 export function finishAtArchive(
-  context: StandbyContext,
+  context: Standby,
   planned: Ends,
   readsArchive: boolean,
 ): Promise<StandbyLoss> {
@@ -64,7 +61,7 @@ export function finishAtArchive(
 /**
  * Makes the ends of a stopped production the final cut. It needs no proof, because it leaves out no record.
  */
-export function finishAtEnds(context: StandbyContext, ends: Ends & { readonly at: number }): Promise<void> {
+export function finishAtEnds(context: Standby, ends: Ends & { readonly at: number }): Promise<void> {
   return retry(context.clock, RETRYING, async () => {
     const state = await enterPhase(context, 'promoting');
     const logs = state.cut.logs.map((log) => ({ ...log, end: findEnd(ends, log.logId) }));
@@ -86,7 +83,7 @@ export function finishAtEnds(context: StandbyContext, ends: Ends & { readonly at
 }
 
 /** Stores any missing record of the final cut, and ends each chain exactly there. */
-export function sealAtCut(context: StandbyContext): Promise<void> {
+export function sealAtCut(context: Standby): Promise<void> {
   const { cluster } = context;
   return retry(context.clock, RETRYING, async () => {
     const [state, chains] = await Promise.all([
@@ -111,10 +108,50 @@ export function sealAtCut(context: StandbyContext): Promise<void> {
 }
 
 /**
+ * Returns whether the repository was written. Otherwise the new cluster's first base copies the documents
+ * there.
+ */
+export async function recordPromotion(
+  standby: Standby,
+  plan: Readonly<Record<'fingerprint' | 'replaces' | 'source', string> & { isRepositoryReadable: boolean }>,
+): Promise<boolean> {
+  const { cluster, backups, partitionSnapshots, reporter } = standby;
+  const { fingerprint, replaces } = plan;
+  const [{ cut }, now] = await Promise.all([requireState(cluster), readClusterTime(standby)]);
+  let successor = fingerprint;
+  const record = async (repository: Repository): Promise<boolean> => {
+    try {
+      await writePromotion(repository, { fingerprint: replaces, successor, promotedAt: now });
+      successor = (await readPromotion(repository, replaces))?.successor ?? successor;
+      if (successor === fingerprint)
+        await writeOrigin(repository, {
+          fingerprint,
+          replaces,
+          source: { fingerprint: plan.source, at: cut.at },
+          restoredAt: now,
+        });
+      return true;
+    } catch (error) {
+      if (!isFailure(error)) throw error;
+      reporter.warn(`Cannot write to ${repository.url}: ${causeOf(error)} The promotion continues.`);
+      return false;
+    }
+  };
+  const isRecorded = plan.isRepositoryReadable && (await record(backups.repository));
+  if (successor !== fingerprint)
+    throw new DrError('E_PLAN_OUT_OF_DATE', {
+      message: `Another standby, cluster ${successor}, was promoted first. This one has no leaders.`,
+      hint: 'Use that cluster, and seed this standby again.',
+    });
+  if (!isRecorded && partitionSnapshots !== undefined) await record(partitionSnapshots);
+  return isRecorded;
+}
+
+/**
  * Gives the nodes production's deployments, subscriptions and rules, and waits until the reachable ones have
  * them.
  */
-export async function activateServices(context: StandbyContext, plannedAt: number): Promise<void> {
+export async function activateServices(context: Standby, plannedAt: number): Promise<void> {
   const { cluster, clock } = context;
   const registers = await retry(clock, RETRYING, () => loadServices(cluster));
   const state = await requireState(cluster);
@@ -137,7 +174,7 @@ export async function activateServices(context: StandbyContext, plannedAt: numbe
  * Allows elections once a replica of each partition has applied the cut, and so knows production's last
  * epoch.
  */
-export async function electLeaders(context: StandbyContext): Promise<void> {
+export async function electLeaders(context: Standby): Promise<void> {
   const { cluster, clock } = context;
   const { cut } = await requireState(cluster);
   const countUnapplied = async (): Promise<bigint> => {

@@ -7,25 +7,23 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import { TaskPool } from '../../../system/concurrency.ts';
 import { retry } from '../../../system/retry.ts';
 import { type ClusterView, ClusterWatch } from '../archive/clusterWatch.ts';
+import type { Standby } from './context.ts';
 import { type Advance, CutFinder } from './cutFinder.ts';
 import { LogFeeder } from './logFeeder.ts';
-import { loadServices, type StandbyContext, type StoredState, saveServices, writeState } from './state.ts';
+import { loadServices, type StoredState, saveServices, writeState } from './state.ts';
 
 const LOGS_AT_A_TIME = 32;
 /** The records of a cut stay in memory during these attempts, so they do not depend on the repository. */
 const FEEDING = { attempts: 5, everyMs: 250 };
 
 export function openHistory(
-  { backups }: StandbyContext,
+  { backups }: Standby,
   { fingerprint, history }: StandbyState['source'],
 ): Promise<HistoryTail> {
   return HistoryTail.open(new RecordArchive(backups.repository, BigInt(fingerprint)), history);
 }
 
-export function watchStandby(
-  { cluster, name, clock }: StandbyContext,
-  { fingerprint }: StandbyState,
-): ClusterWatch {
+export function watchStandby({ cluster, name, clock }: Standby, { fingerprint }: StandbyState): ClusterWatch {
   return new ClusterWatch({
     cluster,
     clock,
@@ -39,13 +37,13 @@ export function watchStandby(
  */
 export class Replicator {
   state: StoredState;
-  readonly #context: StandbyContext;
+  readonly #context: Standby;
   readonly #watch: ClusterWatch;
   readonly #feeders = new Map<number, LogFeeder>();
   #tail: Promise<HistoryTail> | undefined;
   #finder: CutFinder | undefined;
 
-  constructor(context: StandbyContext, state: StoredState) {
+  constructor(context: Standby, state: StoredState) {
     this.#context = context;
     this.state = state;
     this.#watch = watchStandby(context, state);

@@ -16,10 +16,10 @@ import { observeTarget } from '../load/target.ts';
 import { listContinuedSources } from '../moments/candidates.ts';
 import { decodeBaseRegisters, readBase, SnapshotDamage, type Source } from '../moments/source.ts';
 import { writeUnlisted } from '../moments/unlisted.ts';
+import type { Standby } from './context.ts';
 import { CutFinder } from './cutFinder.ts';
 import { findCurrentCluster } from './observe.ts';
 import { Replicator } from './replicator.ts';
-import type { StandbyContext } from './state.ts';
 import { enterPhase, readRegister, type StoredState, saveServices, writeState } from './state.ts';
 
 /**
@@ -29,9 +29,7 @@ import { enterPhase, readRegister, type StoredState, saveServices, writeState } 
  */
 
 /** Chooses the newest usable base of production, copies its snapshots, and provisions the nodes. */
-export async function beginSeeding(
-  standby: StandbyContext & { readonly configured: bigint },
-): Promise<StoredState> {
+export async function beginSeeding(standby: Standby): Promise<StoredState> {
   const { backups, reporter } = standby;
   const fingerprint = await findCurrentCluster(backups, standby.configured);
   for await (const { source, tail } of listContinuedSources(backups.repository, fingerprint)) {
@@ -52,7 +50,7 @@ export async function beginSeeding(
 }
 
 async function seedFrom(
-  standby: StandbyContext,
+  standby: Standby,
   source: Source,
   tail: HistoryTail,
 ): Promise<StoredState | undefined> {
@@ -89,7 +87,7 @@ async function seedFrom(
 }
 
 /** Returns the empty nodes. The first one is to provision the cluster. */
-async function checkNodes(standby: StandbyContext, base: Base): Promise<EmptyNode[]> {
+async function checkNodes(standby: Standby, base: Base): Promise<EmptyNode[]> {
   const old = decodeBaseRegisters(base);
   const observed = await observeTarget(standby, old);
   const list = (...states: string[]): string =>
@@ -128,13 +126,13 @@ async function checkNodes(standby: StandbyContext, base: Base): Promise<EmptyNod
 }
 
 /** Stores the records up to the first cut, and starts the partitions without leaders. */
-export async function finishSeeding(standby: StandbyContext, state: StoredState): Promise<StoredState> {
+export async function finishSeeding(standby: Standby, state: StoredState): Promise<StoredState> {
   const { partitions } = await readRegister(standby.cluster, PARTITIONS, decodePartitionTable);
   if (partitions.length === 0) await startPartitions(standby, state);
   return await enterPhase(standby, 'following');
 }
 
-async function startPartitions(standby: StandbyContext, state: StoredState): Promise<void> {
+async function startPartitions(standby: Standby, state: StoredState): Promise<void> {
   const { cluster, partitionSnapshots: destination, backups } = standby;
   const bases = new Bases(backups.repository, BigInt(state.source.fingerprint));
   const loader = openLoader(standby, { bases, base: await readBase(bases, bases.refOf(state.source.base)) });
@@ -157,7 +155,7 @@ async function startPartitions(standby: StandbyContext, state: StoredState): Pro
   await loader.fill(fingerprint, nodes, () => new Replicator(standby, state).feed());
 }
 
-function openLoader(standby: StandbyContext, source: Source): Loader {
+function openLoader(standby: Standby, source: Source): Loader {
   const { base } = source;
   const plannedAt = Math.floor(standby.clock.now() / 1_000);
   return new Loader(standby, {

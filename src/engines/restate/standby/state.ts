@@ -6,19 +6,12 @@ import type { RegisterSet } from '../../../core/registerSet.ts';
 import type { Phase, StandbyState } from '../../../core/restate/standby.ts';
 import { hasReached, standbyStateSchema } from '../../../core/restate/standby.ts';
 import { RULES, SCHEMA } from '../../../core/restate/values.ts';
-import type { SetBackups } from '../../../repository/restate/registerSets.ts';
-import type { Reporter } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { raise } from '../load/registers.ts';
 
 /** The registers that vlog-dr adds to a standby's metadata store. Restate never reads them. */
-
-export interface StandbyContext extends RestateContext {
-  readonly backups: SetBackups;
-  readonly reporter: Reporter;
-}
 
 export type StoredState = StandbyState & { readonly version: number };
 

@@ -6,23 +6,16 @@ import { hasReached, type StandbyState } from '../../../core/restate/standby.ts'
 import { CHAINS, type Chains, EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import { requireBackups } from '../../backups.ts';
-import { type RestateConnection } from '../../connection.ts';
+import type { RestateConnection } from '../../connection.ts';
 import { archiveNow } from '../archive/archiveNow.ts';
 import { everyNodeHeard, releaseLeftBehind, resumeLogs } from '../backup/barrier.ts';
 import { readClusterTime } from '../client/clusterClock.ts';
 import { decodeChains, decodeEpoch } from '../format/decode.ts';
 import { encodeEpoch, patchChains } from '../format/encode.ts';
 import { patchRegister, rereadEpochs } from '../registers/patch.ts';
+import type { Standby } from './context.ts';
 import { openHistory } from './replicator.ts';
-import {
-  loadServices,
-  RETRYING,
-  readRegister,
-  requireDecoded,
-  requireState,
-  type StandbyContext,
-  saveServices,
-} from './state.ts';
+import { loadServices, RETRYING, readRegister, requireDecoded, requireState, saveServices } from './state.ts';
 
 type LogEnds = ReadonlyMap<number, bigint>;
 
@@ -37,7 +30,7 @@ const FOLLOWER_MS = 2_000;
  * resumes production.
  */
 export async function stopProduction(
-  standby: StandbyContext,
+  standby: Standby,
   production: RestateConnection,
 ): Promise<{ at: number; logs: { logId: number; end: bigint }[] }> {
   const { cluster, clock } = production;
@@ -94,7 +87,7 @@ export async function stopElections(
   await rereadEpochs(cluster);
 }
 
-async function assertNotFinal({ cluster }: StandbyContext): Promise<void> {
+async function assertNotFinal({ cluster }: Standby): Promise<void> {
   if (!hasReached(await requireState(cluster), 'final')) return;
   throw new DrError('E_STANDBY', {
     message:
@@ -126,7 +119,7 @@ async function pause(production: RestateConnection): Promise<LogEnds> {
 
 /** Reads every record that the standby lacks, through the standby's own access to the repository. */
 async function awaitArchived(
-  standby: StandbyContext,
+  standby: Standby,
   production: RestateConnection,
   { source, cut }: StandbyState,
   ends: LogEnds,

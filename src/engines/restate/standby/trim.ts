@@ -3,8 +3,8 @@ import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import type { StandbyState } from '../../../core/restate/standby.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { readNewest } from '../observe/partitionSnapshots.ts';
+import type { Standby } from './context.ts';
 import { watchStandby } from './replicator.ts';
-import type { StandbyContext } from './state.ts';
 
 /**
  * Takes a snapshot of every partition that has changed, and trims its log. Restate does both only on a
@@ -12,7 +12,7 @@ import type { StandbyContext } from './state.ts';
  * snapshots.
  */
 export async function trimStandby(
-  context: StandbyContext,
+  context: Standby,
   state: StandbyState,
   destination: Repository,
   signal: AbortSignal,

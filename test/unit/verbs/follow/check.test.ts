@@ -1,16 +1,11 @@
 import { expect, test } from 'vitest';
 import { type Chain, identityOf } from '../../../../src/core/chain.ts';
 import { PortError } from '../../../../src/core/errors.ts';
-import { Alarms } from '../../../../src/engines/follow/alarms.ts';
+import { type Alarm, Alarms } from '../../../../src/engines/follow/alarms.ts';
 import { Follower } from '../../../../src/engines/follow/follow.ts';
 import { listMetrics } from '../../../../src/engines/follow/metrics.ts';
 import { PointKeeper } from '../../../../src/engines/follow/points.ts';
-import {
-  type Alarm,
-  FOLLOW_DEFAULTS,
-  type FollowDeps,
-  newLogStatus,
-} from '../../../../src/engines/follow/status.ts';
+import { FOLLOW_DEFAULTS, type FollowDeps, newLogStatus } from '../../../../src/engines/follow/status.ts';
 import { LogFollower } from '../../../../src/engines/native/follow/logFollower.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';

@@ -10,7 +10,7 @@ test.each(['backup-alerts.yaml', 'standby-alerts.yaml', 'grafana.json'])(
   (file) => {
     const code =
       read('src/engines/follow/metrics.ts') +
-      read('src/verbs/standby/metrics.ts') +
+      read('src/engines/restate/standby/metrics.ts') +
       read('src/log/server/server.ts');
     const asked = new Set(read(`docs/operations/${file}`).match(/vlog_dr_[a-z_]+/g));
     expect(asked.size).toBeGreaterThan(5);

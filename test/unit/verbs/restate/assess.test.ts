@@ -5,11 +5,12 @@ import { PortError } from '../../../../src/core/errors.ts';
 import { assessmentSchema } from '../../../../src/core/findings/assessment.ts';
 import { withheld } from '../../../../src/core/restate/atPoint.ts';
 import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
+import { examineRestate } from '../../../../src/engines/doctor/restate.ts';
 import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { assessmentPage } from '../../../../src/verbs/assess/page/page.ts';
-import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
+import { realClock } from '../../../support/realClock.ts';
 import { FINGERPRINT, REPLICATION } from '../../../support/restate/evidence.ts';
 import {
   exists,
@@ -96,7 +97,7 @@ describe('assess on a Restate cluster', () => {
     const filling = { code: 'METASTORE_FILLING', message: expect.stringContaining(says) };
     expect(findings).toContainEqual(expect.objectContaining(filling));
     const cluster = standingCluster({ held: HELD, tail: 10n, room });
-    const checks = await examineRestate({ cluster, processControl, expected: { name: 'lab' } });
+    const checks = await examineRestate({ cluster, processControl, name: 'lab', clock: realClock });
     expect(checks).toContainEqual(
       expect.objectContaining({ state: 'warning', detail: expect.stringContaining(says) }),
     );
@@ -131,12 +132,12 @@ describe('assess on a Restate cluster', () => {
       name: 'lab',
       cluster: standingCluster({ held: HELD, tail: 10n, state: 'sealed' }),
       processControl,
+      clock: new VirtualClock(),
     };
-    const clock = new VirtualClock();
-    void clock.sleep(1_000).then(() => {
+    void parts.clock.sleep(1_000).then(() => {
       parts.cluster = standingCluster({ held: HELD, tail: 10n });
     });
-    const { logs } = await assessRestate({ ...parts, clock });
+    const { logs } = await assessRestate(parts);
     expect(logs).toMatchObject([{ writable: true }]);
   });
 

@@ -5,14 +5,15 @@ import type { RegisterSet } from '../../../../src/core/registerSet.ts';
 import type { NodeEvidence, ReplicaStatus } from '../../../../src/core/restate/evidence.ts';
 import { CHAINS, NODES } from '../../../../src/core/restate/values.ts';
 import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
+import { examineRestate } from '../../../../src/engines/doctor/restate.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes } from '../../../../src/engines/restate/format/encode.ts';
 import { encodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { assertOneRestateCluster } from '../../../../src/engines/restate/observe/identity.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
 import { assessText } from '../../../../src/verbs/assess/text.ts';
-import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
+import { realClock } from '../../../support/realClock.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import {
   exists,
@@ -50,7 +51,7 @@ async function assess({ override, locations = [], partitionSnapshots, ...standin
     assessment,
     warnings: [...new Set(warnings.map(({ code }) => code))],
     finding: (code: string) => findings.find((one) => one.code === code),
-    doctor: () => examineRestate({ cluster, processControl, expected: { name: 'lab' } }),
+    doctor: () => examineRestate({ cluster, processControl, name: 'lab', clock: realClock }),
   };
 }
 

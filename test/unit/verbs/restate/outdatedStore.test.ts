@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { RegisterSet, RegisterValue } from '../../../../src/core/registerSet.ts';
 import { CHAINS, EPOCH_PREFIX, NODES, PARTITIONS } from '../../../../src/core/restate/values.ts';
 import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
+import { examineRestate } from '../../../../src/engines/doctor/restate.ts';
 import { readRegisters } from '../../../../src/engines/restate/backup/registerSets.ts';
 import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import {
@@ -10,9 +11,9 @@ import {
   encodePartitionTable,
 } from '../../../../src/engines/restate/format/encode.ts';
 import { observeEnd } from '../../../../src/engines/restate/observe/logEnd.ts';
-import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
 import { planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
 import { verifyRestate } from '../../../../src/verbs/verify/restate.ts';
+import { realClock } from '../../../support/realClock.ts';
 import { REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
@@ -82,7 +83,7 @@ describe.each<[string, RegisterSet, string]>([
     const { cluster } = clusterOn(store);
     const { set, source } = await readRegisters(cluster);
     expect([source, set.get(CHAINS)?.version]).toEqual(['caches', 7]);
-    const checks = await examineRestate({ cluster, processControl, expected: { name: 'lab' } });
+    const checks = await examineRestate({ cluster, processControl, name: 'lab', clock: realClock });
     expect(checks).toContainEqual(
       expect.objectContaining({ state: 'failed', detail: expect.stringContaining(says) }),
     );

@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import type { Endpoints } from '../../../../src/cli/app.ts';
+import { examineRestate } from '../../../../src/engines/doctor/restate.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
 import { withoutLauncher } from '../../../../src/engines/restate/nodes/local.ts';
-import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
 import { discoverRoutes, parseAddress } from '../../../../src/verbs/init/restate.ts';
+import { realClock } from '../../../support/realClock.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 
 const cluster = standingCluster({ held: { 1: [exists(1n, 9n)] }, tail: 10n });
@@ -28,7 +29,8 @@ test('doctor fails when no admin API is reachable', async () => {
   const checks = await examineRestate({
     cluster: { ...cluster, admins: async () => [{ address: 'http://n1:9070', problem: 'ENOTFOUND' }] },
     processControl: { controlledBy: 'tool', locations: [] } as unknown as NodeControl,
-    expected: { name: 'lab' },
+    name: 'lab',
+    clock: realClock,
   });
   expect(checks).toContainEqual(expect.objectContaining({ check: 'Admin API', state: 'failed' }));
 });

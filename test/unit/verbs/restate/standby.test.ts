@@ -2,11 +2,12 @@ import { expect, test } from 'vitest';
 import { toJson } from '../../../../src/core/codec/common.ts';
 import { judgeStandby, type StandbyObservation } from '../../../../src/core/restate/standbyHealth.ts';
 import { CHAINS } from '../../../../src/core/restate/values.ts';
+import { Alarms } from '../../../../src/engines/follow/alarms.ts';
+import { listStandbyMetrics } from '../../../../src/engines/restate/standby/metrics.ts';
 import { observeArchive } from '../../../../src/engines/restate/standby/observe.ts';
 import { stopProduction } from '../../../../src/engines/restate/standby/stopProduction.ts';
 import { writePromotion } from '../../../../src/repository/restate/bases/promotions.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
-import { listStandbyMetrics } from '../../../../src/verbs/standby/metrics.ts';
 import { draftFailover, draftSwitchover } from '../../../../src/verbs/standby/plan.ts';
 import { realClock } from '../../../support/realClock.ts';
 import { clusterRegisters } from '../../../support/restate/lostCluster.ts';
@@ -106,7 +107,7 @@ test('a standby is out of date after a prune, a new history, and another promoti
 test('the lag is absent before the first cut, and grows while nothing is stored', () => {
   const read = (status: object, name: string) =>
     listStandbyMetrics(
-      { records: 0, failures: 0, isPromoted: false, alarms: new Map(), ...status },
+      { records: 0, failures: 0, isPromoted: false, alarms: new Alarms(() => {}), ...status },
       61_000,
     ).find((one) => one.name === `vlog_dr_standby_${name}`)?.samples[0]?.value;
   expect([read({}, 'lag_seconds'), read({ storedUntil: 1_000 }, 'lag_seconds')]).toEqual([undefined, 60]);

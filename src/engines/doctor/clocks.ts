@@ -1,7 +1,6 @@
 import { ignorePortError } from '../../core/errors.ts';
-import type { RestateCluster } from '../../engines/restate/cluster.ts';
-import { systemClock } from '../../system/machine.ts';
-import { type Clock, type ClockReading, MAX_SKEW_MS } from '../../system/ports.ts';
+import { type ClockReading, MAX_SKEW_MS } from '../../system/ports.ts';
+import type { RestateContext } from '../restate/context.ts';
 import { type DoctorCheck, passed, warned } from './result.ts';
 
 /** S3 rejects requests from a client whose clock is off by more than this. */
@@ -27,7 +26,7 @@ export function clockChecks(readings: readonly ClockReading[]): DoctorCheck[] {
  * Reads the clocks of the Restate nodes at these addresses. Only nodes with the admin role report their time.
  */
 export async function readNodeClocks(
-  { cluster, clock = systemClock }: { readonly cluster: RestateCluster; readonly clock?: Clock },
+  { cluster, clock }: RestateContext,
   addresses: readonly string[],
 ): Promise<ClockReading[]> {
   const readings = addresses.map(async (address) => {

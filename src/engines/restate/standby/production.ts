@@ -1,13 +1,13 @@
-import { attempt, causeOf, isPortError } from '../../core/errors.ts';
-import type { NodeEvidence } from '../../core/restate/evidence.ts';
-import { NODES } from '../../core/restate/values.ts';
-import type { RestateConnection } from '../../engines/connection.ts';
-import { decodeNodes } from '../../engines/restate/format/decode.ts';
-import { type ArchiveMarks, findClusterSigns } from '../../engines/restate/load/oldCluster.ts';
-import { readRegister } from '../../engines/restate/standby/state.ts';
-import { waitAtMost } from '../../system/hedge.ts';
-import { withMethods } from '../../system/ports.ts';
+import { attempt, causeOf, isPortError } from '../../../core/errors.ts';
+import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import { NODES } from '../../../core/restate/values.ts';
+import { waitAtMost } from '../../../system/hedge.ts';
+import { withMethods } from '../../../system/ports.ts';
+import type { RestateConnection } from '../../connection.ts';
+import { decodeNodes } from '../format/decode.ts';
+import { type ArchiveMarks, findClusterSigns } from '../load/oldCluster.ts';
 import type { Standby } from './context.ts';
+import { readRegister } from './state.ts';
 
 /** The questions that a promotion asks about production. */
 

@@ -1,10 +1,12 @@
-import { refusal } from '../../core/errors.ts';
-import { requireBackups } from '../../engines/backups.ts';
-import type { AnyConnection, RestateConnection } from '../../engines/connection.ts';
-import { requireRestate } from '../../engines/restate/moments/lineage.ts';
-import type { StandbyContext } from '../../engines/restate/standby/state.ts';
+import { refusal } from '../../../core/errors.ts';
+import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import { requireBackups } from '../../backups.ts';
+import type { AnyConnection, RestateConnection } from '../../connection.ts';
+import { requireRestate } from '../moments/lineage.ts';
 
-export interface Standby extends StandbyContext, Pick<RestateConnection, 'config'> {
+/** The nodes of a standby, and the repository of the production that they follow. */
+export interface Standby extends RestateConnection {
+  readonly backups: SetBackups;
   /**
    * The fingerprint in the configuration: that of production, or of a cluster that production has replaced.
    */

@@ -6,46 +6,36 @@ import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts
 import { SCHEMA } from '../../core/restate/values.ts';
 import { momentText } from '../../core/text.ts';
 import { describeNonVoters } from '../../core/voters.ts';
-import { describeUnusable, usableAdmins } from '../../engines/restate/client/adminApi.ts';
-import type { NodeControl, RestateCluster } from '../../engines/restate/cluster.ts';
-import type { ExpectedOwner } from '../../engines/restate/context.ts';
-import { cachedNodes } from '../../engines/restate/observe/identity.ts';
-import { detectStoreKind } from '../../engines/restate/observe/observe.ts';
-import { assertTakesChains } from '../../engines/restate/registers/extend.ts';
-import type { SetBackups } from '../../repository/restate/registerSets.ts';
-import type { Clock } from '../../system/ports.ts';
+import { describeUnusable, usableAdmins } from '../restate/client/adminApi.ts';
+import type { NodeControl } from '../restate/cluster.ts';
+import type { RestateContext } from '../restate/context.ts';
+import { cachedNodes } from '../restate/observe/identity.ts';
+import { detectStoreKind } from '../restate/observe/observe.ts';
+import { assertTakesChains } from '../restate/registers/extend.ts';
 import { clockChecks, readNodeClocks } from './clocks.ts';
 import { type DoctorCheck, failed, passed, warned } from './result.ts';
-
-interface RestateDoctorRequest {
-  readonly cluster: RestateCluster;
-  readonly expected: ExpectedOwner;
-  readonly backups?: SetBackups;
-  readonly processControl: NodeControl;
-  readonly clock?: Clock;
-}
 
 /**
  * Checks whether a recovery could be run from this machine. It covers the nodes, the metadata store, the
  * backups, and who can stop and start the nodes.
  */
-export async function examineRestate(request: RestateDoctorRequest): Promise<DoctorCheck[]> {
-  const nodes = await request.cluster.observe();
-  const signs = await request.cluster.signsOfLife(nodes);
+export async function examineRestate(context: RestateContext): Promise<DoctorCheck[]> {
+  const nodes = await context.cluster.observe();
+  const signs = await context.cluster.signsOfLife(nodes);
   const answering = nodes.flatMap(({ address, answer }) => (answer.kind === 'answered' ? [address] : []));
   return [
     ...nodes.map((node) => ({
       ...(node.answer.kind === 'silent'
         ? checkSilent(node.address, node.answer.reason, nodes, signs)
-        : checkNode(request, node.address, node.answer)),
+        : checkNode(context, node.address, node.answer)),
       part: 'server' as const,
     })),
     ...checkVersions(nodes),
-    ...clockChecks(await readNodeClocks(request, answering)),
-    await checkAdminApi(request),
-    await checkStore(request),
-    await checkBackups(request),
-    await checkProcessControl(request),
+    ...clockChecks(await readNodeClocks(context, answering)),
+    await checkAdminApi(context),
+    await checkStore(context),
+    await checkBackups(context),
+    await checkProcessControl(context),
   ];
 }
 
@@ -73,7 +63,7 @@ function checkSilent(
 }
 
 function checkNode(
-  { expected }: RestateDoctorRequest,
+  expected: RestateContext,
   address: string,
   answer: Extract<NodeEvidence['answer'], { kind: 'answered' }>,
 ): DoctorCheck {
@@ -105,7 +95,7 @@ function checkVersions(observed: readonly NodeEvidence[]): DoctorCheck[] {
 }
 
 /** Recoveries and restore points call the partitions through the admin API. */
-async function checkAdminApi({ cluster }: RestateDoctorRequest): Promise<DoctorCheck> {
+async function checkAdminApi({ cluster }: RestateContext): Promise<DoctorCheck> {
   const check = 'Admin API';
   const admins = await cluster.admins();
   const usable = usableAdmins(admins);
@@ -114,7 +104,7 @@ async function checkAdminApi({ cluster }: RestateDoctorRequest): Promise<DoctorC
   return failed(check, `${describeUnusable(admins)}${advice}`);
 }
 
-async function checkStore({ cluster }: RestateDoctorRequest): Promise<DoctorCheck> {
+async function checkStore({ cluster }: RestateContext): Promise<DoctorCheck> {
   const { registers } = cluster;
   const check = `Metadata store (${registers.description.kind})`;
   try {
@@ -135,7 +125,7 @@ async function checkStore({ cluster }: RestateDoctorRequest): Promise<DoctorChec
   }
 }
 
-async function checkBackups({ backups, expected }: RestateDoctorRequest): Promise<DoctorCheck> {
+async function checkBackups({ backups, fingerprint: configured }: RestateContext): Promise<DoctorCheck> {
   const check = 'Backups';
   if (backups === undefined)
     return warned(
@@ -146,7 +136,7 @@ async function checkBackups({ backups, expected }: RestateDoctorRequest): Promis
     const guarantees = await backups.repository.probe();
     const [problem] = guarantees.problems;
     if (problem !== undefined) return warned(check, problem);
-    const fingerprint = expected.fingerprint ?? (await backups.clusters())[0];
+    const fingerprint = configured ?? (await backups.clusters())[0];
     const refs = fingerprint === undefined ? [] : await backups.list(fingerprint);
     const newest = refs.at(-1);
     if (newest === undefined)
@@ -162,7 +152,7 @@ async function checkBackups({ backups, expected }: RestateDoctorRequest): Promis
 }
 
 /** Reports who would stop and start the nodes if a recovery required it: this tool or the operator. */
-async function checkProcessControl({ processControl, cluster }: RestateDoctorRequest): Promise<DoctorCheck> {
+async function checkProcessControl({ processControl, cluster }: RestateContext): Promise<DoctorCheck> {
   const check = 'Stopping and starting nodes';
   if (processControl.through) return await checkNodeAccess(check, processControl);
   if (processControl.controlledBy === 'tool')

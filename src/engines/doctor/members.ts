@@ -1,8 +1,7 @@
-import type { Stores } from '../../cli/app.ts';
 import type { AnyConfig } from '../../config/config.ts';
 import { asFailure } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
-import { describeObstacles, type MemberHost, type MetaStoreAdmin } from '../../engines/metastore/admin.ts';
+import { describeObstacles, type MemberHost, type MetaStoreAdmin } from '../metastore/admin.ts';
 import { type DoctorCheck, failed, passed, warned } from './result.ts';
 
 const CHECK = "Stopping and starting the MetaStore's members";
@@ -11,13 +10,13 @@ const CHECK = "Stopping and starting the MetaStore's members";
  * Inspects each member's host as `force-new-cluster` would. Changes nothing. There is nothing to check unless
  * the configuration has a `metaStore.processControl`.
  */
-export async function checkMemberHosts(app: Stores, config: AnyConfig): Promise<DoctorCheck[]> {
+export async function checkMemberHosts(
+  config: AnyConfig,
+  openAdmin: () => Promise<Pick<MetaStoreAdmin, 'controlledBy' | 'members' | 'inspectHosts'> | undefined>,
+): Promise<DoctorCheck[]> {
   if (!('processControl' in config.metaStore)) return [];
   try {
-    const admin =
-      config.driver === 'native'
-        ? await app.openMetaStoreAdmin(config)
-        : await app.openRegisterStoreAdmin(config);
+    const admin = await openAdmin();
     return admin === undefined ? [] : [judge(admin, await admin.inspectHosts())];
   } catch (error) {
     return [failed(CHECK, asFailure(error).message)];

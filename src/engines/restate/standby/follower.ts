@@ -1,20 +1,40 @@
-import { attempt, causeOf, DrError, type Failure, isPortError } from '../../core/errors.ts';
+import { z } from 'zod';
+import type { Frozen } from '../../../core/codec/common.ts';
+import { attempt, causeOf, DrError, type Failure, isPortError } from '../../../core/errors.ts';
+import { fingerprintSchema } from '../../../core/restate/standby.ts';
 import {
   judgeStandby,
   type StandbyAlarm,
   type StandbyObservation,
-} from '../../core/restate/standbyHealth.ts';
-import { runTask } from '../../engines/follow/loop.ts';
-import { rereadEpochs } from '../../engines/restate/registers/patch.ts';
-import { raiseEpochs } from '../../engines/restate/standby/epochs.ts';
-import { observeStandby } from '../../engines/restate/standby/observe.ts';
-import { Replicator } from '../../engines/restate/standby/replicator.ts';
-import { beginSeeding, finishSeeding } from '../../engines/restate/standby/seed.ts';
-import { readState, type StoredState } from '../../engines/restate/standby/state.ts';
-import { trimStandby } from '../../engines/restate/standby/trim.ts';
-import { backOffMs } from '../../system/retry.ts';
+  standbyAlarmSchema,
+} from '../../../core/restate/standbyHealth.ts';
+import { backOffMs } from '../../../system/retry.ts';
+import { Alarms } from '../../follow/alarms.ts';
+import { runTask } from '../../follow/loop.ts';
+import { rereadEpochs } from '../registers/patch.ts';
 import type { Standby } from './context.ts';
-import type { StandbyEvent } from './schema.ts';
+import { raiseEpochs } from './epochs.ts';
+import { observeStandby } from './observe.ts';
+import { Replicator } from './replicator.ts';
+import { beginSeeding, finishSeeding } from './seed.ts';
+import { readState, type StoredState } from './state.ts';
+import { trimStandby } from './trim.ts';
+
+/** The events that `standby follow` prints, one document per line. */
+export const standbyEventSchema = z.discriminatedUnion('event', [
+  z.object({ event: z.literal('started'), repository: z.string(), metrics: z.string().nullable() }),
+  z.object({
+    event: z.literal('following'),
+    fingerprint: fingerprintSchema,
+    source: fingerprintSchema,
+    at: z.number(),
+  }),
+  z.object({ event: z.literal('trimmed'), snapshots: z.number() }),
+  standbyAlarmSchema.extend({ event: z.literal('alarm') }),
+  standbyAlarmSchema.extend({ event: z.literal('cleared') }),
+  z.object({ event: z.literal('ended'), isPromoted: z.boolean(), alarms: z.array(standbyAlarmSchema) }),
+]);
+export type StandbyEvent = Frozen<z.infer<typeof standbyEventSchema>>;
 
 export interface FollowerStatus {
   /** The time of the last cut whose records are all stored on the standby. */
@@ -24,7 +44,7 @@ export interface FollowerStatus {
   records: number;
   failures: number;
   isPromoted: boolean;
-  readonly alarms: Map<StandbyAlarm['kind'], StandbyAlarm>;
+  readonly alarms: Alarms<StandbyAlarm['kind']>;
 }
 
 const POLL_MS = 250;
@@ -39,7 +59,8 @@ const OF_OTHER_TASKS: readonly StandbyAlarm['kind'][] = ['standbyFailing', 'trim
  * time.
  */
 export class StandbyFollower {
-  readonly status: FollowerStatus = { records: 0, failures: 0, isPromoted: false, alarms: new Map() };
+  readonly status: FollowerStatus;
+  readonly #alarms: FollowerStatus['alarms'];
   readonly #standby: Standby;
   readonly #emit: (event: StandbyEvent) => void;
   readonly #ended = new AbortController();
@@ -50,6 +71,9 @@ export class StandbyFollower {
   constructor(standby: Standby, emit: (event: StandbyEvent) => void) {
     this.#standby = standby;
     this.#emit = emit;
+    // The alarms of a standby concern no single log, and its events have no such field.
+    this.#alarms = new Alarms(({ event, kind, message }) => emit({ event, kind, message }));
+    this.status = { records: 0, failures: 0, isPromoted: false, alarms: this.#alarms };
   }
 
   async run(stop: AbortSignal, trimEveryMs: number): Promise<void> {
@@ -64,7 +88,8 @@ export class StandbyFollower {
         round: () => this.#check(),
         failed: (error, count) => {
           this.status.observation = undefined;
-          if (count > 1) this.#raise('standbyDegraded', `The standby cannot be checked: ${causeOf(error)}`);
+          if (count > 1)
+            this.#alarms.update('standbyDegraded', null, `The standby cannot be checked: ${causeOf(error)}`);
           return CHECK_MS;
         },
       }),
@@ -72,7 +97,7 @@ export class StandbyFollower {
         round: async () => ((await this.#trim(signal)) ? trimEveryMs : POLL_MS),
         failed: (error, count) => {
           if (count >= FAILURES_BEFORE_ALARM)
-            this.#raise('trimFailing', `The logs cannot be trimmed: ${causeOf(error)}`);
+            this.#alarms.update('trimFailing', null, `The logs cannot be trimmed: ${causeOf(error)}`);
           return backOffMs({ firstMs: CHECK_MS, mostMs: trimEveryMs }, count - 1);
         },
       }),
@@ -91,10 +116,14 @@ export class StandbyFollower {
     if (hasMore) return 0;
     const { obstacles } = await replicator.openFinder();
     if (obstacles.length === 0) {
-      this.#clear('standbyFailing');
+      this.#alarms.clear(null, 'standbyFailing');
       return POLL_MS;
     }
-    this.#raise('standbyFailing', `The standby cannot get past a record. ${obstacles.join(' ')}`);
+    this.#alarms.update(
+      'standbyFailing',
+      null,
+      `The standby cannot get past a record. ${obstacles.join(' ')}`,
+    );
     // Production's follower may replace the damaged object, so the history is loaded again.
     this.#replicator = undefined;
     return CHECK_MS;
@@ -109,7 +138,7 @@ export class StandbyFollower {
     this.status.failures += 1;
     const hint = error instanceof DrError ? ` ${error.hint}` : '';
     if (count >= FAILURES_BEFORE_ALARM)
-      this.#raise('standbyFailing', `The standby is not being fed: ${causeOf(error)}${hint}`);
+      this.#alarms.update('standbyFailing', null, `The standby is not being fed: ${causeOf(error)}${hint}`);
     return backOffMs(BACK_OFF, count - 1);
   }
 
@@ -169,9 +198,11 @@ export class StandbyFollower {
     this.status.observation = observation;
     // Starting partitions and a running promotion pass by themselves, so an alarm needs two checks in a row.
     for (const { kind, message } of found)
-      if (kind === 'seedAgain' || earlier.some((one) => one.kind === kind)) this.#raise(kind, message);
-    for (const kind of this.status.alarms.keys())
-      if (!OF_OTHER_TASKS.includes(kind) && !found.some((one) => one.kind === kind)) this.#clear(kind);
+      if (kind === 'seedAgain' || earlier.some((one) => one.kind === kind))
+        this.#alarms.update(kind, null, message);
+    for (const { kind } of this.#alarms.all())
+      if (!OF_OTHER_TASKS.includes(kind) && !found.some((one) => one.kind === kind))
+        this.#alarms.clear(null, kind);
     if (state.phase === 'following' && (await raiseEpochs(this.#standby, { unfreezes: false })))
       await rereadEpochs(cluster);
     return CHECK_MS;
@@ -183,19 +214,8 @@ export class StandbyFollower {
     if (destination === undefined) return true;
     if (this.#replicator === undefined) return false;
     const snapshots = await trimStandby(this.#standby, this.#replicator.state, destination, signal);
-    this.#clear('trimFailing');
+    this.#alarms.clear(null, 'trimFailing');
     if (!signal.aborted) this.#emit({ event: 'trimmed', snapshots });
     return true;
-  }
-
-  #raise(kind: StandbyAlarm['kind'], message: string): void {
-    if (!this.status.alarms.has(kind)) this.#emit({ event: 'alarm', kind, message });
-    this.status.alarms.set(kind, { kind, message });
-  }
-
-  #clear(kind: StandbyAlarm['kind']): void {
-    const alarm = this.status.alarms.get(kind);
-    this.status.alarms.delete(kind);
-    if (alarm !== undefined) this.#emit({ event: 'cleared', ...alarm });
   }
 }

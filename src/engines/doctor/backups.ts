@@ -1,20 +1,35 @@
-import { attempt, isPortError, reasonOf } from '../../core/errors.ts';
+import { attempt, DrError, isFailure, isPortError, reasonOf } from '../../core/errors.ts';
 import { durationText, momentText } from '../../core/text.ts';
-import type { AnyConnection } from '../../engines/connection.ts';
-import { describeArchive } from '../../engines/restate/archive/summary.ts';
-import { openPoints } from '../../engines/restorePoints.ts';
 import { type BackendOptions, repositoryScheme } from '../../repository/backends/schemes.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
-import { describeProblem, KnownDamage } from '../../repository/checks/knownDamage.ts';
+import { describeProblem, KnownDamage, withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { findHarmfulRules } from '../../repository/checks/lifecycle.ts';
 import { checkPoint } from '../../repository/checks/points.ts';
+import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
-import type { RestatePoint } from '../../repository/restorePoint.ts';
+import type { RestatePoint, RestorePoint } from '../../repository/restorePoint.ts';
+import type { AnyConnection } from '../connection.ts';
+import { heldLog, mapLimit } from '../native/observePoint.ts';
+import { describeArchive } from '../restate/archive/summary.ts';
+import { verifyRestatePoint } from '../restate/backup/pointVolumes.ts';
+import { openPoints, requireNative, restatePoint } from '../restorePoints.ts';
 import { type DoctorCheck, failed, passed, warned } from './result.ts';
 
+/** Checks whether the backups in the repository could be restored now. */
+export async function checkStoredBackups(connection: AnyConnection, now: number): Promise<DoctorCheck[]> {
+  const { repository } = connection.config;
+  if (repository === undefined) return [];
+  const restorable = await attempt(() => checkRestorable(connection, now));
+  return [
+    ...(await checkLifecycle(repository)),
+    ...(isPortError(restorable) ? [failed('Restorable backups', restorable.message)] : restorable),
+    await checkRestorePoint(connection, now),
+  ];
+}
+
 /** Checks the record archive and the last test restore, as far as the cluster has them. */
-export async function checkRestorable(connection: AnyConnection, now: number): Promise<DoctorCheck[]> {
+async function checkRestorable(connection: AnyConnection, now: number): Promise<DoctorCheck[]> {
   const { repository } = openPoints(connection);
   const cluster =
     connection.engine === 'restate'
@@ -53,7 +68,7 @@ async function checkTestRestore(repository: Repository, cluster: CheckedCluster)
 }
 
 /** Returns the objects of a Restate point that the repository has lost. */
-export async function findStoredProblems(connection: AnyConnection, point: RestatePoint): Promise<string[]> {
+async function findStoredProblems(connection: AnyConnection, point: RestatePoint): Promise<string[]> {
   const points = openPoints(connection);
   const { fingerprint } = point.cluster;
   const ref = (await points.list(fingerprint)).find(({ id }) => id === point.id);
@@ -78,4 +93,46 @@ export async function checkLifecycle(options: BackendOptions): Promise<DoctorChe
     `${named}. New backups keep using old objects, so this breaks even the newest backup. ` +
     `Exclude ${options.url} from the rule, and let \`vlog-dr backups prune\` delete old backups.`;
   return [warned(check, detail)];
+}
+
+/**
+ * Checks whether the newest restore point could be restored now. It uses only fast checks: object names,
+ * manifests, and the data that the nodes hold. `restore-point verify` reads every byte.
+ */
+async function checkRestorePoint(connection: AnyConnection, now: number): Promise<DoctorCheck> {
+  const check = 'Newest restore point';
+  try {
+    const { point, problems } = await findNewestPoint(connection);
+    const made = `${point.name ?? point.id} from ${momentText(point.at)}`;
+    const [problem] = problems;
+    return problem === undefined
+      ? passed(check, `${made} could be restored today, checked at ${momentText(now)}`)
+      : failed(check, `${made} cannot be restored: ${problem}`);
+  } catch (error) {
+    if (!isFailure(error)) throw error;
+    const isNone = error instanceof DrError && error.code === 'E_UNKNOWN_POINT';
+    // Restore points are optional, so a cluster without one still counts as ready.
+    return isNone
+      ? passed(check, 'none; `vlog-dr restore-point create` records one consistent moment of all logs')
+      : failed(check, error.message);
+  }
+}
+
+async function findNewestPoint(
+  connection: AnyConnection,
+): Promise<{ readonly point: RestorePoint; readonly problems: readonly string[] }> {
+  if (connection.engine === 'restate') {
+    const found = await restatePoint(connection, 'latest');
+    const stored = await findStoredProblems(connection, found.point);
+    const { problems } = await verifyRestatePoint(connection, found);
+    return { point: found.point, problems: [...stored, ...problems] };
+  }
+  const points = openPoints(connection);
+  const point = requireNative(await points.find('latest', connection.cluster.clusterId));
+  const archive = new LogArchive({
+    repository: await withoutKnownDamage(points.repository, point.cluster.id),
+    clusterId: point.cluster.id,
+  });
+  const logs = await mapLimit(point.logs, (log) => heldLog(archive, log));
+  return { point, problems: logs.flatMap(({ problems }) => problems) };
 }
