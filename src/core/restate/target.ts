@@ -1,3 +1,5 @@
+import { z } from 'zod';
+import type { Frozen } from '../codec/common.ts';
 import { listOf } from '../text.ts';
 import { PROVISIONING_ADVICE } from './autoProvision.ts';
 import type { Candidate } from './compatibility.ts';
@@ -70,3 +72,20 @@ export function findTargetObstacles({ nodes, problems }: Target, clusterName: st
     ...problems,
   );
 }
+
+const mappedSchema = z.strictObject({
+  id: z.string(),
+  /** Absent for a Kafka cluster that is defined in the nodes' configuration. */
+  from: z.string().exactOptional(),
+  to: z.string().exactOptional(),
+});
+export type Mapped = Frozen<z.infer<typeof mappedSchema>>;
+
+/**
+ * The original's deployments and Kafka clusters. A copy has only those that are mapped `to` another address.
+ */
+export const copyMappingSchema = z.strictObject({
+  deployments: z.array(mappedSchema),
+  kafkaClusters: z.array(mappedSchema),
+});
+export type CopyMapping = Frozen<z.infer<typeof copyMappingSchema>>;

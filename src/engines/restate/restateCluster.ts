@@ -13,13 +13,15 @@ import type {
   SequencerStatus,
 } from '../../core/restate/evidence.ts';
 import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
-import { CHAINS, type ExtendRequest, formatReplication } from '../../core/restate/values.ts';
+import type { ExtendRequest } from '../../core/restate/values.ts';
+import { CHAINS, formatReplication } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { systemClock } from '../../system/machine.ts';
 import { withMethods } from '../../system/ports.ts';
 import { adminAddresses, checkAdmins, queryAdmin } from './client/adminApi.ts';
-import { RestateClient, type RestateClientOptions } from './client/client.ts';
+import type { RestateClientOptions } from './client/client.ts';
+import { RestateClient } from './client/client.ts';
 import { Fabric } from './client/fabric/fabric.ts';
 import { readCopy, readDigest } from './client/logServerCalls.ts';
 import {
@@ -28,14 +30,15 @@ import {
   askFirstAble,
   observeNode,
   onceEach,
+  readCapabilities,
   readIdent,
   withoutFormerAddresses,
 } from './client/nodes.ts';
+import type { Query } from './client/sql.ts';
 import {
   askTables,
   listAliveNodes,
   nodeSettings,
-  type Query,
   readNodeTime,
   readPartitions,
   readReplicas,
@@ -44,11 +47,12 @@ import {
   snapshotRepository,
 } from './client/sql.ts';
 import type { AdminStatus, RestateCluster } from './cluster.ts';
-import { readCapabilities } from './load/requirements.ts';
 import { provisionWithoutPartitions } from './nodes/provision.ts';
-import { findSignsOfLife, type LivenessDeps } from './observe/liveness.ts';
+import type { LivenessDeps } from './observe/liveness.ts';
+import { findSignsOfLife } from './observe/liveness.ts';
 import { BuiltinStore } from './registers/builtinStore.ts';
-import { askAsClient, type ClientView } from './registers/clientView.ts';
+import type { ClientView } from './registers/clientView.ts';
+import { askAsClient } from './registers/clientView.ts';
 import { NodeRegisters } from './registers/nodeRegisters.ts';
 
 interface RestateClusterOptions extends RestateClientOptions {

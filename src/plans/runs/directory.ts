@@ -237,7 +237,10 @@ async function openJournalFile(path: string) {
   };
 }
 
-/** Gives the runs and the configuration file to the cluster that replaces another. Returns whether the file names it. */
+/**
+ * Gives the runs and the configuration file to the cluster that replaces another. Returns whether the file
+ * names it.
+ */
 export async function adoptFingerprint(
   config: { readonly file: string; readonly stateDir: string },
   { from, to }: { readonly from: string; readonly to: string },

@@ -5,6 +5,7 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { FIRST_GENERATION } from '../../core/generation.ts';
 import { clusterId } from '../../core/ids.ts';
+import { formatTime } from '../../core/moment.ts';
 import { findPointObstacles } from '../../core/restorePoint.ts';
 import { durationText } from '../../core/text.ts';
 import type { Connection } from '../../engines/connection.ts';
@@ -51,7 +52,7 @@ export async function testPoint(
   if (restored.ok && check !== undefined) {
     const env = {
       VLOG_DR_CONFIG: await writeConfig(app, cluster, url),
-      RESTORED_AT: new Date(point.at).toISOString(),
+      RESTORED_AT: formatTime(point.at),
     };
     problems.push(...(await runCheck(app, check, env)));
   }

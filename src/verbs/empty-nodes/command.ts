@@ -1,7 +1,6 @@
 import type { Command } from '../../cli/app.ts';
 import { usageError } from '../../core/errors.ts';
-import type { PlanApp } from '../../plans/flow.ts';
-import { finishPlan } from '../../plans/flow.ts';
+import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { emptyNodesKind, planEmptyNodes } from './apply.ts';
 import { observeForEmptying } from './observe.ts';
 

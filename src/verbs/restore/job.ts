@@ -48,7 +48,9 @@ const OF_RESTATE = [
 ] as const;
 const WAIT_MS = 60 * SECOND_MS;
 
-/** Decides which job `restore` was asked to do, and rejects the options of the other jobs. Changes no cluster. */
+/**
+ * Decides which job `restore` was asked to do, and rejects the options of the other jobs. Changes no cluster.
+ */
 export async function chooseJob(
   app: Clusters,
   name: string | undefined,

@@ -8,8 +8,7 @@ import {
   type Segment,
 } from '../../../core/chain.ts';
 import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
-import type { Generation } from '../../../core/generation.ts';
-import { sameGeneration } from '../../../core/generation.ts';
+import { type Generation, sameGeneration } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { assertRoom, type RegisterLimit } from '../../../core/registerSize.ts';
@@ -22,8 +21,7 @@ import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { partialTails } from '../../../log/loglets/stores.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import type { Cluster } from '../cluster.ts';
-import { logContext, requireRegister } from '../cluster.ts';
+import { type Cluster, logContext, requireRegister } from '../cluster.ts';
 import { changeChain } from '../currentRegister.ts';
 import { assertNotAlive } from '../liveness.ts';
 import { namesDigest, readSound } from './observeLog.ts';
@@ -37,13 +35,13 @@ interface LogRestore {
   readonly segments: readonly RestoredSegment[];
 }
 
-export interface LogRestoreContext {
+interface LogRestoreRun {
   readonly cluster: Cluster;
   readonly archive: LogArchive;
   readonly plan: LogRestore;
 }
 
-export async function recordLoss(input: LogRestoreContext, segment: RestoredSegment): Promise<void> {
+export async function recordLoss(input: LogRestoreRun, segment: RestoredSegment): Promise<void> {
   const { logletId, end } = segment;
   await assertStillLost(input, segment);
   await change(input, 'No loss was recorded.', (chain) => {
@@ -65,7 +63,7 @@ export async function recordLoss(input: LogRestoreContext, segment: RestoredSegm
  * loglet.
  */
 async function assertStillLost(
-  { cluster, plan }: LogRestoreContext,
+  { cluster, plan }: LogRestoreRun,
   { logletId, end, missing }: RestoredSegment,
 ): Promise<void> {
   const chain = await requireRegister(cluster, plan.logId);
@@ -93,7 +91,7 @@ async function assertStillLost(
     );
 }
 
-export async function continueLog({ cluster, plan }: LogRestoreContext, { logletId, end }: RestoredSegment) {
+export async function continueLog({ cluster, plan }: LogRestoreRun, { logletId, end }: RestoredSegment) {
   const { chain } = await reconfigure(logContext(cluster, plan.logId), {
     suspect: logletId,
     isEndDecided: true,
@@ -106,7 +104,7 @@ export async function continueLog({ cluster, plan }: LogRestoreContext, { loglet
 }
 
 export async function writeManifest(
-  { archive, plan }: LogRestoreContext,
+  { archive, plan }: LogRestoreRun,
   segment: RestoredSegment,
 ): Promise<{ digest: string }> {
   const { logId } = plan;
@@ -126,7 +124,7 @@ export async function writeManifest(
 
 /** `digests` has the digest of each segment's manifest, by loglet. Returns the new version of the chain. */
 export async function installArchives(
-  input: LogRestoreContext,
+  input: LogRestoreRun,
   digests: ReadonlyMap<string, string>,
 ): Promise<{ version: number }> {
   const effect = 'The repository is unchanged, and the segments are read as before.';
@@ -185,7 +183,7 @@ function archived(
 
 /** Changes the chain. `next` returns `undefined` if the change is already in place. */
 function change(
-  { cluster, plan }: LogRestoreContext,
+  { cluster, plan }: LogRestoreRun,
   effect: Effect,
   next: (chain: Chain) => Chain | undefined,
 ): Promise<Chain> {
@@ -222,7 +220,7 @@ function outOfDate(plan: LogRestore, what: string): DrError {
  * Reads both ends of every span through the log, as a client would. The bytes in between were checked during
  * planning.
  */
-export async function readBackSpans({ cluster, plan }: LogRestoreContext): Promise<void> {
+export async function readBackSpans({ cluster, plan }: LogRestoreRun): Promise<void> {
   const ctx = logContext(cluster, plan.logId);
   const { trimPoint } = await ctx.view.fromRegister();
   for (const { held } of plan.segments) {

@@ -1,11 +1,9 @@
-import type { DataObject, Span } from '../../../core/archive.ts';
-import { coverageOf, holds, within, without } from '../../../core/archive.ts';
+import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../core/archive.ts';
 import { digestOf } from '../../../core/canonical.ts';
 import type { Chain, Entry, Segment } from '../../../core/chain.ts';
 import { largest, sumBy } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
-import type { LogState } from '../../../core/findings/native/clusterState.ts';
-import { findLoglet, findVerdict } from '../../../core/findings/native/clusterState.ts';
+import { findLoglet, findVerdict, type LogState } from '../../../core/findings/native/clusterState.ts';
 import { endedSegments } from '../../../core/findings/native/redundancy.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import { liveCopies } from '../../../core/reconstruct/candidates.ts';

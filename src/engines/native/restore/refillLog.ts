@@ -43,7 +43,10 @@ const AT_A_TIME = 4;
 
 export type RefillLog = (logId: LogId) => Promise<unknown>;
 
-/** Restores several logs of a point at once. `run` restores the log of one item, for example in a journaled step. */
+/**
+ * Restores several logs of a point at once. `run` restores the log of one item, for example in a journaled
+ * step.
+ */
 export async function refillLogs<Item>(
   {
     cluster,

@@ -4,8 +4,7 @@ import { findTrimmedLogs, standstill } from '../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker, StoreKind } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import type { ClusterNode } from '../../../core/restate/values.ts';
-import { toServerId } from '../../../core/restate/values.ts';
+import { type ClusterNode, toServerId } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
@@ -17,8 +16,7 @@ import type { PartitionSnapshot } from '../format/partitionSnapshots.ts';
 import { identAt, pollNodes } from '../nodes/nodeControl.ts';
 import { detectStoreKind, isOfAnother } from '../observe/observe.ts';
 import { isThere } from '../observe/partitionSnapshots.ts';
-import type { HeldLog } from './pointCopies.ts';
-import { askForCopies, lackingText } from './pointCopies.ts';
+import { askForCopies, type HeldLog, lackingText } from './pointCopies.ts';
 
 export interface RestoreState {
   readonly point: RestatePoint;

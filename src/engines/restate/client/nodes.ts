@@ -3,6 +3,7 @@ import { normalAddress } from '../../../config/restateAddresses.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
+import type { Capabilities } from '../../../core/restate/compatibility.ts';
 import { listAnswered, type NodeEvidence, type NodeIdent } from '../../../core/restate/evidence.ts';
 import { CHAINS, NODES, PARTITIONS, SCHEMA } from '../../../core/restate/values.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
@@ -275,4 +276,19 @@ function askedAt(client: RestateClient, address: string): Promise<Asked> {
 function someoneAnswered(asked: readonly Promise<Asked>[]): Promise<unknown> {
   const answers = asked.map(async (one) => ('failure' in (await one) ? Promise.reject() : one));
   return Promise.any(answers).catch(() => undefined);
+}
+
+/**
+ * Derives a node's capabilities from the enumerations of its gRPC API, which it serves even before it is
+ * provisioned.
+ */
+export async function readCapabilities(
+  listEnum: (name: string) => Promise<readonly string[]>,
+): Promise<Capabilities> {
+  const protocols = await listEnum('common.ProtocolVersion');
+  const features = await listEnum('node_ctl_svc.ClusterFeature');
+  return {
+    protocol: Math.max(0, ...protocols.map((name) => Number(/^V(\d+)$/.exec(name)?.[1] ?? 0))),
+    features: features.map((name) => name.toLowerCase().replaceAll('_', '-')),
+  };
 }

@@ -9,10 +9,8 @@ import { emptyExtent, LogTailer } from '../archive/logTailer.ts';
 import { toMilliseconds } from '../moments/scan.ts';
 import { decodeActivity } from './activity.ts';
 
-type Deps = Pick<RestateConnection, 'cluster' | 'clock' | 'config' | 'reporter'>;
-
 /** Reads the chains of the running cluster. Throws `E_WRONG_CLUSTER` if the addresses lead to another one. */
-export async function viewCluster({ cluster, clock, config }: Deps): Promise<ClusterView> {
+export async function viewCluster({ cluster, clock, config }: RestateConnection): Promise<ClusterView> {
   const watch = new ClusterWatch({ cluster, clock, expected: config.cluster });
   const view = await ignoreDrError(() => watch.poll(), 'E_WRONG_CLUSTER');
   if (view !== undefined) return view;
@@ -32,7 +30,7 @@ export interface LogPosition {
  * Returns a position in each log before which all records are applied, so that a later query sees their
  * effects.
  */
-export async function readAppliedPositions({ cluster }: Deps): Promise<LogPosition[]> {
+export async function readAppliedPositions({ cluster }: RestateConnection): Promise<LogPosition[]> {
   const replicas = (await ignorePortError(() => cluster.replicas())) ?? [];
   const positions = new Map<number, bigint>();
   // A deposed leader may still be listed. The lower position is the safe one.
@@ -58,13 +56,17 @@ const READ_BYTES = 4 * 1024 * 1024;
  * Adds the records after these positions to a replay. Returns the logs that could not be read or decoded to
  * their ends.
  */
-export async function replayRecords(deps: Deps, replay: StateReplay, later: LaterRecords): Promise<number[]> {
+export async function replayRecords(
+  connection: RestateConnection,
+  replay: StateReplay,
+  later: LaterRecords,
+): Promise<number[]> {
   const { from, until = Infinity } = later;
-  const stage = deps.reporter.stage('reading the later changes');
+  const stage = connection.reporter.stage('reading the later changes');
   let count = 0;
   const incomplete = await TaskPool.each(from, LOGS_AT_A_TIME, async (position) => {
     let isComplete = true;
-    for await (const records of readLog(deps, later, position)) {
+    for await (const records of readLog(connection, later, position)) {
       if (records === 'unreadable') return [position.logId];
       for (const record of records) {
         const at = toMilliseconds(record);
@@ -87,7 +89,7 @@ export async function replayRecords(deps: Deps, replay: StateReplay, later: Late
  * tail.
  */
 async function* readLog(
-  deps: Deps,
+  connection: RestateConnection,
   { archive, view, until = Infinity }: LaterRecords,
   { logId, next: start }: LogPosition,
 ): AsyncIterable<readonly ArchivedRecord[] | 'unreadable'> {
@@ -103,7 +105,7 @@ async function* readLog(
     if (!(error instanceof ArchiveDamage)) throw error;
   }
   if (view === undefined) return yield 'unreadable';
-  const tailer = new LogTailer(deps, logId);
+  const tailer = new LogTailer(connection, logId);
   // With the archive's own extent, the tailer checks that the log still continues the archive.
   let extent = archived?.next === next ? archived : emptyExtent(logId, view.logs.get(logId) ?? [], next);
   // A busy log never stops growing, so reading ends at the first tail that was seen.

@@ -10,9 +10,7 @@ import { type LogPosition, replayRecords, viewCluster } from './laterRecords.ts'
 import type { Replacement } from './savedState.ts';
 import { readServiceState } from './serviceState.ts';
 
-interface Deps extends Pick<RestateConnection, 'cluster' | 'clock' | 'config' | 'reporter'> {
-  readonly admin: AdminClient;
-}
+type AdminConnection = RestateConnection & { readonly admin: AdminClient };
 
 const WRITES_AT_A_TIME = 8;
 /** Longer than the election of a new leader. */
@@ -20,7 +18,7 @@ const RETRYING = { forMs: 30_000, everyMs: 500 };
 
 /** Sends each write, conditional on the state before it. Returns the objects whose write Restate rejected. */
 export async function sendWrites(
-  { admin, clock, reporter }: Deps,
+  { admin, clock, reporter }: AdminConnection,
   service: string,
   replacements: readonly Replacement[],
 ): Promise<{ readonly id: ObjectId; readonly status: number }[]> {
@@ -56,7 +54,10 @@ interface ReadBack {
  * Reads the objects until no write is pending or the time is up. Returns the outcome for each object, by
  * label.
  */
-export async function readBack(deps: Deps, request: ReadBack): Promise<Map<string, Outcome>> {
+export async function readBack(
+  connection: AdminConnection,
+  request: ReadBack,
+): Promise<Map<string, Outcome>> {
   const { service, waitMs } = request;
   const sent = new Map(request.sent.map((one) => [labelObject(one.id), one]));
   const objects = request.objects.map(({ pastVersion: after, ...id }) => {
@@ -66,14 +67,16 @@ export async function readBack(deps: Deps, request: ReadBack): Promise<Map<strin
   let pending = objects;
   const readPending = async (): Promise<boolean> => {
     const selection = { service, objects: pending.map(({ id }) => id) };
-    const states = await retry(deps.clock, RETRYING, () => readServiceState(deps.admin, selection));
+    const states = await retry(connection.clock, RETRYING, () =>
+      readServiceState(connection.admin, selection),
+    );
     for (const one of pending) one.found = hashState(findState(states, labelObject(one.id)));
     pending = pending.filter((one) => judgeWrite(one) === 'pending');
     return pending.length === 0;
   };
-  await pollUntil(deps.clock, { forMs: waitMs, everyMs: 250 }, readPending);
+  await pollUntil(connection.clock, { forMs: waitMs, everyMs: 250 }, readPending);
   const doubtful = objects.flatMap((one) => (one.write && judgeWrite(one) !== 'restored' ? [one.write] : []));
-  const replayed = doubtful.length === 0 ? undefined : await replaySince(deps, request, doubtful);
+  const replayed = doubtful.length === 0 ? undefined : await replaySince(connection, request, doubtful);
   return new Map(
     objects.map((one) => [labelObject(one.id), judgeWrite(one, replayed?.get(labelObject(one.id)))]),
   );
@@ -83,12 +86,12 @@ export async function readBack(deps: Deps, request: ReadBack): Promise<Map<strin
  * If a log cannot be read, its objects have no changes in the result, and so are never taken to be restored.
  */
 async function replaySince(
-  deps: Deps,
+  connection: AdminConnection,
   { service, positions }: ReadBack,
   writes: readonly Replacement[],
 ): Promise<Map<string, Replayed>> {
   const replay = new StateReplay(service, new Map(writes.map(({ id, before }) => [labelObject(id), before])));
-  const view = await ignorePortError(() => viewCluster(deps));
-  await replayRecords(deps, replay, { from: positions, view });
+  const view = await ignorePortError(() => viewCluster(connection));
+  await replayRecords(connection, replay, { from: positions, view });
   return replay.finish();
 }

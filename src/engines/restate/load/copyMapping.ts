@@ -1,6 +1,6 @@
 import { refusal, usageError } from '../../../core/errors.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import type { CopyMapping, Mapped } from './copySchema.ts';
+import type { CopyMapping, Mapped } from '../../../core/restate/target.ts';
 import { listEndpoints, withoutPassword } from './copySchema.ts';
 
 type Pair = readonly [from: string, to: string];

@@ -1,5 +1,6 @@
 import { DrError } from '../../../core/errors.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
+import type { CopyMapping } from '../../../core/restate/target.ts';
 import { SCHEMA, type Value } from '../../../core/restate/values.ts';
 import { decodeValue, encodeFlexbuffers, type Fields, listOf, recordIn } from '../format/flexbuffers.ts';
 
@@ -7,21 +8,6 @@ import { decodeValue, encodeFlexbuffers, type Fields, listOf, recordIn } from '.
  * Builds the deployments and subscriptions of a copy. The register is built from the mapped entries alone, so
  * an entry or a field that this tool does not know can never lead the copy to a system of the original.
  */
-
-/**
- * A deployment or a Kafka cluster of the original. The copy has it only if it is mapped `to` another address.
- */
-export interface Mapped {
-  readonly id: string;
-  /** Absent for a Kafka cluster that is defined in the nodes' configuration. */
-  readonly from?: string;
-  readonly to?: string;
-}
-
-export interface CopyMapping {
-  readonly deployments: readonly Mapped[];
-  readonly kafkaClusters: readonly Mapped[];
-}
 
 const BROKERS = 'bootstrap.servers';
 

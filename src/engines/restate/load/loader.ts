@@ -2,25 +2,20 @@ import { z } from 'zod';
 import type { Frozen } from '../../../core/codec/common.ts';
 import { DrError, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
-import type { Candidate } from '../../../core/restate/compatibility.ts';
-import { findIncompatibilities } from '../../../core/restate/compatibility.ts';
+import { type Candidate, findIncompatibilities } from '../../../core/restate/compatibility.ts';
 import { placeOnNewNodes } from '../../../core/restate/newCluster.ts';
 import type { NewRecord } from '../../../core/restate/records.ts';
-import type { Selection } from '../../../core/restate/selection.ts';
-import { countRecords } from '../../../core/restate/selection.ts';
+import { countRecords, type Selection } from '../../../core/restate/selection.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { FREEZE_REASON, toFedLoglet } from '../../../core/restate/standby.ts';
-import type { ClusterNode } from '../../../core/restate/values.ts';
-import { RULES, SCHEMA } from '../../../core/restate/values.ts';
+import { type ClusterNode, RULES, SCHEMA } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
 import type { RestateContext } from '../context.ts';
 import { encodeNoLeader, listFillersAndProbes } from '../format/commands.ts';
-import type { Progress, Source } from '../moments/source.ts';
-import { readRecords } from '../moments/source.ts';
+import { type Progress, readRecords, type Source } from '../moments/source.ts';
 import { refillLoglet } from './records.ts';
-import type { Layout } from './registers.ts';
-import { awaitMembers, provisionEmpty, writeChains, writePartitions } from './registers.ts';
+import { awaitMembers, type Layout, provisionEmpty, writeChains, writePartitions } from './registers.ts';
 import { readRequirements } from './requirements.ts';
 import { publishSnapshots, stageSnapshots } from './snapshots.ts';
 
@@ -107,7 +102,10 @@ export class Loader {
     this.#load = load;
   }
 
-  /** Provisions through the first node, and returns the new fingerprint. The nodes stay empty if it throws `SnapshotDamage`. */
+  /**
+   * Provisions through the first node, and returns the new fingerprint. The nodes stay empty if it throws
+   * `SnapshotDamage`.
+   */
   async prepare(nodes: readonly (Candidate & { readonly address: string })[]): Promise<bigint> {
     this.assertCompatible(nodes);
     await this.copySnapshots();
@@ -217,8 +215,8 @@ export class Loader {
   }
 
   /**
-   * The records that follow the cut. On a temporary node, it is one after which the partition can never have a
-   * leader. Such a partition sends no messages, so it needs no fillers.
+   * The records that follow the cut. On a temporary node, it is one after which the partition can never have
+   * a leader. Such a partition sends no messages, so it needs no fillers.
    */
   #listExtraRecords({ logId, fillers }: Load['logs'][number]): NewRecord[][] {
     const { purpose, source, old, plannedAt } = this.#load;

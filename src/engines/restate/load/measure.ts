@@ -1,8 +1,7 @@
 import { sumBy } from '../../../core/compare.ts';
 import { causeOf, isFailure } from '../../../core/errors.ts';
 import type { RestoreMeasurement } from '../../../core/restate/restoreTime.ts';
-import type { Selection } from '../../../core/restate/selection.ts';
-import { countRecords } from '../../../core/restate/selection.ts';
+import { countRecords, type Selection } from '../../../core/restate/selection.ts';
 import { addMeasurement } from '../../../repository/restate/bases/measurements.ts';
 import { requireBackups } from '../../backups.ts';
 import type { RestateConnection } from '../../connection.ts';
@@ -16,7 +15,10 @@ export function withWatchMs(planningMs: number): number {
   return Math.max(planningMs, WATCH_MS);
 }
 
-/** Stores the time of a restore for later estimates. A recovery account often may only read the repository, so a failure is merely noted. */
+/**
+ * Stores the time of a restore for later estimates. A recovery account often may only read the repository, so
+ * a failure is merely noted.
+ */
 export async function storeMeasurement(
   connection: RestateConnection,
   fingerprint: bigint,

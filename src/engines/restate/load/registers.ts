@@ -1,8 +1,9 @@
-import { DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
+import { DrError, ignorePortError, PortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
 import { PROVISIONING_ADVICE } from '../../../core/restate/autoProvision.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import type { Placement } from '../../../core/restate/newCluster.ts';
+import type { RebuiltRegister } from '../../../core/restate/setEvidence.ts';
 import { type FoundSet, guessedVersion, versionAbove } from '../../../core/restate/sets.ts';
 import {
   CHAINS,
@@ -20,7 +21,7 @@ import type { RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodeNodes, decodePartitionTable } from '../format/decode.ts';
 import { encodeEpoch, patchFeatures, registerValue } from '../format/encode.ts';
 import { identAt, pollNodes } from '../nodes/nodeControl.ts';
-import { patchRegister } from '../registers/patch.ts';
+import { mayPassWhileFilling, patchRegister } from '../registers/patch.ts';
 import { claimCluster } from './claim.ts';
 
 /** Turns empty nodes into a cluster with the partitions of an old one. Every function here is idempotent. */
@@ -56,7 +57,7 @@ export async function provisionEmpty(
   { address, old, plannedAt, claim }: Provisioning,
 ): Promise<bigint> {
   const { cluster, clock } = context;
-  await retry(clock, RETRYING, () => cluster.provision(address, PLACEHOLDER), isWorthRetrying);
+  await retry(clock, RETRYING, () => cluster.provision(address, PLACEHOLDER), mayPassWhileFilling);
   // If something else provisions the nodes at the same moment, its partition table may not be written yet.
   const readTable = () => retry(clock, RETRYING, () => cluster.registers.get(PARTITIONS));
   const table = await pollUntil(clock, RETRYING, readTable);
@@ -92,10 +93,6 @@ export async function writeServices(
     const lifted = registerValue({ key, version, content: { kind: 'lifted', value }, from: old.name });
     await raise(context, key, key === SCHEMA ? lifted : value);
   }
-}
-
-function isWorthRetrying(error: unknown): boolean {
-  return isPortError(error, 'unavailable', 'outcomeUnknown');
 }
 
 /** Writes a register unless it already has that version or a later one. */
@@ -167,11 +164,7 @@ export async function writeChains(context: RestateContext, layout: Layout, freez
     made: new Set(logs.keys()),
     replication: placement.logReplication,
   };
-  await patchRegister(
-    context,
-    CHAINS,
-    (_, version) => registerValue({ key: CHAINS, version, content, from: old.name }).bytes,
-  );
+  await replaceRegister(context, { key: CHAINS, content, from: old.name });
   await announce(context, layout, [CHAINS, SCHEMA]);
 }
 
@@ -182,12 +175,12 @@ export async function writePartitions(context: RestateContext, layout: Layout): 
   if (base === undefined || old.table === undefined) throw new Error(`${old.name} has no ${PARTITIONS}`);
   const { partitionReplication: replication } = placement;
   const content = { kind: 'table' as const, base, table: old.table, ...(replication && { replication }) };
-  await patchRegister(
-    context,
-    PARTITIONS,
-    (_, version) => registerValue({ key: PARTITIONS, version, content, from: old.name }).bytes,
-  );
+  await replaceRegister(context, { key: PARTITIONS, content, from: old.name });
   await announce(context, layout, [PARTITIONS]);
+}
+
+function replaceRegister(context: RestateContext, register: Omit<RebuiltRegister, 'version'>): Promise<void> {
+  return patchRegister(context, register.key, (_, version) => registerValue({ ...register, version }).bytes);
 }
 
 /**

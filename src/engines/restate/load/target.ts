@@ -5,7 +5,7 @@ import { makeLogletId, showsExistence } from '../../../core/restate/loglets.ts';
 import type { Selection } from '../../../core/restate/selection.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import type { Target, TargetNode } from '../../../core/restate/target.ts';
+import type { CopyMapping, Target, TargetNode } from '../../../core/restate/target.ts';
 import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import type { RestateConnection } from '../../connection.ts';
@@ -16,7 +16,6 @@ import { findClusterAt, findPoint } from '../moments/lineage.ts';
 import { cachedNodes } from '../observe/identity.ts';
 import { detectStoreKind, isOfAnother, observeAllNodes } from '../observe/observe.ts';
 import { CLAIMED_BY_ANOTHER, readClaim } from './claim.ts';
-import type { CopyMapping } from './copySchema.ts';
 
 interface Content extends Pick<Selection, 'source' | 'logs'> {
   readonly plannedAt: number;
@@ -129,7 +128,10 @@ async function hasLoglets(
   return ((await ignorePortError(() => cluster.copies(address, ids))) ?? []).some(showsExistence);
 }
 
-/** Whether a restore of this point, or of `latest`, should take its data from the nodes' volumes. They are preferred. */
+/**
+ * Whether a restore of this point, or of `latest`, should take its data from the nodes' volumes. They are
+ * preferred.
+ */
 export async function prefersVolumes(connection: RestateConnection, wanted: string): Promise<boolean> {
   const point = await findPoint(connection, wanted);
   if (point !== undefined && (await mayHaveVolumes(connection, point))) return true;

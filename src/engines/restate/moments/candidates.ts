@@ -2,8 +2,7 @@ import { type ArchivedRecord, findExtent, type History } from '../../../core/res
 import { SCHEMA } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
-import type { Base, BaseLog } from '../../../repository/restate/bases/format.ts';
-import { listRegisters } from '../../../repository/restate/bases/format.ts';
+import { type Base, type BaseLog, listRegisters } from '../../../repository/restate/bases/format.ts';
 import { HistoryTail } from '../../../repository/restate/records/historyTail.ts';
 import {
   type BaseTimes,
@@ -129,7 +128,9 @@ async function readLast(source: Source, log: BaseLog): Promise<ArchivedRecord | 
   }
 }
 
-/** Yields the bases that the newest history of the archive continues, newest first. A standby starts from one. */
+/**
+ * Yields the bases that the newest history of the archive continues, newest first. A standby starts from one.
+ */
 export async function* listContinuedSources(
   repository: Repository,
   fingerprint: bigint,

@@ -1,5 +1,5 @@
 import { ignorePortError, refusal, usageError } from '../../../core/errors.ts';
-import { looksLikeTime, MOMENT_FORMS, parseMoment, resolveMoment } from '../../../core/moment.ts';
+import { formatTime, looksLikeTime, MOMENT_FORMS, parseMoment, resolveMoment } from '../../../core/moment.ts';
 import type { RestateConnection } from '../../connection.ts';
 import { findPoint } from './lineage.ts';
 
@@ -13,7 +13,7 @@ export async function toAbsoluteTime(
 ): Promise<string> {
   const moment = parseMoment(text);
   if (moment === undefined || 'at' in moment) return text;
-  const countFrom = (now: number) => new Date(resolveMoment(moment, now)).toISOString();
+  const countFrom = (now: number) => formatTime(resolveMoment(moment, now));
   const reachable = (await cluster.observe()).filter(({ answer }) => answer.kind === 'answered');
   const dates = await Promise.all(
     reachable.map(({ address }) => ignorePortError(() => cluster.readDate(address))),
@@ -43,7 +43,8 @@ export async function resolveMomentFlag(
 }
 
 /**
- * Like `resolveMomentFlag`, for a flag that only limits a range, so that the repository need not cover its value.
+ * Like `resolveMomentFlag`, for a flag that only limits a range, so that the repository need not cover its
+ * value.
  */
 export async function resolveTimeFlag(
   connection: RestateConnection,

@@ -1,6 +1,5 @@
 import { omitUndefined } from '../../../core/compare.ts';
-import type { DrError } from '../../../core/errors.ts';
-import { ignoreDrError, refusal } from '../../../core/errors.ts';
+import { type DrError, ignoreDrError, refusal } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
 import { formatTime, parseTime } from '../../../core/moment.ts';
 import type { Selection } from '../../../core/restate/selection.ts';
@@ -13,11 +12,9 @@ import { requireBackups } from '../../backups.ts';
 import type { RestateConnection } from '../../connection.ts';
 import { openPoints } from '../../restorePoints.ts';
 import { decodeSet } from '../format/decode.ts';
-import type { CutSearch, Restorable, Search } from './cut.ts';
-import { checkPoint, findRestorable } from './cut.ts';
+import { type CutSearch, checkPoint, findRestorable, type Restorable, type Search } from './cut.ts';
 import { findPoint, listOwnLineage } from './lineage.ts';
-import type { Damage } from './source.ts';
-import { countSnapshotBytes, readRegistersAt, SnapshotDamage, toDamage } from './source.ts';
+import { countSnapshotBytes, type Damage, readRegistersAt, SnapshotDamage, toDamage } from './source.ts';
 
 /** Chooses the branch, the base and the cut of a moment, and checks the objects that they need. */
 
@@ -48,8 +45,8 @@ export async function selectMoment(
 
 /**
  * Selects a moment without downloading its snapshots, and passes it to `restore`, which must begin with
- * `Loader.copySnapshots`. If anything is damaged, this selects again and reads every object. That finds an older
- * base, or names the latest moment that can really be restored.
+ * `Loader.copySnapshots`. If anything is damaged, this selects again and reads every object. That finds an
+ * older base, or names the latest moment that can really be restored.
  */
 export async function useMoment<T>(
   connection: RestateConnection,

@@ -170,7 +170,7 @@ async function readRegistersFromBackup(backups: SetBackups, base: Base, key: str
  * Yields a base's own records of one log, one chunk at a time. Throws `E_BAD_DATA` at a missing or damaged
  * chunk.
  */
-export async function* readCopiedRecords(
+async function* readCopiedRecords(
   bases: Bases,
   { records = [] }: BaseLog,
 ): AsyncIterable<readonly ArchivedRecord[]> {

@@ -18,18 +18,15 @@ import {
   writeManifest,
 } from '../../../../engines/native/restore/installArchives.ts';
 import { findFinalLoglets, findSegmentsInNeed } from '../../../../engines/native/restore/observeLog.ts';
-import type { Applying, PlanKind } from '../../../../plans/flow.ts';
-import { refuseByDecision, requireArchive } from '../../../../plans/flow.ts';
+import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { shortRanges } from '../../../../plans/recap.ts';
-import type { Procedure } from '../../../../plans/steps.ts';
-import { applier, planner, stepResult } from '../../../../plans/steps.ts';
+import { applier, type Procedure, planner, stepResult } from '../../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../../plans/text.ts';
 import { repositoryIdentity } from '../../../../repository/identity.ts';
 import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
 import { observeReconfigure } from '../../../reconfigure/index.ts';
-import type { RestorePlan } from './plan.ts';
-import { draftRestore, manifestStepSchema, restoredStepSchema } from './plan.ts';
+import { draftRestore, manifestStepSchema, type RestorePlan, restoredStepSchema } from './plan.ts';
 
 interface RestoreInput extends Applying<RestorePlan> {
   readonly archive: LogArchive;

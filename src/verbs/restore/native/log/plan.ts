@@ -11,13 +11,11 @@ import {
 } from '../../../../core/codec/common.ts';
 import { planConsents } from '../../../../core/consent.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.ts';
-import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
-import { restoredSegmentSchema } from '../../../../core/restoredSegment.ts';
+import { type RestoredSegment, restoredSegmentSchema } from '../../../../core/restoredSegment.ts';
 import { endAfterLoss } from '../../../../core/tail.ts';
 import { listOf, ranges } from '../../../../core/text.ts';
 import type { SegmentInNeed } from '../../../../engines/native/restore/observeLog.ts';
-import type { Draft } from '../../../../plans/plan.ts';
-import { planHead, plannedResult } from '../../../../plans/plan.ts';
+import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 
 /** `restore LOG`: makes the segments that no server can supply readable from the repository. */

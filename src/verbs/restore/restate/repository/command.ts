@@ -6,8 +6,7 @@ import { withDestination } from '../../../../engines/restate/load/destination.ts
 import { findClusterSigns, findQuietArchives } from '../../../../engines/restate/load/oldCluster.ts';
 import { readRequirements } from '../../../../engines/restate/load/requirements.ts';
 import { digestContent, observeTarget } from '../../../../engines/restate/load/target.ts';
-import type { Selected } from '../../../../engines/restate/moments/select.ts';
-import { selectMoment, useMoment } from '../../../../engines/restate/moments/select.ts';
+import { type Selected, selectMoment, useMoment } from '../../../../engines/restate/moments/select.ts';
 import { finishPlan } from '../../../../plans/flow.ts';
 import type { App } from '../../../app.ts';
 import type { RepositoryJob } from '../../job.ts';

@@ -1,31 +1,29 @@
 import { z } from 'zod';
-import type { Frozen } from '../../../../core/codec/common.ts';
-import { pointIdSchema } from '../../../../core/codec/common.ts';
+import { type Frozen, pointIdSchema } from '../../../../core/codec/common.ts';
 import { encodeConsent } from '../../../../core/consent.ts';
+import { formatTime } from '../../../../core/moment.ts';
 import { applicationResultSchema } from '../../../../core/restate/application.ts';
-import type { ClusterSign } from '../../../../core/restate/clusterSigns.ts';
-import { judgeSigns } from '../../../../core/restate/clusterSigns.ts';
+import { type ClusterSign, judgeSigns } from '../../../../core/restate/clusterSigns.ts';
 import type { Requirements } from '../../../../core/restate/compatibility.ts';
 import { findIncompatibilities, listVersionAssumptions } from '../../../../core/restate/compatibility.ts';
 import { copiesIn } from '../../../../core/restate/endLog.ts';
 import type { Selection } from '../../../../core/restate/selection.ts';
 import { selectedLogsSchema, selectedSourceSchema } from '../../../../core/restate/selection.ts';
 import { servicesSchema } from '../../../../core/restate/services.ts';
-import type { Target } from '../../../../core/restate/target.ts';
-import { byMetadataServer, findTargetObstacles, listEmptyNodes } from '../../../../core/restate/target.ts';
+import type { CopyMapping, Target } from '../../../../core/restate/target.ts';
+import {
+  byMetadataServer,
+  copyMappingSchema,
+  findTargetObstacles,
+  listEmptyNodes,
+} from '../../../../core/restate/target.ts';
 import { listOf } from '../../../../core/text.ts';
-import type { Draft } from '../../../../plans/plan.ts';
-import { plannedResult, replicationSchema, restateHead } from '../../../../plans/plan.ts';
+import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
 import { restoredLogsStepSchema } from '../volumes/plan.ts';
 
 const timeSchema = z.number().int().min(0);
-const mappedSchema = z.strictObject({
-  id: z.string(),
-  from: z.string().exactOptional(),
-  to: z.string().exactOptional(),
-});
 
 /** `restore --to` for a Restate cluster whose data comes from the repository, onto empty nodes. */
 export const restoreClusterPlanSchema = z.strictObject({
@@ -44,13 +42,8 @@ export const restoreClusterPlanSchema = z.strictObject({
   services: servicesSchema.exactOptional(),
   /** The versions of Restate that the old nodes ran, and the features of their cluster. */
   restate: z.strictObject({ versions: z.array(z.string()), features: z.array(z.string()) }).exactOptional(),
-  /**
-   * Present with `--as-copy`. The copy has only the deployments and Kafka clusters that are mapped `to`
-   * another address.
-   */
-  copy: z
-    .strictObject({ deployments: z.array(mappedSchema), kafkaClusters: z.array(mappedSchema) })
-    .exactOptional(),
+  /** Present with `--as-copy`. */
+  copy: copyMappingSchema.exactOptional(),
   /**
    * The state of the old clusters' archives, by fingerprint. An archive that keeps changing shows that its
    * cluster runs.
@@ -94,7 +87,7 @@ interface Request {
   /** The fingerprints that were given with `--accept-running`. */
   readonly acceptRunning: readonly string[];
   readonly requirements: Requirements;
-  readonly copy?: RestoreClusterPlan['copy'] | undefined;
+  readonly copy?: CopyMapping | undefined;
   /** The signs of life of the old clusters. A copy does not look for them. */
   readonly life?:
     | { readonly signs: readonly ClusterSign[]; readonly marks: Readonly<Record<string, string>> }
@@ -181,11 +174,11 @@ function listAssumptions(selection: Selection, target: Target, request: Request)
         'few milliseconds. Otherwise a call or a send near this moment may be lost or may run twice. ' +
         'New work is not affected.',
     assumesIdleFrom !== undefined &&
-      `The cluster did no work between ${new Date(assumesIdleFrom).toISOString()} and this moment. ` +
+      `The cluster did no work between ${formatTime(assumesIdleFrom)} and this moment. ` +
         'The readable records do not show that.',
     assumesClockAhead === true &&
       'The listed deployments and rules were already in force at this moment. They come from a base that ' +
-        `is dated ${new Date(source.base.at).toISOString()}, but whose snapshots are older. Either the ` +
+        `is dated ${formatTime(source.base.at)}, but whose snapshots are older. Either the ` +
         'clock that dated it was ahead, or the partitions were idle and the base may have later changes.',
     uncheckedSnapshots !== undefined &&
       'No rollback of the old nodes’ volumes discarded records that are in the snapshots of these logs: ' +

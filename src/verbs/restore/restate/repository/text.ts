@@ -1,6 +1,7 @@
 import { formatTime } from '../../../../core/moment.ts';
 import { describeApplication } from '../../../../core/restate/applicationText.ts';
 import { describeServices } from '../../../../core/restate/services.ts';
+import type { CopyMapping, Mapped } from '../../../../core/restate/target.ts';
 import { formatReplication } from '../../../../core/restate/values.ts';
 import { durationText, listOf, truncateLines } from '../../../../core/text.ts';
 import { describeUnconfirmed } from '../../../../engines/restate/observe/tails.ts';
@@ -42,10 +43,12 @@ export function restoreClusterText(plan: RestoreClusterPlan): string {
   ).join('\n');
 }
 
-function describeCopy({ deployments, kafkaClusters }: NonNullable<RestoreClusterPlan['copy']>): string[] {
-  const describe = (kind: string, flag: string, { id, from, to }: (typeof deployments)[number]): string =>
-    `  ${kind} ${id}${from === undefined ? '' : ` (${from})`}: ` +
-    `${to === undefined ? `left out; ${flag} ${id}=ADDRESS keeps it` : `mapped to ${to}`}`;
+function describeCopy({ deployments, kafkaClusters }: CopyMapping): string[] {
+  const describe = (kind: string, flag: string, { id, from, to }: Mapped): string => {
+    const name = from === undefined ? id : `${id} (${from})`;
+    const outcome = to === undefined ? `left out; ${flag} ${id}=ADDRESS keeps it` : `mapped to ${to}`;
+    return `  ${kind} ${name}: ${outcome}`;
+  };
   return [
     'The copy has only the deployments and subscriptions that are mapped. The repository is only read.',
     ...truncateLines(deployments.map((one) => describe('deployment', '--map-deployment', one))),

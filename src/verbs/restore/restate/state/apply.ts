@@ -15,6 +15,7 @@ import {
 import { plural } from '../../../../core/text.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
+import type { LogPosition } from '../../../../engines/restate/history/laterRecords.ts';
 import { readAppliedPositions, viewCluster } from '../../../../engines/restate/history/laterRecords.ts';
 import { connectToPast } from '../../../../engines/restate/history/pastMoment.ts';
 import { readBack, sendWrites } from '../../../../engines/restate/history/replaceState.ts';
@@ -32,10 +33,9 @@ import { restoredStateText, restoreStateText } from './text.ts';
 
 export const STEPS = { save: 'save the values', write: 'write the state', readBack: 'read back' } as const;
 
-interface Repairing {
+interface Repairing extends RestateConnection {
   readonly plan: RestoreStatePlan;
   readonly journal: Journal;
-  readonly connection: RestateConnection;
   readonly admin: AdminClient;
   /** The file of this run that holds the replaced and the restored values. */
   readonly file: string;
@@ -83,8 +83,8 @@ function restoreStateSteps(plan: Draft<RestoreStatePlan>): Procedure<Repairing, 
 }
 
 /** Saves the objects that still have the reviewed version. The run writes no others. */
-async function saveValues(input: Repairing): Promise<z.infer<typeof positionsSchema>> {
-  const { plan, connection, admin, file } = input;
+async function saveValues(input: Repairing): Promise<LogPosition[]> {
+  const { plan, admin, file } = input;
   const objects = listRestored(plan);
   const past = await input.readPast();
   if (objects.some((one) => hashState(findState(past, labelObject(one))) !== one.pastVersion))
@@ -92,7 +92,7 @@ async function saveValues(input: Repairing): Promise<z.infer<typeof positionsSch
       message: 'The past values are not the ones that the plan was made with.',
       hint: 'Plan again.',
     });
-  const positions = await readAppliedPositions(connection);
+  const positions = await readAppliedPositions(input);
   const current = await readServiceState(admin, { service: plan.service, objects });
   const replacements = objects.flatMap((one) => {
     const [before, after] = [findState(current, labelObject(one)), findState(past, labelObject(one))];
@@ -104,21 +104,22 @@ async function saveValues(input: Repairing): Promise<z.infer<typeof positionsSch
   return positions;
 }
 
-async function writeValues({ plan, connection, admin, file }: Repairing): Promise<ObjectOutcome[]> {
-  const rejected = await sendWrites({ ...connection, admin }, plan.service, await loadState(file));
+async function writeValues(input: Repairing): Promise<ObjectOutcome[]> {
+  const rejected = await sendWrites(input, input.plan.service, await loadState(input.file));
   return rejected.map(({ id, status }) => ({ ...id, outcome: 'rejected', status }));
 }
 
 async function checkValues(
-  { plan, connection, admin, file }: Repairing,
-  positions: Readonly<z.infer<typeof positionsSchema>>,
+  input: Repairing,
+  positions: readonly LogPosition[],
   rejected: readonly ObjectOutcome[],
 ): Promise<ObjectOutcome[]> {
+  const { plan, file } = input;
   const refusals = new Map(rejected.map((one) => [labelObject(one), one]));
   const sent = (await loadState(file)).filter(({ id }) => !refusals.has(labelObject(id)));
   const { service, waitMs } = plan;
   const objects = listRestored(plan);
-  const found = await readBack({ ...connection, admin }, { service, objects, sent, positions, waitMs });
+  const found = await readBack(input, { service, objects, sent, positions, waitMs });
   return objects.map((one) => {
     const label = labelObject(one);
     return (
@@ -176,7 +177,7 @@ export function createRestoreStateKind(past?: ServiceState): PlanKind<RestoreSta
       const admin = await AdminClient.open(connection.cluster);
       const file = savedStatePath(connection.config.stateDir, journal.runId);
       const readPast = async () => past ?? (await readOrigin(deps, connection, plan));
-      const input = { plan, journal, connection, admin, file, readPast };
+      const input = { ...connection, plan, journal, admin, file, readPast };
       const outcomes = await runProcedure(restoreStateSteps(plan), input);
       const undo = nextCommand('restore', '--undo', journal.runId, '--apply');
       const open = [

@@ -5,14 +5,14 @@ import { planConsents } from '../../../../core/consent.ts';
 import { findTrimmedLogs } from '../../../../core/restate/atPoint.ts';
 import { canExtend } from '../../../../core/restate/endLog.ts';
 import { STORE_KINDS } from '../../../../core/restate/evidence.ts';
-import { restateLogResultSchema } from '../../../../core/restate/rebuildPlan.ts';
+import type { LogTail } from '../../../../core/restate/rebuildPlan.ts';
+import { logTailSchema } from '../../../../core/restate/rebuildPlan.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { formatReplication, toServerId } from '../../../../core/restate/values.ts';
 import { inflect, listOf } from '../../../../core/text.ts';
 import type { HeldLog } from '../../../../engines/restate/backup/pointCopies.ts';
 import type { RestoreState } from '../../../../engines/restate/backup/pointVolumes.ts';
-import type { Draft } from '../../../../plans/plan.ts';
-import { restateHead } from '../../../../plans/plan.ts';
+import { type Draft, restateHead } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
 
@@ -67,14 +67,11 @@ export type RestoreRegistersPlan = Frozen<z.infer<typeof restoreRegistersPlanSch
 export const savedAsStepSchema = z.string();
 
 /** The state of one log and its partition after the restore. */
-export const restoredLogsStepSchema = z.array(
-  restateLogResultSchema.pick({ logId: true, tail: true, writable: true, isUnknown: true, detail: true }),
-);
-type RestoredLog = Frozen<z.infer<typeof restoredLogsStepSchema>>[number];
+export const restoredLogsStepSchema = z.array(logTailSchema);
 
 /** The result of a restore. */
 export interface Restored {
-  readonly logs: readonly (HeldLog & Omit<RestoredLog, 'logId'>)[];
+  readonly logs: readonly (HeldLog & Omit<LogTail, 'logId'>)[];
   /** Nodes that did not join in time. */
   readonly missing: readonly string[];
   readonly keptAs: string;
