@@ -8,7 +8,7 @@ import { createOutput, lineReporter, spinnerReporter } from './cli/terminal/outp
 import { type Asker, createPrompter, plainAsker } from './cli/terminal/prompter.ts';
 import { isCi, openTerminal, type ProcessIo, wantsMotion } from './cli/terminal/terminal.ts';
 import { sayingPasteable } from './cli/typed.ts';
-import { filesAt, isThere, openDataDir, readGiven, readInventory, registerKeep } from './cli/userFiles.ts';
+import { filesAt, isThere, openDataDir, readGiven, readInventory } from './cli/userFiles.ts';
 import { COMMAND_TABLE } from './commands.ts';
 import type { AnyConfig, Config, RestateConfig } from './config/config.ts';
 import { nativeOnly } from './config/parse.ts';
@@ -17,6 +17,8 @@ import { refusal } from './core/errors.ts';
 import { parseDuration } from './core/quantities.ts';
 import type { MetaStoreAdmin } from './engines/metastore/admin.ts';
 import { connect, openMetaStoreAt, openRepositoryAt } from './engines/native/connect.ts';
+import { openPlanTarget } from './engines/planTarget.ts';
+import { registerKeep } from './engines/restate/registers/keep.ts';
 import { playbooksDir, RunsDirectory } from './plans/runs/directory.ts';
 import {
   openLogServerAt,
@@ -166,6 +168,7 @@ export async function createApp(
     registerKeep: ({ stateDir, driver, cluster: { name } }) =>
       registerKeep({ stateDir, owner: { engine: driver, name, writtenBy: `vlog-dr ${version}` } }),
     runs: (config) => new RunsDirectory({ ...context, config, of: 'commands', stateDir: config.stateDir }),
+    planTarget: (connection) => openPlanTarget(app, connection, app.runs(connection.config)),
     playbookRuns: (config) =>
       new RunsDirectory({
         ...context,

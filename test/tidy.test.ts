@@ -13,9 +13,9 @@ const LAYERS = [
   'repository',
   'log',
   'config',
-  'engines',
   'cli',
   'plans',
+  'engines',
   'verbs',
   'guide',
   'lab',
@@ -61,8 +61,6 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/engines/follow': ['zod'],
   'src/engines/restate/follow': ['zod'],
   'src/engines/restate/standby': ['zod'],
-  'src/plans/severalLogs': ['zod'],
-  'src/plans/newMetaStore': ['zod'],
   'src/verbs': ['zod'],
   'src/guide': ['zod', 'yaml', 'node:crypto'],
 };
@@ -77,9 +75,8 @@ const PURE = [
   'src/config/members.ts',
   'src/engines/metastore/admin.ts',
   'src/engines/restate/format/',
-  'src/plans/logSteps.ts',
-  'src/plans/newMetaStore/plan.ts',
-  'src/plans/newMetaStore/schema.ts',
+  'src/engines/metastore/newCluster/plan.ts',
+  'src/engines/metastore/newCluster/schema.ts',
   'src/plans/plan.ts',
   'src/plans/runs/journal.ts',
   'src/plans/text.ts',
@@ -160,6 +157,26 @@ test('a file of the Restate engine belongs to a layer, and imports no higher one
   expect(upward).toEqual([]);
 });
 
+test('the plan flow knows neither engine', () => {
+  const own = files.filter((file) => file.startsWith('src/plans/'));
+  expect(own.filter((file) => /restate|native/i.test(texts.get(file) ?? ''))).toEqual([]);
+  const drivers = own.flatMap((file) => imports.get(file) ?? []);
+  expect(drivers.filter((target) => /^src\/(log|repository)\//.test(target))).toEqual([]);
+});
+
+test('an engine uses the command line only to join the plan flow', () => {
+  const users = files.filter(
+    (file) =>
+      file.startsWith('src/engines/') && imports.get(file)?.some((target) => target.startsWith('src/cli/')),
+  );
+  expect(users).toEqual([
+    'src/engines/native/openEvidence.ts',
+    'src/engines/native/severalLogs/flow.ts',
+    'src/engines/native/severalLogs/plan.ts',
+    'src/engines/planTarget.ts',
+  ]);
+});
+
 test('side-effect-free directories import only their allowed packages', () => {
   const loud = files.flatMap((file) => {
     const allowed = quietIn(file);
@@ -211,8 +228,8 @@ test('only the step runner journals the steps of a plan, so no step can run unle
     (file) =>
       /^src\/(verbs|plans|engines)\//.test(file) && /journal\s*\.step\b/.test(code(texts.get(file) ?? '')),
   );
-  // `flow.ts` is allowed because it only adapts the journal of an earlier release and forwards each step.
-  expect(journaling).toEqual(['src/plans/flow.ts', 'src/plans/steps.ts']);
+  // `earlierPlans.ts` is allowed because it only adapts the journal of an earlier release and forwards each step.
+  expect(journaling).toEqual(['src/engines/earlierPlans.ts', 'src/plans/steps.ts']);
 });
 
 test('only core/findings creates findings', () => {

@@ -1,18 +1,9 @@
 import { constants } from 'node:buffer';
 import { createReadStream } from 'node:fs';
-import { access, readdir, readFile, stat } from 'node:fs/promises';
+import { access, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { DrError, PortError } from '../core/errors.ts';
-import { registerSetDigest } from '../core/registerSet.ts';
-import type { RegisterKeep } from '../engines/restate/cluster.ts';
+import { DrError } from '../core/errors.ts';
 import type { InventoryItem, StoppedServer } from '../log/logServer.ts';
-import {
-  decodeRegisterSet,
-  encodeRegisterSet,
-  type RegisterSetDocument,
-} from '../repository/restate/registerSet.ts';
-import { createFile, makeDirectory } from '../system/durableFile.ts';
-import { orDiskError } from '../system/files.ts';
 
 /** Files and directories that a user named on the command line. */
 
@@ -90,37 +81,4 @@ function orUsageError<T>(path: string, read: () => Promise<T>): Promise<T> {
 function wrongPath(path: string, problem: string, cause?: unknown): DrError {
   const message = `${problem} Nothing was done.`;
   return new DrError('E_USAGE', { message, hint: 'Check the path.', context: { path }, cause });
-}
-
-/** Saves registers to `<stateDir>/runs/<run>/registers-<digest>.json`, in the format of a backup. */
-export function registerKeep(options: {
-  readonly stateDir: string;
-  readonly owner: Pick<RegisterSetDocument, 'engine' | 'writtenBy'> & { readonly name: string };
-}): RegisterKeep {
-  const { engine, writtenBy, name } = options.owner;
-  return {
-    save: async (runId, set) => {
-      const digest = registerSetDigest(set).slice(0, 8);
-      const file = join(options.stateDir, 'runs', runId, `registers-${digest}.json`);
-      const cluster = { name, fingerprint: 0n };
-      const document = encodeRegisterSet({ engine, writtenBy, cluster, source: 'store', set, takenAt: 0 });
-      await orDiskError(file, async () => {
-        await makeDirectory(join(options.stateDir, 'runs', runId));
-        await createFile(file, document);
-      });
-      return file;
-    },
-    load: async (file) => {
-      const bytes = await readFile(file).catch((cause: unknown) => {
-        throw new PortError('notFound', {
-          subject: file,
-          message: 'the saved registers of this run are missing',
-          cause,
-        });
-      });
-      const decoded = decodeRegisterSet(new Uint8Array(bytes));
-      if (decoded.ok) return decoded.value.set;
-      throw new PortError('corrupt', { subject: file, message: decoded.problem });
-    },
-  };
 }

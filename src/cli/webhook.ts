@@ -1,8 +1,9 @@
+import type { AnyConfig } from '../config/config.ts';
 import { messageOf, usageError } from '../core/errors.ts';
 import { waitAtMost } from '../system/hedge.ts';
 import { withMethods } from '../system/ports.ts';
 import { backOffMs, rest, retry } from '../system/retry.ts';
-import type { Cli, Clusters, Endpoints, Files } from './app.ts';
+import type { Cli, Files } from './app.ts';
 import { type Options } from './options.ts';
 
 /** The start or end of a problem, as `backup --follow` and `assess --watch` post it to a webhook. */
@@ -12,6 +13,11 @@ export interface AlarmMessage {
   readonly code: string;
   readonly logId: string | null;
   readonly message: string;
+}
+
+interface WebhookSender extends Cli, Files {
+  anyConfig(): Promise<AnyConfig>;
+  ping(url: string, told: { readonly message: object; readonly signal: AbortSignal }): Promise<void>;
 }
 
 const RETRYING = { attempts: 5, everyMs: (sleeps: number) => backOffMs({ firstMs: 1_000 }, sleeps) };
@@ -25,7 +31,7 @@ const LAST_CHANCE_MS = 5_000;
  * order, in the background. An alarm that cannot be delivered causes a warning, and stops nothing.
  */
 export async function openWebhook(
-  app: Cli & Files & Clusters & Endpoints,
+  app: WebhookSender,
   options: Options<'assess' | 'backup' | 'standby follow'>,
   warn: (text: string) => void = app.reporter.warn,
 ): Promise<(alarm: AlarmMessage) => void> {

@@ -1,34 +1,23 @@
 import { logIdSchema } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
 import type { LogId } from '../core/ids.ts';
-import { recoveryId, type ServerId } from '../core/ids.ts';
-import type { LogServer } from '../log/logServer.ts';
-import type { MetaStore } from '../log/metaStore.ts';
+import { recoveryId } from '../core/ids.ts';
 import { limitRequests } from '../repository/limited.ts';
 import type { SnapshotRef } from '../repository/native/snapshots/format.ts';
 import type { SnapshotItem } from '../repository/native/snapshots/read.ts';
-import type { Snapshots } from '../repository/native/snapshots/snapshots.ts';
 import { TaskPool } from '../system/concurrency.ts';
-import type { Reporter } from '../system/ports.ts';
 import type { Connection, RestateConnection } from './connection.ts';
-import type { DataBackupDeps } from './native/backupData.ts';
+import { type BackedUpCluster } from './native/cluster.ts';
 import { type BackedUpRestate } from './restate/context.ts';
 
-/** The dependencies of the backup operations. Throws `E_CONFIG` if no repository is configured. */
-export function backupDeps({ cluster, config }: Connection): BackupDeps {
-  const { metaStore, snapshots, reporter, logServers } = cluster;
-  if (snapshots !== undefined) return { metaStore, snapshots, reporter, logServers };
-  throw noRepository(config.file);
-}
-
-/** Like `backupDeps`, for backups of log entries. */
-export function dataDeps({ cluster, config }: Connection): DataBackupDeps {
-  const { archive } = cluster;
-  if (archive !== undefined) return { cluster, archive };
-  throw noRepository(config.file);
-}
-
 /** Throws `E_CONFIG` if no repository is configured. */
+export function requireRepository({ cluster, config }: Connection): BackedUpCluster {
+  const { snapshots, archive } = cluster;
+  if (snapshots === undefined || archive === undefined) throw noRepository(config.file);
+  return { ...cluster, snapshots, archive };
+}
+
+/** Like `requireRepository`, for a Restate cluster. */
 export function requireBackups({ backups, config, ...context }: RestateConnection): BackedUpRestate {
   if (backups === undefined) throw noRepository(config.file);
   const { repository, writtenBy } = backups;
@@ -43,17 +32,8 @@ function noRepository(file: string): DrError {
   });
 }
 
-/** The dependencies of the backup operations. A `Cluster` with a repository provides them. */
-export interface BackupDeps {
-  readonly metaStore: MetaStore;
-  readonly snapshots: Snapshots;
-  readonly reporter: Reporter;
-  /**
-   * Used to recover versions that the MetaStore no longer has. Without the LogServers, those versions are
-   * gaps.
-   */
-  readonly logServers?: ReadonlyMap<ServerId, LogServer>;
-}
+/** The chain snapshots of a cluster, which may be an earlier one whose servers are gone. */
+export type ChainBackups = Pick<BackedUpCluster, 'metaStore' | 'snapshots' | 'reporter'>;
 
 /** `<log>:<generation>-<recovery>:<version>`. */
 export function formatId({ logId, generation, version }: SnapshotRef): string {
@@ -64,7 +44,10 @@ export function formatId({ logId, generation, version }: SnapshotRef): string {
  * Resolves a snapshot reference from the user: a full id, `<log>:<version>` (in the highest generation that
  * has that version), or `<log>` alone (the newest). Throws `E_UNKNOWN_LOG` if there is no such snapshot.
  */
-export async function findSnapshot({ snapshots }: BackupDeps, text: string): Promise<SnapshotRef> {
+export async function findSnapshot(
+  { snapshots }: Pick<BackedUpCluster, 'snapshots'>,
+  text: string,
+): Promise<SnapshotRef> {
   const parts = /^([^:]+)(?::(?:(\d{1,15})-([0-9A-Z]{26}):)?(\d{1,15}))?$/.exec(text) ?? [];
   const [, log, number, recovery = '', version] = parts;
   const { data: id } = logIdSchema.safeParse(log);
@@ -95,9 +78,9 @@ const REQUESTS_AT_A_TIME = 48;
  * dependencies that limit the total number of concurrent requests.
  */
 export async function mapLogs<R>(
-  deps: BackupDeps,
+  deps: ChainBackups,
   logs: readonly LogId[] | undefined,
-  work: (deps: BackupDeps, logId: LogId, listed?: readonly SnapshotRef[]) => Promise<R>,
+  work: (deps: ChainBackups, logId: LogId, listed?: readonly SnapshotRef[]) => Promise<R>,
 ): Promise<R[]> {
   const snapshots = deps.snapshots.through((repository) => limitRequests(repository, REQUESTS_AT_A_TIME));
   const limited = { ...deps, snapshots };

@@ -1,7 +1,7 @@
 import { lockNewestBackup } from '../repository/native/snapshots/locks.ts';
 import { listed } from '../repository/repository.ts';
 import { type LockScope, lockNewestMoment } from '../repository/restate/records/locks.ts';
-import { dataDeps, requireBackups } from './backups.ts';
+import { requireBackups, requireRepository } from './backups.ts';
 import type { AnyConnection } from './connection.ts';
 import { takeSet } from './restate/backup/registerSets.ts';
 import { configPrefix } from './restate/backup/savedConfig.ts';
@@ -12,7 +12,7 @@ import { configPrefix } from './restate/backup/savedConfig.ts';
  */
 export async function extendLocks(connection: AnyConnection, scope: LockScope = {}): Promise<void> {
   if (connection.config.repository?.retention === undefined) return;
-  if (connection.engine === 'native') return await lockNewestBackup(dataDeps(connection).archive);
+  if (connection.engine === 'native') return await lockNewestBackup(requireRepository(connection).archive);
   const { cluster, backups, expected } = requireBackups(connection);
   const fingerprint = expected.fingerprint ?? (await takeSet(cluster, expected)).owner.fingerprint;
   await lockNewestMoment(backups, fingerprint, scope);

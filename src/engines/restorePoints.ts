@@ -4,13 +4,15 @@ import type { LogArchive } from '../repository/native/data/logArchive.ts';
 import type { Repository } from '../repository/repository.ts';
 import type { NativePoint, RestatePoint, RestorePoint } from '../repository/restorePoint.ts';
 import { RestorePoints } from '../repository/restorePoints.ts';
-import { dataDeps, requireBackups } from './backups.ts';
+import { requireBackups, requireRepository } from './backups.ts';
 import type { AnyConnection, RestateConnection } from './connection.ts';
 
 /** The restore points in the configured repository, whichever engine the cluster runs. */
 export function openPoints(connection: AnyConnection): RestorePoints {
   const { repository } =
-    connection.engine === 'restate' ? requireBackups(connection).backups : dataDeps(connection).archive;
+    connection.engine === 'restate'
+      ? requireBackups(connection).backups
+      : requireRepository(connection).archive;
   return new RestorePoints(repository);
 }
 

@@ -5,8 +5,7 @@ import { firstProblem, toJson, toJsonPieces } from '../core/codec/common.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { refusal } from '../core/errors.ts';
 import { type EvidenceOptions, evidenceOptionsSchema } from '../core/evidence.ts';
-import { type UpgradedPlan, upgradePlan } from './earlierPlans.ts';
-import type { Plan } from './plan.ts';
+import { type Plan } from './plan.ts';
 
 /**
  * A saved plan. Its file holds the plan's fields, the evidence to read again at apply time, the name of its
@@ -64,6 +63,7 @@ export function decodeSavedPlan<P extends Plan>(
   schema: z.ZodType<P>,
   name: string,
   text: string,
+  upgradePlan?: (stored: Record<string, unknown>) => UpgradedPlan | undefined,
 ): SavedPlan<P> {
   const context = { file: name };
   const badPlan = (problem: string) =>
@@ -79,7 +79,7 @@ export function decodeSavedPlan<P extends Plan>(
   if (!outer.ok) throw outer.isUnknownVersion ? newerPlan() : badPlan(outer.problem);
   const { evidence, targetMetaStore, fileDigest, ...stored } = outer.value;
   const trailer = { evidence, ...omitUndefined({ targetMetaStore }) };
-  const upgraded = upgradePlan(stored);
+  const upgraded = upgradePlan?.(stored);
   const plan = schema.safeParse(upgraded?.plan ?? stored);
   const isIntact = matchesDigests(stored, trailer, fileDigest);
   if (!plan.success) {
@@ -99,4 +99,15 @@ function matchesDigests(stored: Record<string, unknown>, trailer: object, fileDi
     // A value without a canonical form, such as a fraction, cannot have been written by any release.
     return false;
   }
+}
+
+/** Why a plan can be shown but must not be applied, and the command that replaces it. */
+interface Obsolete {
+  readonly reason: string;
+  readonly command: string;
+}
+
+export interface UpgradedPlan {
+  readonly plan: Readonly<Record<string, unknown>>;
+  readonly obsolete?: Obsolete;
 }

@@ -1,82 +1,40 @@
-import {
-  type Cli,
-  type Clusters,
-  confirmApply,
-  type Files,
-  type Output,
-  type Servers,
-  type Stores,
-  type Typed,
-} from '../cli/app.ts';
+import { type Cli, confirmApply, type Files, type Output, type Typed } from '../cli/app.ts';
 import type { Declaring } from '../cli/declarations.ts';
 import type { Options } from '../cli/options.ts';
 import { pasteable, sameCommand } from '../cli/typed.ts';
-import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
 import { consentArgs, consentFlags, nextCommand, shellText } from '../core/commandLine.ts';
 import { type ConsentFlag, missingFlags } from '../core/consent.ts';
 import { type ErrorCode, EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { refusal } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
 import { type Advice, adviceText } from '../core/text.ts';
-import { type AnyConnection, type RestateConnection } from '../engines/connection.ts';
-import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/metastore/admin.ts';
-import type { Cluster } from '../engines/native/cluster.ts';
-import { assertOneCluster } from '../engines/native/liveness.ts';
-import type { ExtraEvidence } from '../engines/native/observe.ts';
-import type { RegisterKeep } from '../engines/restate/cluster.ts';
-import type { RestateContext } from '../engines/restate/context.ts';
-import type { MetaStore } from '../log/metaStore.ts';
-import type { LogArchive } from '../repository/native/data/logArchive.ts';
-import { isPassedStep, upgradeStepResult } from './earlierPlans.ts';
-import { openEvidence } from './evidence.ts';
 import { planFileText, type SavedPlan } from './file.ts';
-import { type Decision, hasWork, isRestatePlan, type Plan, type RestateKind } from './plan.ts';
+import { type Decision, hasWork, type Plan } from './plan.ts';
 import { recapConsents } from './recap.ts';
 import { explainFailure } from './runs/effect.ts';
-import type { Journal, RunHead, RunOutcome, StepReport } from './runs/journal.ts';
+import type { RunHead, RunOutcome, StepReport } from './runs/journal.ts';
 import { listSteps, type OpenRun, type RunStore } from './runs/store.ts';
 import { listActions, type StepLister } from './steps.ts';
-import { nameTarget, withTarget } from './target.ts';
+import { withTarget } from './text.ts';
 
-/** The part of the application that planning and applying need. */
-export interface PlanApp extends Cli, Files, Clusters, Stores, Pick<Servers, 'openThrowAwayRestate'> {
-  runs(config: AnyConfig): RunStore;
-  /** Connects to the Restate cluster that this file describes, regardless of the command line. */
-  connectRestateTo(configFile: string, request?: { readonly create: boolean }): Promise<RestateConnection>;
+/** The cluster to which a plan applies, as the flow sees it. The engines supply it. */
+export interface PlanTarget {
+  readonly cluster: { readonly name: string };
+  readonly runs: RunStore;
+  /** Names the MetaStore to which a plan with this evidence writes. */
+  nameMetaStore(evidence: EvidenceOptions): string;
+  /** Throws `E_WRONG_CLUSTER` if the plan was made for another cluster or another engine. */
+  assertOwns(plan: Plan): void;
+  /** Throws if the running cluster must not be changed, whatever the plan says. */
+  assertChangeable(): Promise<void>;
+  /** Opens the context of `PlanKind.apply`. After `assertOwns`, it is the context that the kind expects. */
+  openContext(saved: SavedPlan, run: OpenRun): Promise<unknown>;
 }
 
-/** The dependencies of an apply. `into` and `extra` are the ones that the plan was made with. */
-interface PlanDeps {
-  readonly cluster: Cluster;
-  readonly into: MetaStore;
-  readonly extra: ExtraEvidence;
-  readonly journal: Journal;
-  readonly writeLines: Files['writeLines'];
-  /** Controls the processes of the MetaStore's members. It is opened on demand. */
-  readonly metaStoreAdmin: () => Promise<MetaStoreAdmin>;
+/** The part of the application that the flow needs. */
+export interface PlanApp<Connection> extends Cli, Files {
+  planTarget(connection: Connection): PlanTarget;
 }
-
-/** The subset of `PlanDeps` that most plans need, plus the plan. */
-export interface Applying<P extends Plan> extends Pick<PlanDeps, 'cluster' | 'journal'> {
-  readonly plan: P;
-}
-
-/** The dependencies of an apply to a Restate cluster. */
-interface RestatePlanDeps extends RestateContext, Pick<PlanApp, 'openThrowAwayRestate' | 'connectRestateTo'> {
-  readonly connection: RestateConnection;
-  readonly evidence: EvidenceOptions;
-  readonly journal: Journal;
-  readonly keep: RegisterKeep;
-  /** Controls the processes of the cluster's etcd members. It is opened on demand. */
-  readonly registerStoreAdmin: () => Promise<RegisterStoreAdmin | undefined>;
-}
-
-export type RestateApplying<P extends Plan> = RestateContext & {
-  readonly plan: P;
-  readonly journal: Journal;
-};
-
-export type DepsFor<P extends Plan> = P['kind'] extends RestateKind ? RestatePlanDeps : PlanDeps;
 
 /** The result of an apply, as data for `--json` and as text. */
 export interface Applied {
@@ -88,7 +46,7 @@ export interface Applied {
 }
 
 /** The behaviour of one kind of plan. Each command that makes plans has one. */
-export interface PlanKind<P extends Plan> {
+export interface PlanKind<P extends Plan, Context> {
   readonly steps: StepLister<P>;
   text(plan: P, out: Output): string;
   /** The verdict and the loss, which are repeated directly above the confirmation prompt. */
@@ -102,7 +60,7 @@ export interface PlanKind<P extends Plan> {
   exitCode?(plan: P): ExitCode;
   /** Throws, without changing anything, if the plan itself says that it may not be applied. */
   refuseUnlessApplicable(plan: P): void;
-  apply(plan: P, deps: DepsFor<P>): Promise<Applied>;
+  apply(plan: P, context: Context): Promise<Applied>;
 }
 
 /**
@@ -130,19 +88,13 @@ export function nextByDecision({ decision, needs = [], given = [] }: Plan, typed
   return decision === 'apply' || consents.length > 0 ? sameCommand(typed, ...consents, '--apply') : undefined;
 }
 
-/** The archive that a plan needs. The plan may have been made with another configuration. */
-export function requireArchive({ archive }: Cluster): LogArchive {
-  if (archive === undefined) throw refusal('E_CONFIG', { message: 'No repository is configured.' });
-  return archive;
-}
-
 export function exitByDecision(plan: Plan): ExitCode {
   return plan.decision === 'refuse' ? EXIT.attention : EXIT.done;
 }
 
 interface Planned<P extends Plan> {
   readonly plan: P;
-  readonly kind: PlanKind<P>;
+  readonly kind: PlanKind<P, never>;
   readonly evidence?: EvidenceOptions;
 }
 
@@ -150,13 +102,13 @@ interface Planned<P extends Plan> {
  * The final stage of every planning command: saves the plan if requested, then either shows it or reviews and
  * applies it.
  */
-export async function finishPlan<P extends Plan>(
-  app: PlanApp,
-  connection: AnyConnection,
+export async function finishPlan<P extends Plan, Connection>(
+  app: PlanApp<Connection>,
+  connection: NoInfer<Connection>,
   { plan, kind, evidence = NO_EVIDENCE }: Planned<P>,
   options: Options<Declaring<'planOut'>>,
 ): Promise<ExitCode> {
-  const targetMetaStore = nameTarget(connection.config, evidence);
+  const targetMetaStore = app.planTarget(connection).nameMetaStore(evidence);
   const saved = { plan, evidence, targetMetaStore };
   const file = options.text('planOut');
   if (file !== undefined) {
@@ -174,40 +126,42 @@ export async function finishPlan<P extends Plan>(
  * Shows the plan, asks for confirmation and applies it. It resumes the plan's unfinished run if there is one,
  * or starts a new run.
  */
-export async function applyPlan<P extends Plan>(
-  app: PlanApp,
-  connection: AnyConnection,
+export async function applyPlan<P extends Plan, Connection>(
+  app: PlanApp<Connection>,
+  connection: NoInfer<Connection>,
   { begun, ...saved }: SavedPlan<P> & { readonly begun?: string },
-  kind: PlanKind<P>,
+  kind: PlanKind<P, never>,
 ): Promise<ExitCode> {
   const { plan } = saved;
-  showPlan(app, connection, saved, kind);
+  const target = app.planTarget(connection);
+  showPlan(app, target, saved, kind);
   kind.refuseUnlessApplicable(plan);
   if (!hasWork(plan)) {
-    const targetMetaStore = nameTarget(connection.config, saved.evidence);
+    const targetMetaStore = target.nameMetaStore(saved.evidence);
     app.out.result({ ...plan, targetMetaStore, applied: false }, () => 'Nothing was changed.');
     return (kind.exitCode ?? exitByDecision)(plan);
   }
-  if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
+  await target.assertChangeable();
   const recap = [...(kind.recap?.(plan) ?? []), ...recapConsents(plan)];
   if (recap.length > 0 && !app.flags.yes) app.reporter.note(['', ...recap].join('\n'));
   const sentence =
     plan.actions.length === 1 ? 'The step above will run.' : 'The steps above will run in order.';
-  const consent = await confirmApply(app, connection.config.cluster, sentence);
+  const consent = await confirmApply(app, target.cluster, sentence);
   if (begun !== undefined)
     app.reporter.note(`This plan was already started in run ${begun}, which is now resumed.`);
   return print(app, await runPlan(app, connection, { ...saved, begun, consent }, kind));
 }
 
 /** Resumes a run that was killed or stopped. The operator already consented when the run started. */
-export async function resumeRun<P extends Plan>(
-  app: PlanApp,
-  connection: AnyConnection,
+export async function resumeRun<P extends Plan, Connection>(
+  app: PlanApp<Connection>,
+  connection: NoInfer<Connection>,
   saved: SavedPlan<P> & { readonly begun: string },
-  kind: PlanKind<P>,
+  kind: PlanKind<P, never>,
 ): Promise<ExitCode> {
-  showPlan(app, connection, saved, kind);
-  if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
+  const target = app.planTarget(connection);
+  showPlan(app, target, saved, kind);
+  await target.assertChangeable();
   return print(app, await runPlan(app, connection, saved, kind));
 }
 
@@ -217,22 +171,23 @@ interface Done extends Pick<Applied, 'text' | 'exit'> {
   readonly next: Advice;
 }
 
-function print(app: PlanApp, { document, text, next, exit }: Done): ExitCode {
+function print(app: Cli, { document, text, next, exit }: Done): ExitCode {
   app.out.result(document, () => text, next);
   return exit;
 }
 
 /** Applies a plan that the operator has consented to. It continues the run `begun`, or starts a new one. */
-export async function runPlan<P extends Plan>(
-  app: PlanApp,
-  connection: AnyConnection,
+export async function runPlan<P extends Plan, Connection>(
+  app: PlanApp<Connection>,
+  connection: NoInfer<Connection>,
   { consent, begun, ...saved }: SavedPlan<P> & Pick<RunHead, 'consent'> & { begun?: string | undefined },
-  kind: PlanKind<P>,
+  kind: PlanKind<P, never>,
 ): Promise<Done> {
-  const runs = app.runs(connection.config);
+  const target = app.planTarget(connection);
+  const { runs } = target;
   const { plan } = saved;
   const head = { command: plan.command ?? plan.kind, cluster: plan.cluster, ...(consent && { consent }) };
-  const targetMetaStore = nameTarget(connection.config, saved.evidence);
+  const targetMetaStore = target.nameMetaStore(saved.evidence);
   const run = await (begun === undefined
     ? runs.open(head, planFileText({ ...saved, targetMetaStore }))
     : runs.resume(begun));
@@ -246,7 +201,7 @@ export async function runPlan<P extends Plan>(
   let earlier: readonly StepReport[] = [];
   try {
     if (begun !== undefined) earlier = listSteps((await runs.show(begun)).records);
-    applied = await kind.apply(saved.plan, await openDeps(app, connection, { saved, run }));
+    applied = await kind.apply(saved.plan, (await target.openContext(saved, run)) as never);
     outcome = 'done';
   } catch (error) {
     const failure = explainFailure(error, { ...run, steps: kind.steps(saved.plan).steps, earlier });
@@ -281,85 +236,29 @@ function textAfter(
   };
 }
 
-/** `assertSameCluster` has already checked that the plan's kind matches the connection's engine. */
-async function openDeps<P extends Plan>(
-  app: PlanApp,
-  connection: AnyConnection,
-  { saved, run }: { saved: SavedPlan<P>; run: OpenRun },
-): Promise<DepsFor<P>> {
-  const journal = await journalFor(app.runs(connection.config), saved, run);
-  const parts =
-    connection.engine === 'restate'
-      ? {
-          ...connection,
-          connection,
-          journal,
-          evidence: saved.evidence,
-          keep: app.registerKeep(connection.config),
-          connectRestateTo: app.connectRestateTo,
-          openThrowAwayRestate: app.openThrowAwayRestate,
-          registerStoreAdmin: () => app.openRegisterStoreAdmin(connection.config),
-        }
-      : {
-          ...(await openEvidence(app, connection, saved.evidence)),
-          cluster: connection.cluster,
-          journal,
-          writeLines: app.writeLines,
-          metaStoreAdmin: () => app.openMetaStoreAdmin(connection.config),
-        };
-  return parts as DepsFor<P>;
-}
-
-/**
- * Adapts the journal if an earlier release made the run's plan, because that release may also have begun the
- * run.
- */
-async function journalFor(
-  runs: RunStore,
-  { earlier }: SavedPlan,
-  { journal, runId }: OpenRun,
-): Promise<Journal> {
-  if (earlier === undefined) return journal;
-  const results = new Map<string, unknown>();
-  for (const record of (await runs.show(runId)).records)
-    if ('step' in record) results.set(record.step, record.type === 'done' ? record.result : undefined);
-  const step = async <T>(name: string, run: () => Promise<T>, decode?: (stored: unknown) => T) => {
-    if (isPassedStep(name, results)) return undefined as T;
-    return await journal.step(name, run, () => decode?.(upgradeStepResult(name, results, earlier.plan)) as T);
-  };
-  return { runId, step, report: () => journal.report() };
-}
-
 /** Prints a plan that is about to be run. Throws if it is for another cluster, or obsolete. */
 function showPlan<P extends Plan>(
-  app: PlanApp,
-  connection: AnyConnection,
+  app: Cli,
+  target: PlanTarget,
   { plan, evidence, targetMetaStore, earlier }: SavedPlan<P>,
-  kind: PlanKind<P>,
+  kind: PlanKind<P, never>,
 ): void {
-  assertSameCluster(connection, plan);
+  target.assertOwns(plan);
   // A plan that an earlier release saved lists the steps of that release. The operator must see those that
   // will be run now.
   const actions = hasWork(plan) ? listActions(kind.steps(plan).steps) : plan.actions;
-  const target = nameTarget(connection.config, evidence);
-  app.reporter.note(withTarget(kind.text({ ...plan, actions }, app.out), target));
+  const metaStore = target.nameMetaStore(evidence);
+  app.reporter.note(withTarget(kind.text({ ...plan, actions }, app.out), metaStore));
   // Another machine may know the same MetaStore by another address, so this is not refused.
-  if (targetMetaStore !== undefined && targetMetaStore !== target)
-    app.reporter.warn(`The plan was made for the MetaStore ${targetMetaStore}, but will write to ${target}.`);
+  if (targetMetaStore !== undefined && targetMetaStore !== metaStore)
+    app.reporter.warn(
+      `The plan was made for the MetaStore ${targetMetaStore}, but will write to ${metaStore}.`,
+    );
   if (earlier?.obsolete === undefined) return;
   const { reason, command } = earlier.obsolete;
   throw refusal('E_PLAN_OUT_OF_DATE', {
     message: `An earlier release made this plan, and it is no longer safe to apply. ${reason}`,
     hint: `Plan again with \`${command}\`.`,
     context: { planId: plan.planId },
-  });
-}
-
-function assertSameCluster({ engine, config }: AnyConnection, plan: Plan): void {
-  if (isOfCluster(config, plan.cluster) && (engine === 'restate') === isRestatePlan(plan)) return;
-  throw refusal('E_WRONG_CLUSTER', {
-    message:
-      `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}), but the configuration ` +
-      `describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}).`,
   });
 }

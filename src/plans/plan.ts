@@ -53,18 +53,6 @@ export function plannedResult<Results extends z.ZodRawShape>(plan: z.ZodRawShape
   });
 }
 
-/** The plan head for a Restate cluster, whose id is its fingerprint if that is known. */
-export const restateHead = {
-  ...planHead,
-  cluster: z.strictObject({ id: z.string().regex(/^(\d{1,20}|unknown)$/), name: z.string() }),
-};
-
-export const replicationSchema = z.strictObject({
-  node: z.number().int().min(1).exactOptional(),
-  zone: z.number().int().min(1).exactOptional(),
-  region: z.number().int().min(1).exactOptional(),
-});
-
 /** The fields of any plan that the plan flow reads. */
 export interface Plan extends Partial<Decision> {
   readonly kind: string;
@@ -79,23 +67,6 @@ export interface Plan extends Partial<Decision> {
 export interface Decision extends Consents {
   readonly decision: 'apply' | 'nothing to do' | 'refuse';
   readonly problems: readonly string[];
-}
-
-const RESTATE_KINDS = [
-  'rebuild-registers',
-  'end-log',
-  'restore-registers',
-  'restore-cluster',
-  'restore-state',
-  'restate-repair',
-  'empty-nodes',
-  'promote-standby',
-] as const;
-
-export type RestateKind = (typeof RESTATE_KINDS)[number];
-
-export function isRestatePlan(plan: Plan): boolean {
-  return RESTATE_KINDS.some((kind) => kind === plan.kind);
 }
 
 /** Whether applying the plan would do anything. A rebuild has no overall decision, only one for each log. */

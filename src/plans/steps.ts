@@ -1,7 +1,7 @@
 import type { Frozen } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
+import { encodeLogStep } from '../core/logSteps.ts';
 import { listOf } from '../core/text.ts';
-import { encodeLogStep } from './logSteps.ts';
 import { type Draft, hasWork, type Plan, type PlanAction, withPlanId } from './plan.ts';
 import type { Journal } from './runs/journal.ts';
 

@@ -1,37 +1,13 @@
 import { consentFlags } from '../core/commandLine.ts';
 import { grouped } from '../core/compare.ts';
 import { missingFlags } from '../core/consent.ts';
-import { type Durability, describeDurability, type NodesetMember } from '../core/durability.ts';
 import { capital, logsText } from '../core/logNames.ts';
-import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
-import { replicaGroups } from '../core/stripes.ts';
-import { anyOfText, listOf, momentText, names, truncateLines } from '../core/text.ts';
-import { decodeLogStep, describeBriefly } from './logSteps.ts';
+import { decodeLogStep, describeBriefly } from '../core/logSteps.ts';
+import { listOf, truncateLines } from '../core/text.ts';
 import type { Decision, PlanAction } from './plan.ts';
-
-/** Reports the nodes that had not joined when a recovery stopped waiting for them. */
-export function notJoined(nodes: readonly string[]): string[] {
-  return nodes.length === 0
-    ? []
-    : [`Not joined yet: ${names(nodes)}. Run \`vlog-dr assess\` to see what to do.`];
-}
 
 /** The label of each severity, shared by all output. */
 export const SEVERITY_WORD = { critical: 'CRITICAL', warning: 'WARN', info: 'INFO' } as const;
-
-/** Registers in Restate's notation: `bifrost_config@4`. */
-export function versionsText(registers: Readonly<Record<string, number>>): string {
-  return Object.entries(registers)
-    .map(([key, version]) => `${key}@${version}`)
-    .join(' ');
-}
-
-export function nodesetText(nodeset: readonly NodesetMember[], durability?: Durability): string {
-  const members = replicaGroups(nodeset)
-    .map((group) => group.map((member) => member.serverId).join(','))
-    .join(' | ');
-  return durability === undefined ? members : `${members} (${describeDurability(durability)})`;
-}
 
 /**
  * The assumption that a plan makes when it uses an unsigned repository. Empty if only objects signed by
@@ -138,19 +114,6 @@ export function pointTitle({ id, name }: { readonly id: string; readonly name?: 
   return name === undefined ? id : `${name} (${id})`;
 }
 
-/** `segment 3: 90 to 95 acknowledged on s4, s5 (LOGLET, made 2026-12-17T08:39:45Z)` */
-export function holdingText(one: Holding): string {
-  const made = one.createdAt === undefined ? '' : `, created ${momentText(one.createdAt)}`;
-  const isBackup = one.servers.length === 0 && one.from < one.to;
-  const where = isBackup ? 'in the repository' : `on ${names(one.servers)}`;
-  return `segment ${one.index}: ${positionsText(one)} ${where} (${one.logletId}${made})`;
-}
-
-/** The sentence that names the servers whose return would make a loglet sealable, with a leading space. */
-export function settleText(sets: readonly (readonly string[])[]): string {
-  return sets.length === 0 ? '' : ` To resolve this, bring back any of these: ${anyOfText(sets)}.`;
-}
-
 /**
  * Describes a long chain. Each run of segments for which `isHidden` holds becomes one line, but both ends are
  * shown.
@@ -171,4 +134,10 @@ export function elideSegments<T>(
     hidden = 0;
     return run.concat(describe(segment));
   });
+}
+
+/** Adds the target below the title of a plan. */
+export function withTarget(text: string, target: string): string {
+  const [title, ...rest] = text.split('\n');
+  return [title, `Target MetaStore: ${target}`, ...rest].join('\n');
 }

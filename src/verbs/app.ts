@@ -1,14 +1,13 @@
-import type { CommandTable, Endpoints, Servers } from '../cli/app.ts';
+import type { CommandTable } from '../cli/app.ts';
 import type { AnyConfig } from '../config/config.ts';
-import type { Connection } from '../engines/connection.ts';
+import type { AnyConnection, Connection } from '../engines/connection.ts';
+import type { Clusters, Endpoints, Stores } from '../engines/drivers.ts';
+import { type Servers } from '../engines/drivers.ts';
 import type { PlanApp } from '../plans/flow.ts';
 import type { RunStore } from '../plans/runs/store.ts';
 
-/**
- * All the dependencies that a command can receive. Only the commands that run other commands need all of
- * them.
- */
-export interface App extends PlanApp, Endpoints, Servers {
+/** All the dependencies that a command can receive. */
+export interface App extends PlanApp<AnyConnection>, Clusters, Stores, Endpoints, Servers {
   /** For commands that list or run others. */
   readonly commandTable: CommandTable<App>;
   /**
@@ -16,6 +15,8 @@ export interface App extends PlanApp, Endpoints, Servers {
    * itself.
    */
   connectTo(configFile: string, request?: { readonly create: boolean }): Promise<Connection>;
+  /** The store of command runs. */
+  runs(config: AnyConfig): RunStore;
   /**
    * The store of playbook runs. It is separate from the store of command runs, because a playbook holds that
    * store's lock while it applies a plan.

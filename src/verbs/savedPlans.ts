@@ -1,12 +1,18 @@
 import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
 import { ignoreDrError } from '../core/errors.ts';
+import { upgradePlan } from '../engines/earlierPlans.ts';
+import { type LogVerb, severalLogsKind } from '../engines/native/severalLogs/flow.ts';
+import {
+  type LogPlan,
+  severalLogsResultSchema,
+  severalLogsShape,
+} from '../engines/native/severalLogs/plan.ts';
 import { decodeSavedPlan, type SavedPlan } from '../plans/file.ts';
-import type { PlanApp, PlanKind } from '../plans/flow.ts';
+import type { PlanKind } from '../plans/flow.ts';
 import { plannedResult } from '../plans/plan.ts';
-import { type LogVerb, severalLogsKind } from '../plans/severalLogs/flow.ts';
-import { type LogPlan, severalLogsResultSchema, severalLogsShape } from '../plans/severalLogs/plan.ts';
 import { admitPlanSchema } from './admit/plan.ts';
+import type { App } from './app.ts';
 import { emptyNodesPlanSchema } from './empty-nodes/plan.ts';
 import { fencePlanSchema } from './fence/plan.ts';
 import { forceNewClusterPlanSchema } from './force-new-cluster/schema.ts';
@@ -60,7 +66,7 @@ const anyPlanSchema = z.discriminatedUnion('kind', [
 
 type Kinds = {
   readonly [K in Exclude<AnyPlan['kind'], 'several-logs'>]: () => Promise<
-    PlanKind<Extract<AnyPlan, { kind: K }>>
+    PlanKind<Extract<AnyPlan, { kind: K }>, never>
   >;
 };
 
@@ -68,7 +74,7 @@ export type AnyPlan = Frozen<z.infer<typeof anyPlanSchema>>;
 
 /** Reads a saved plan of any kind. */
 export function decodePlanFile(name: string, text: string): SavedPlan<AnyPlan> {
-  return decodeSavedPlan(anyPlanSchema, name, text);
+  return decodeSavedPlan(anyPlanSchema, name, text, upgradePlan);
 }
 
 /** Every kind of plan, loaded on demand. `apply FILE` and `runs resume` do not know the kind in advance. */
@@ -97,14 +103,17 @@ const KINDS: Kinds = {
 /**
  * Loads the kind of a plan. The cast is needed because a lookup by value loses the per-kind types of `KINDS`.
  */
-export async function loadKind<P extends AnyPlan>(plan: P): Promise<PlanKind<P>> {
+export async function loadKind<P extends AnyPlan>(plan: P): Promise<PlanKind<P, never>> {
   const kind = await KINDS[plan.kind === 'several-logs' ? plan.command : plan.kind]();
-  return (plan.kind === 'several-logs' ? severalLogsKind(kind as LogVerb<LogPlan>) : kind) as PlanKind<P>;
+  return (plan.kind === 'several-logs' ? severalLogsKind(kind as LogVerb<LogPlan>) : kind) as PlanKind<
+    P,
+    never
+  >;
 }
 
 /** Finds the newest run of a plan, ignoring runs that were refused or are unreadable. */
 export async function findRun(
-  app: PlanApp,
+  app: App,
   planId: string,
 ): Promise<{ readonly runId: string; readonly isDone: boolean } | undefined> {
   const store = app.runs(await app.anyConfig());

@@ -1,13 +1,15 @@
 import { acceptedLogs } from '../../src/cli/options.ts';
 import { backupNow } from '../../src/engines/native/backupChains.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
+import { logsThatNeed } from '../../src/engines/native/severalLogs/flow.ts';
 import { verify } from '../../src/engines/native/verify.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
 import type { Journal } from '../../src/plans/runs/journal.ts';
-import { logsThatNeed } from '../../src/plans/severalLogs/flow.ts';
 import { applyDismiss, planDismiss } from '../../src/verbs/log/dismissal.ts';
-import { admit, type Chore, chore, fence, reconfigure, repair, seal } from './chores.ts';
-import { type Recovery, recover } from './recovery.ts';
+import type { Chore } from './chores.ts';
+import { admit, chore, fence, reconfigure, repair, seal } from './chores.ts';
+import type { Recovery } from './recovery.ts';
+import { recover } from './recovery.ts';
 import type { SimProcess } from './sim/simProcess.ts';
 import type { World } from './sim/world.ts';
 

@@ -7,9 +7,9 @@ import {
   type PortError,
   UnknownVersion,
 } from '../../core/errors.ts';
-import { originOf, type Part } from '../../engines/origin.ts';
 import { REGISTER_DAMAGED } from '../../log/client/chainView.ts';
 import { isFileError } from '../../system/durableFile.ts';
+import { originOf, type Part } from '../../system/origin.ts';
 import type { Typed } from '../app.ts';
 import { pasteable } from '../typed.ts';
 import { fitted, paint, type Terminal } from './terminal.ts';

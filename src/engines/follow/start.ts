@@ -3,7 +3,7 @@ import type { RepositoryGuarantees } from '../../repository/repository.ts';
 import { type Random, type Runtime, silentReporter } from '../../system/ports.ts';
 import { rest } from '../../system/retry.ts';
 import type { Exited } from '../../system/subprocess.ts';
-import { backupDeps, requireBackups } from '../backups.ts';
+import { requireBackups, requireRepository } from '../backups.ts';
 import type { Connection, RestateConnection } from '../connection.ts';
 import type { Cluster } from '../native/cluster.ts';
 import { NativeInspector } from '../native/follow/nativeInspector.ts';
@@ -70,7 +70,7 @@ export async function startNative(
   request: FollowRequest,
 ): Promise<EngineFollower | undefined> {
   const { cluster } = connection;
-  const { snapshots } = backupDeps(connection);
+  const { snapshots } = requireRepository(connection);
   const config = await readText(connection.config.file);
   // Transient failures are retried. Wrong credentials and a missing bucket fail at once.
   const prepared = await whenReady(cluster, signal, async () => {

@@ -5,7 +5,7 @@ import { DrError, NOTHING_WRITTEN } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import { describeRef } from '../../repository/native/snapshots/read.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import type { BackupDeps } from '../backups.ts';
+import type { BackedUpCluster } from './cluster.ts';
 import { PastVersions, saveBeside, versionsInHistory } from './follow/versions.ts';
 import { ownRepository, toRequirement } from './ownRepository.ts';
 
@@ -46,7 +46,7 @@ interface BackupOptions {
  * supply. All logs are checked first: if the MetaStore has lost one or has an older version, this throws
  * `E_METASTORE_LOST` and writes nothing.
  */
-export async function backupNow(deps: BackupDeps, options: BackupOptions = {}): Promise<ChainsBackup> {
+export async function backupNow(deps: BackedUpCluster, options: BackupOptions = {}): Promise<ChainsBackup> {
   const { snapshots } = deps;
   const asked = options.logs;
   const chains = await readRegisters(deps, asked ?? (await knownLogs(deps)), asked !== undefined);
@@ -61,13 +61,17 @@ export async function backupNow(deps: BackupDeps, options: BackupOptions = {}): 
   };
 }
 
-async function knownLogs({ metaStore, snapshots }: BackupDeps): Promise<LogId[]> {
+async function knownLogs({ metaStore, snapshots }: BackedUpCluster): Promise<LogId[]> {
   const known = new Set(await metaStore.list());
   for await (const logId of snapshots.listLogs()) known.add(logId);
   return [...known].sort();
 }
 
-async function readRegisters(deps: BackupDeps, logs: readonly LogId[], isAsked: boolean): Promise<Chain[]> {
+async function readRegisters(
+  deps: BackedUpCluster,
+  logs: readonly LogId[],
+  isAsked: boolean,
+): Promise<Chain[]> {
   const chains: Chain[] = [];
   const lost: string[] = [];
   const found = await TaskPool.each(logs, LOGS_AT_A_TIME, async (logId) => {
@@ -105,7 +109,7 @@ function describeLoss(state: RegisterState, newest: string, chain: Chain | undef
 }
 
 /** A problem with one log does not prevent the backup of the others. */
-async function backupLog(deps: BackupDeps, chain: Chain): Promise<ChainsBackup['logs'][number]> {
+async function backupLog(deps: BackedUpCluster, chain: Chain): Promise<ChainsBackup['logs'][number]> {
   const { logId, version } = chain;
   try {
     const newest = await newestChain(deps, logId);
@@ -128,7 +132,7 @@ async function backupLog(deps: BackupDeps, chain: Chain): Promise<ChainsBackup['
   }
 }
 
-async function newestChain({ snapshots }: BackupDeps, logId: LogId): Promise<Chain | undefined> {
+async function newestChain({ snapshots }: BackedUpCluster, logId: LogId): Promise<Chain | undefined> {
   const newest = await snapshots.newest(logId);
   return newest !== undefined && 'document' in newest ? newest.document.chain : undefined;
 }

@@ -18,7 +18,8 @@ import { TaskPool } from '../../system/concurrency.ts';
 import { backupSegment, type SegmentDone } from './backupSegment.ts';
 import { type Cluster, logContext } from './cluster.ts';
 
-export interface DataBackupDeps {
+/** The archive may be another view than `cluster.archive`, such as one that hides damaged objects. */
+export interface DataBackup {
   readonly cluster: Cluster;
   readonly archive: LogArchive;
 }
@@ -33,7 +34,7 @@ const SEGMENTS = 4;
  * logs, and an unreadable segment does not stop the other segments.
  */
 export async function backupData(
-  { cluster, archive }: DataBackupDeps,
+  { cluster, archive }: DataBackup,
   logs: readonly LogId[],
 ): Promise<LogDataBackup[]> {
   const results: LogDataBackup[] = [];
@@ -66,7 +67,7 @@ const NOTHING = {
 };
 
 async function backupLog(
-  { cluster, archive }: DataBackupDeps,
+  { cluster, archive }: DataBackup,
   logId: LogId,
   report: (detail: string) => void,
 ): Promise<LogDataBackup> {

@@ -46,6 +46,12 @@ export interface Cluster {
   readonly reporter: Reporter;
 }
 
+/** A cluster with a repository, as `requireRepository` returns it. */
+export interface BackedUpCluster extends Cluster {
+  readonly snapshots: Snapshots;
+  readonly archive: LogArchive;
+}
+
 /** The parts of a cluster that the client of a log uses. */
 export function clientPorts(
   cluster: Cluster,
@@ -134,4 +140,10 @@ async function findHolders(cluster: Cluster, logId: LogId): Promise<string[]> {
     return { ok: true, value: loglets };
   });
   return replies.flatMap((reply) => (reply.kind === 'yes' && reply.value > 0 ? [reply.serverId] : []));
+}
+
+/** The archive that a plan needs. The plan may have been made with another configuration. */
+export function requireArchive({ archive }: Cluster): LogArchive {
+  if (archive === undefined) throw refusal('E_CONFIG', { message: 'No repository is configured.' });
+  return archive;
 }

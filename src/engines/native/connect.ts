@@ -19,10 +19,10 @@ import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
+import { from, openedFrom } from '../../system/origin.ts';
 import type { Clock, Prompter, Random, Reporter } from '../../system/ports.ts';
 import type { Connection } from '../connection.ts';
 import { credentialsNow, etcdOptions, zooKeeperOptions } from '../credentials.ts';
-import { from, openedFrom } from '../origin.ts';
 import type { Cluster } from './cluster.ts';
 import { readRequirements } from './ownRepository.ts';
 

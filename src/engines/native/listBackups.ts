@@ -16,13 +16,13 @@ import type {
   BackupsShowResult,
   SourceReport,
 } from '../backupReports.ts';
-import type { BackupDeps } from '../backups.ts';
-import { backupDeps, findSnapshot, formatId, mapLogs } from '../backups.ts';
+import type { ChainBackups } from '../backups.ts';
+import { findSnapshot, formatId, mapLogs, requireRepository } from '../backups.ts';
 import type { Connection } from '../connection.ts';
 
 /** Reads and checks every snapshot in the repository. Damaged snapshots are included in the list. */
 export async function listBackups(
-  deps: BackupDeps,
+  deps: ChainBackups,
   options: { readonly logs?: readonly LogId[] } = {},
 ): Promise<BackupsListResult> {
   const configSavedAt = (await deps.snapshots.loadConfig())?.savedAt ?? null;
@@ -51,7 +51,7 @@ export async function listBackups(
 }
 
 /** Returns one snapshot as it is stored. See `findSnapshot` for the format of `id`. */
-export async function showBackup(deps: BackupDeps, id: string): Promise<BackupsShowResult> {
+export async function showBackup(deps: ChainBackups, id: string): Promise<BackupsShowResult> {
   const ref = await findSnapshot(deps, id);
   const document = await deps.snapshots.read(ref);
   return {
@@ -64,7 +64,7 @@ export async function showBackup(deps: BackupDeps, id: string): Promise<BackupsS
 
 /** What changed from one snapshot to another. */
 export async function diffBackups(
-  deps: BackupDeps,
+  deps: ChainBackups,
   { from, to }: { readonly from: string; readonly to: string },
 ): Promise<BackupsDiffResult> {
   const [before, after] = [await findSnapshot(deps, from), await findSnapshot(deps, to)];
@@ -82,7 +82,7 @@ export interface Source {
   readonly clusterId: ClusterId;
   readonly report: SourceReport;
   /** Reads that cluster's backups. Its MetaStore counts as unreachable. */
-  readonly deps: BackupDeps;
+  readonly deps: ChainBackups;
 }
 
 /**
@@ -91,7 +91,7 @@ export interface Source {
  * loglet's segment is gone.
  */
 export async function findSources(connection: Connection): Promise<Source[]> {
-  const own = backupDeps(connection);
+  const own = requireRepository(connection);
   const { repository } = own.snapshots;
   const { clock, random } = connection.cluster;
   const all = await unlessSigned(new RestorePoints(repository).list());

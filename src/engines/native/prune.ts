@@ -9,7 +9,7 @@ import { filterUnlocked } from '../../repository/repository.ts';
 import { findRetentionClock } from '../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { BackupsPruneResult } from '../backupReports.ts';
-import type { BackupDeps } from '../backups.ts';
+import type { ChainBackups } from '../backups.ts';
 import { formatId, mapLogs } from '../backups.ts';
 import { neededByPoints } from '../restorePoints.ts';
 
@@ -90,7 +90,7 @@ export async function namedData(archive: LogArchive, logId: LogId): Promise<Name
 const AT_A_TIME = 8;
 
 /** Returns the time from which the ages of the snapshots are counted. */
-export async function findNewestBackup(deps: BackupDeps, now: number): Promise<number> {
+export async function findNewestBackup(deps: ChainBackups, now: number): Promise<number> {
   const newest = await mapLogs(deps, undefined, async ({ snapshots }, logId) => {
     for await (const item of snapshots.newestFirst(logId))
       if ('document' in item) return [{ key: snapshots.keyOf(item.ref), at: item.document.takenAt }];
@@ -121,7 +121,7 @@ interface PrunePlan {
  * looks superfluous may be the last intact copy.
  */
 export async function planPruneBackups(
-  deps: BackupDeps,
+  deps: ChainBackups,
   retention: Retention,
   archive?: LogArchive,
 ): Promise<PrunePlan> {
@@ -148,7 +148,7 @@ export async function planPruneBackups(
 type LogPlan = PrunePlan['logs'][number] & { readonly chains: readonly Chain[] };
 
 async function planLog(
-  snapshots: BackupDeps['snapshots'],
+  snapshots: ChainBackups['snapshots'],
   logId: LogId,
   retention: Retention,
 ): Promise<LogPlan> {
@@ -190,7 +190,7 @@ function belowTrimPoint(chain: Chain): Chain {
  * snapshot. If that snapshot is no longer intact, nothing of the log is deleted.
  */
 export async function applyPrune(
-  deps: BackupDeps,
+  deps: ChainBackups,
   plan: PrunePlan,
   archive?: LogArchive,
 ): Promise<BackupsPruneResult> {

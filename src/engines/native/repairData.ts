@@ -8,8 +8,8 @@ import { hideObjects, KnownDamage } from '../../repository/checks/knownDamage.ts
 import { encodeDataObject, objectKey } from '../../repository/native/data/format.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { toArray } from '../../system/concurrency.ts';
-import type { DataBackupDeps } from './backupData.ts';
-import { readRegisters } from './cluster.ts';
+import type { DataBackup } from './backupData.ts';
+import { type BackedUpCluster, readRegisters } from './cluster.ts';
 import { readSpan } from './readSpan.ts';
 
 /**
@@ -17,7 +17,8 @@ import { readSpan } from './readSpan.ts';
  * before it. This uploads the lost ones again. The returned dependencies hide the manifests that stay broken,
  * so that a backup reports their entries as missing and no new restore point relies on them.
  */
-export async function prepareDataBackup({ cluster, archive }: DataBackupDeps): Promise<DataBackupDeps> {
+export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataBackup> {
+  const { archive } = cluster;
   const { clusterId, objectBytes } = archive;
   const { intact } = await KnownDamage.read(archive.repository, clusterId);
   const check = new DataCheck(intact, clusterId);
@@ -35,7 +36,7 @@ export async function prepareDataBackup({ cluster, archive }: DataBackupDeps): P
  * manifests that stay broken, because they are unusable themselves or because no server holds their entries.
  */
 export async function replaceObjects(
-  deps: DataBackupDeps,
+  deps: DataBackup,
   chains: readonly Chain[],
   broken: readonly BrokenManifest[],
 ): Promise<BrokenManifest[]> {
@@ -80,7 +81,7 @@ function findBrokenSegment(
 }
 
 async function replaceObject(
-  { cluster, archive }: DataBackupDeps,
+  { cluster, archive }: DataBackup,
   logId: LogId,
   segment: Segment,
   object: DataObject,

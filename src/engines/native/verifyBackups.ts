@@ -7,8 +7,7 @@ import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { LogDocument, SnapshotDocument, SnapshotRef } from '../../repository/native/snapshots/format.ts';
 import { Semaphore } from '../../system/concurrency.ts';
 import type { BackupsVerifyResult, HistoryProblem, LogVerdict } from '../backupReports.ts';
-import { type BackupDeps, formatId, mapLogs } from '../backups.ts';
-
+import { type ChainBackups, formatId, mapLogs } from '../backups.ts';
 import { neededByPoints } from '../restorePoints.ts';
 
 /**
@@ -16,7 +15,7 @@ import { neededByPoints } from '../restorePoints.ts';
  * registers. Writes nothing.
  */
 export async function verifyBackups(
-  deps: BackupDeps,
+  deps: ChainBackups,
   options: { readonly logs?: readonly LogId[]; readonly archive?: LogArchive } = {},
 ): Promise<BackupsVerifyResult> {
   const { archive } = options;
@@ -40,7 +39,7 @@ export async function verifyBackups(
 const DATA_LOGS_AT_A_TIME = 4;
 
 async function verifyLog(
-  deps: BackupDeps,
+  deps: ChainBackups,
   { logId, listed }: { readonly logId: LogId; readonly listed: readonly SnapshotRef[] | undefined },
   data:
     | {

@@ -8,9 +8,10 @@ import { listKnownLogs } from '../../core/missingLogs.ts';
 import { listOf, plural } from '../../core/text.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe.ts';
+import { type Applying, type NativePlanKind } from '../../engines/planTarget.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
 import { recordLog } from '../../log/client/recordLog.ts';
-import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import { refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { applier, checkStep, type Procedure, planner } from '../../plans/steps.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
@@ -91,7 +92,7 @@ async function recordLogs({ cluster, plan }: Applying<AdmitPlan>): Promise<void>
     );
 }
 
-export const admitKind: PlanKind<AdmitPlan> = {
+export const admitKind: NativePlanKind<AdmitPlan> = {
   steps: admitSteps,
   text: admitText,
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_ADMISSIBLE'),

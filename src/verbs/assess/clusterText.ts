@@ -3,8 +3,9 @@ import type { AssessedServer, Assessment } from '../../core/findings/assessment.
 import { isEnsemble } from '../../core/logletKinds.ts';
 import { logsText } from '../../core/logNames.ts';
 import { describeRates } from '../../core/restate/restoreTime.ts';
+import { versionsText } from '../../core/restate/text.ts';
 import { durationText, folded, inflect, listOf, momentText, names, plural } from '../../core/text.ts';
-import { SEVERITY_WORD, versionsText } from '../../plans/text.ts';
+import { SEVERITY_WORD } from '../../plans/text.ts';
 import { bytesText } from '../../system/progress.ts';
 
 /**

@@ -1,4 +1,4 @@
-import type { Cli, Clusters, Command, Endpoints, Files } from '../../cli/app.ts';
+import type { Cli, Command, Files } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { openWebhook } from '../../cli/webhook.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
@@ -8,6 +8,7 @@ import type { Assessment } from '../../core/findings/assessment.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
+import type { Clusters, Endpoints } from '../../engines/drivers.ts';
 import { limitProbes } from '../../repository/limited.ts';
 import { assess } from './native.ts';
 import { assessLine, assessTexts, nextAfterAssess } from './text.ts';

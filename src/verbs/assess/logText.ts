@@ -1,11 +1,11 @@
+import type { ChainFacts, Picture } from '../../cli/picture/picture.ts';
+import { chainPicture } from '../../cli/picture/picture.ts';
+import { pictureText } from '../../cli/picture/text.ts';
 import type { AssessedLog, Assessment } from '../../core/findings/assessment.ts';
 import { NOT_EXAMINED } from '../../core/findings/margin.ts';
 import { CUT_OFF } from '../../core/findings/native/lastLoglet.ts';
 import { isHosted, LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import { folded, inflect, intervals, listOf, names, plural } from '../../core/text.ts';
-import type { ChainFacts, Picture } from '../../plans/picture/picture.ts';
-import { chainPicture } from '../../plans/picture/picture.ts';
-import { pictureText } from '../../plans/picture/text.ts';
 import { elideSegments } from '../../plans/text.ts';
 
 type Segment = AssessedLog['segments'][number];

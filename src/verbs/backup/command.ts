@@ -7,7 +7,7 @@ import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import { describeGaps } from '../../core/restate/archiveReport.ts';
 import { listOf, momentText, ranges, truncateLines } from '../../core/text.ts';
-import { backupDeps, dataDeps, requireBackups } from '../../engines/backups.ts';
+import { requireBackups, requireRepository } from '../../engines/backups.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
 import { extendLocks } from '../../engines/locks.ts';
 import { backupNow } from '../../engines/native/backupChains.ts';
@@ -63,7 +63,7 @@ export const backupCommand: Command<App, 'backup'> = async (app, _, options) => 
   const data = options.flag('data')
     ? await orInterrupted(
         app,
-        prepareDataBackup(dataDeps(connection)).then((deps) => backupData(deps, logIds)),
+        prepareDataBackup(requireRepository(connection)).then((deps) => backupData(deps, logIds)),
       )
     : undefined;
   await orInterrupted(app, extendLocks(connection));
@@ -137,7 +137,7 @@ async function backupChains(
   const stage = app.reporter.stage('backing up the chains');
   // If a stale register were backed up as the newest, it would hide later versions from the next recovery.
   await assertCurrent(connection.cluster, logs.length === 0 ? {} : { logs });
-  const result = await backupNow(backupDeps(connection), {
+  const result = await backupNow(requireRepository(connection), {
     ...(logs.length === 0 ? {} : { logs }),
     config: await app.readText(connection.config.file),
   });

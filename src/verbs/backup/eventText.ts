@@ -1,7 +1,7 @@
 import { describeGeneration } from '../../core/generation.ts';
+import { versionsText } from '../../core/restate/text.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import type { FollowEvent } from '../../engines/follow/status.ts';
-import { versionsText } from '../../plans/text.ts';
 
 const HISTORY_REASONS = {
   first: '',

@@ -1,4 +1,3 @@
-import { openMetrics } from '../../cli/metrics.ts';
 import type { Options } from '../../cli/options.ts';
 import { openWebhook } from '../../cli/webhook.ts';
 import { omitUndefined } from '../../core/compare.ts';
@@ -11,6 +10,7 @@ import { runFollower } from '../../engines/follow/daemon.ts';
 import { listMetrics } from '../../engines/follow/metrics.ts';
 import type { FollowerHost, FollowRequest } from '../../engines/follow/start.ts';
 import type { App } from '../app.ts';
+import { openMetrics } from '../metrics.ts';
 import { createPoint } from '../restore-point/index.ts';
 import { formatEvent } from './eventText.ts';
 

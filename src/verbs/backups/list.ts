@@ -1,11 +1,13 @@
-import type { Cli, Clusters, Command } from '../../cli/app.ts';
+import type { Cli, Command } from '../../cli/app.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import { logId } from '../../core/ids.ts';
+import { versionsText } from '../../core/restate/text.ts';
 import { momentText } from '../../core/text.ts';
 import type { BackupsListResult } from '../../engines/backupReports.ts';
-import { backupDeps } from '../../engines/backups.ts';
+import { requireRepository } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
+import type { Clusters } from '../../engines/drivers.ts';
 import { diffBackups, findSources, listBackups, showBackup } from '../../engines/native/listBackups.ts';
 import {
   findBranches,
@@ -14,7 +16,6 @@ import {
   openBranches,
 } from '../../engines/restate/backup/branches.ts';
 import { readStoredRetention } from '../../engines/retention.ts';
-import { versionsText } from '../../plans/text.ts';
 import { archiveText, branchesText, retentionText, sourcesText } from './text.ts';
 
 /** `backups list`: lists every snapshot of this cluster in the repository. */
@@ -22,7 +23,7 @@ export const backupsListCommand: Command<Cli & Clusters, 'backups list'> = async
   const logs = options.texts('log').map(logId);
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await listRestate(app, connection);
-  const deps = backupDeps(connection);
+  const deps = requireRepository(connection);
   const selected = logs.length === 0 ? {} : { logs };
   const listing = await listBackups(deps, selected);
   const { clusterId } = connection.cluster;
@@ -102,14 +103,14 @@ function snapshotTable({ out }: Cli, { snapshots }: Listing, contents: 'register
 
 /** `backups show ID`: one snapshot as it is stored, its digest checked. */
 export const backupsShowCommand: Command<Cli & Clusters> = async (app, [id = '']) => {
-  const result = await showBackup(backupDeps(await app.connect()), id);
+  const result = await showBackup(requireRepository(await app.connect()), id);
   app.out.result(result, () => JSON.stringify(result.document, undefined, 2));
   return EXIT.done;
 };
 
 /** `backups diff FROM TO`: what changed in the chain between two snapshots. */
 export const backupsDiffCommand: Command<Cli & Clusters> = async (app, [from = '', to = '']) => {
-  const result = await diffBackups(backupDeps(await app.connect()), { from, to });
+  const result = await diffBackups(requireRepository(await app.connect()), { from, to });
   app.out.result(result, () =>
     result.changes.length === 0
       ? `${result.from} and ${result.to} hold the same chain.`

@@ -1,4 +1,4 @@
-import { type Cli, type Clusters, type Command, confirmApply } from '../../cli/app.ts';
+import { type Cli, type Command, confirmApply } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import { sumBy } from '../../core/compare.ts';
@@ -7,8 +7,9 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { DAY_MS } from '../../core/quantities.ts';
 import { truncateLines } from '../../core/text.ts';
 import type { BackupsPruneResult } from '../../engines/backupReports.ts';
-import { backupDeps, dataDeps, requireBackups } from '../../engines/backups.ts';
+import { requireBackups, requireRepository } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
+import { type Clusters } from '../../engines/drivers.ts';
 import { findSources } from '../../engines/native/listBackups.ts';
 import { applyPrune, describePrune, findNewestBackup, planPruneBackups } from '../../engines/native/prune.ts';
 import { findBranches, findCurrentBranch } from '../../engines/restate/backup/branches.ts';
@@ -29,7 +30,7 @@ import { branchesText, countedFromText } from './text.ts';
 export const backupsPruneCommand: Command<Cli & Clusters, 'backups prune'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await pruneRestate(app, connection, options);
-  const deps = backupDeps(connection);
+  const deps = requireRepository(connection);
   const { repository } = deps.snapshots;
   const retention = await choosePruneRetention(
     app.reporter,
@@ -46,7 +47,7 @@ export const backupsPruneCommand: Command<Cli & Clusters, 'backups prune'> = asy
     keepMs === 0 ? Infinity : countedFrom - keepMs,
     lockedDays === undefined ? Infinity : now - (lockedDays + 1) * DAY_MS,
   );
-  const archive = options.flag('data') ? dataDeps(connection).archive : undefined;
+  const archive = options.flag('data') ? deps.archive : undefined;
   const plan = await planPruneBackups(deps, { keep, keepFrom, skipped }, archive);
   const snapshots = sumBy(plan.logs, (log) => log.delete.length);
   const objects = sumBy(plan.logs, (log) => log.data?.length ?? 0);

@@ -1,13 +1,15 @@
 import type { Command } from '../../cli/app.ts';
-import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import type { ExitCode } from '../../core/errorCatalogue.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
-import { backupDeps } from '../../engines/backups.ts';
+import { requireRepository } from '../../engines/backups.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { type TestRestoreResult, testRestore } from '../../engines/native/restore/testSnapshots.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
 import type { App } from '../app.ts';
 import { testPoint } from './testPoint.ts';
-import { recordTest, type TestOutcome } from './testRecord.ts';
+import type { TestOutcome } from './testRecord.ts';
+import { recordTest } from './testRecord.ts';
 import { testRestate } from './testRestate.ts';
 
 /**
@@ -43,7 +45,7 @@ export const backupsTestRestoreCommand: Command<App, 'backups test-restore'> = a
 };
 
 async function testSnapshots(app: App, connection: Connection, ids: readonly string[]) {
-  const deps = { ...backupDeps(connection), logServers: connection.cluster.logServers };
+  const deps = { ...requireRepository(connection), logServers: connection.cluster.logServers };
   const into = await app.openThrowAwayMetaStore(connection.config);
   const result = await testRestore({ deps, into, clock: app.clock }, ids);
   app.out.result(result, () => toText(app, result));

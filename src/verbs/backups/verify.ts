@@ -1,4 +1,4 @@
-import type { Cli, Clusters, Command } from '../../cli/app.ts';
+import type { Cli, Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
@@ -7,8 +7,9 @@ import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import { listOf, truncateLines } from '../../core/text.ts';
 import type { BackupsVerifyResult, LogVerdict } from '../../engines/backupReports.ts';
-import { backupDeps, dataDeps } from '../../engines/backups.ts';
+import { requireRepository } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
+import type { Clusters } from '../../engines/drivers.ts';
 import { findSources } from '../../engines/native/listBackups.ts';
 import { verifyBackups } from '../../engines/native/verifyBackups.ts';
 import type { VerifiedBranch } from '../../engines/restate/backup/branches.ts';
@@ -44,8 +45,11 @@ export const backupsVerifyCommand: Command<Cli & Clusters, 'backups verify'> = a
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await verifyRestate(app, connection, options);
   const selected = logs.length > 0 && { logs };
-  const archive = options.flag('data') ? dataDeps(connection).archive : undefined;
-  const own = await verifyBackups(backupDeps(connection), { ...selected, ...(archive && { archive }) });
+  const archive = options.flag('data') ? requireRepository(connection).archive : undefined;
+  const own = await verifyBackups(requireRepository(connection), {
+    ...selected,
+    ...(archive && { archive }),
+  });
   const sources: NonNullable<BackupsVerifyResult['sources']> = [];
   for (const { clusterId, report, deps } of await findSources(connection)) {
     const data = archive && { archive: new LogArchive({ repository: archive.repository, clusterId }) };

@@ -5,10 +5,11 @@ import { DrError, ignorePortError, refusal } from '../../core/errors.ts';
 import { listed } from '../../core/logNames.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { listOf, momentText } from '../../core/text.ts';
+import { type RestateApplying, type RestatePlanKind } from '../../engines/planTarget.ts';
+import { setDataAsideStep, startNodeStep, stopNodeStep } from '../../engines/restate/nodes/steps.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
-import { nextByDecision, type PlanKind, type RestateApplying, refuseByDecision } from '../../plans/flow.ts';
-import { setDataAsideStep, startNodeStep, stopNodeStep } from '../../plans/nodeSteps.ts';
+import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
 import { actionsText, titleOf } from '../../plans/text.ts';
@@ -120,7 +121,7 @@ function emptyNodesText(plan: EmptyNodesPlan): string {
 
 export const planEmptyNodes = planner(draftEmptyNodes, emptyNodesSteps);
 
-export const emptyNodesKind: PlanKind<EmptyNodesPlan> = {
+export const emptyNodesKind: RestatePlanKind<EmptyNodesPlan> = {
   steps: emptyNodesSteps,
   text: emptyNodesText,
   next: (plan, typed) => (plan.decision === 'nothing to do' ? RESTORE : nextByDecision(plan, typed)),

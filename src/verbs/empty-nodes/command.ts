@@ -1,11 +1,12 @@
 import type { Command } from '../../cli/app.ts';
 import { usageError } from '../../core/errors.ts';
-import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { finishPlan } from '../../plans/flow.ts';
+import type { App } from '../app.ts';
 import { emptyNodesKind, planEmptyNodes } from './apply.ts';
 import { observeForEmptying } from './observe.ts';
 
 /** `empty-nodes`: prepares Restate nodes that hold data for a restore from the repository. */
-export const emptyNodesCommand: Command<PlanApp, 'empty-nodes'> = async (app, _, options) => {
+export const emptyNodesCommand: Command<App, 'empty-nodes'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine !== 'restate')
     throw usageError(

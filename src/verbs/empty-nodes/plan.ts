@@ -5,7 +5,8 @@ import { planConsents } from '../../core/consent.ts';
 import { listed } from '../../core/logNames.ts';
 import { holdsData, judgeRemains, type NodeContents } from '../../core/restate/remains.ts';
 import { listOf, momentText } from '../../core/text.ts';
-import { type Draft, plannedResult, restateHead } from '../../plans/plan.ts';
+import { restateHead } from '../../engines/restate/format/planHead.ts';
+import { type Draft, plannedResult } from '../../plans/plan.ts';
 import type { EmptyingState } from './observe.ts';
 
 const nodeSchema = z.strictObject({

@@ -4,9 +4,10 @@ import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe.ts';
+import { type Applying, type NativePlanKind } from '../../engines/planTarget.ts';
 import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
 import { sealOn } from '../../log/loglets/stores.ts';
-import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import { refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { applier, type Procedure, planner, stepResult } from '../../plans/steps.ts';
 import {
@@ -83,7 +84,7 @@ async function setAside(cluster: Cluster, plan: FencePlan): Promise<ServerId[]> 
   return [...sealedOn].sort();
 }
 
-export const fenceKind: PlanKind<FencePlan> = {
+export const fenceKind: NativePlanKind<FencePlan> = {
   steps: fenceSteps,
   text: fenceText,
   exitCode: chooseExit,

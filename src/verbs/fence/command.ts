@@ -6,16 +6,17 @@ import { SECOND_MS } from '../../core/quantities.ts';
 import { withNext } from '../../core/text.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { finishPlan, nextByDecision, type PlanApp, runPlan } from '../../plans/flow.ts';
+import { finishPlan, nextByDecision, runPlan } from '../../plans/flow.ts';
 import { hasWork } from '../../plans/plan.ts';
 import { rest } from '../../system/retry.ts';
+import { type App } from '../app.ts';
 import { fenceKind, planFence } from './apply.ts';
 import type { FencePlan } from './plan.ts';
 
 /**
  * `fence`: moves servers that returned after a recovery to its generation, before any client can use them.
  */
-export const fenceCommand: Command<PlanApp, 'fence'> = async (app, _, options) => {
+export const fenceCommand: Command<App, 'fence'> = async (app, _, options) => {
   const connection = await app.connect();
   if (!options.flag('watch'))
     return finishPlan(app, connection, { plan: await planNow(connection), kind: fenceKind }, options);
@@ -30,7 +31,7 @@ async function planNow({ cluster }: Connection): Promise<FencePlan> {
 
 /** Runs until it is interrupted, and prints only when something has changed. */
 export async function watch(
-  app: PlanApp,
+  app: App,
   connection: Connection,
   { everyMs, apply }: { everyMs: number; apply: boolean },
 ): Promise<ExitCode> {

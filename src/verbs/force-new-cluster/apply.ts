@@ -10,13 +10,8 @@ import { fatalText } from '../../core/placement/text.ts';
 import type { LogResult } from '../../core/reconstruct/rebuild.ts';
 import { inflect, names, plural } from '../../core/text.ts';
 import type { MetaStoreAdmin, StartedMember } from '../../engines/metastore/admin.ts';
-import type { Cluster } from '../../engines/native/cluster.ts';
-import type { ExtraEvidence } from '../../engines/native/observe.ts';
-import { proveRegisters } from '../../engines/native/rebuild.ts';
-import type { MetaStore } from '../../log/metaStore.ts';
-import { type Applied, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
-import { listPlaced } from '../../plans/newMetaStore/plan.ts';
-import type { PlannedMember } from '../../plans/newMetaStore/schema.ts';
+import { listPlaced } from '../../engines/metastore/newCluster/plan.ts';
+import type { PlannedMember } from '../../engines/metastore/newCluster/schema.ts';
 import {
   copyStep,
   type EtcdContext,
@@ -24,7 +19,13 @@ import {
   type NewEtcdResult,
   newEtcdSteps,
   VERIFY_MEMBERS,
-} from '../../plans/newMetaStore/steps.ts';
+} from '../../engines/metastore/newCluster/steps.ts';
+import type { Cluster } from '../../engines/native/cluster.ts';
+import type { ExtraEvidence } from '../../engines/native/observe.ts';
+import { proveRegisters } from '../../engines/native/rebuild.ts';
+import { type NativePlanKind } from '../../engines/planTarget.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
+import { type Applied, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { recapRebuild } from '../../plans/recap.ts';
 import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../plans/steps.ts';
@@ -149,7 +150,7 @@ interface ForceNewClusterApply extends EtcdContext<MetaStore> {
   readonly extra: ExtraEvidence;
 }
 
-export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
+export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
   recap: ({ rebuild }) => recapRebuild(rebuild.logs),
   steps: forceNewClusterSteps,
   text: forceNewClusterText,

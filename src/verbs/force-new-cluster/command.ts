@@ -1,4 +1,5 @@
 import type { Command } from '../../cli/app.ts';
+import { evidenceFrom, parseCheckTime } from '../../cli/evidence.ts';
 import { type Options } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
@@ -8,14 +9,15 @@ import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
 import { type EtcdRemains, observeEtcd } from '../../engines/metastore/survivors.ts';
-import { evidenceFrom, openEvidence, parseCheckTime } from '../../plans/evidence.ts';
-import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { openEvidence } from '../../engines/native/openEvidence.ts';
+import { finishPlan } from '../../plans/flow.ts';
+import { type App } from '../app.ts';
 import { consentFrom, planNewEtcd, rebuildRegisters } from '../rebuild-metastore/index.ts';
 import { forceNewClusterKind, planForceNewCluster } from './apply.ts';
 import { observeRemains, type Remains } from './observe.ts';
 
 /** `force-new-cluster`: replaces a MetaStore that has lost its majority, using a survivor and the loglets. */
-export const forceNewClusterCommand: Command<PlanApp, 'force-new-cluster'> = async (app, _, options) => {
+export const forceNewClusterCommand: Command<App, 'force-new-cluster'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return forceRestate(app, connection, options);
   const { cluster, config } = connection;
@@ -50,7 +52,7 @@ export const forceNewClusterCommand: Command<PlanApp, 'force-new-cluster'> = asy
  * aside, a new store is provisioned, and the nodes join it.
  */
 async function forceRestate(
-  app: PlanApp,
+  app: App,
   connection: RestateConnection,
   options: Options<'force-new-cluster'>,
 ): Promise<ExitCode> {
@@ -71,7 +73,7 @@ async function forceRestate(
   return await rebuildRegisters(app, connection, rebuild, { command, remains, newEtcd });
 }
 
-function survivorsIn(app: PlanApp, options: Options<'force-new-cluster'>): SurvivorSource[] {
+function survivorsIn(app: App, options: Options<'force-new-cluster'>): SurvivorSource[] {
   const named = (origin: SurvivorSource['origin'], option: 'dataDir' | 'snapshot') =>
     options.texts(option).map((path): SurvivorSource => ({ origin, name: app.absolute(path) }));
   return [...named('data directory', 'dataDir'), ...named('snapshot', 'snapshot')];

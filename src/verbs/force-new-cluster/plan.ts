@@ -7,7 +7,6 @@ import { assessPlacement } from '../../core/placement/members.ts';
 import { type Tolerance, toleratedQuorumLoss } from '../../core/placement/tolerance.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import { listOf } from '../../core/text.ts';
-import type { FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import {
   describeMember,
   describeSurvivor,
@@ -16,8 +15,9 @@ import {
   placedMember,
   placeMembers,
   problemsOfMaking,
-} from '../../plans/newMetaStore/plan.ts';
-import type { Placement } from '../../plans/newMetaStore/schema.ts';
+} from '../../engines/metastore/newCluster/plan.ts';
+import type { Placement } from '../../engines/metastore/newCluster/schema.ts';
+import type { FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import type { Draft } from '../../plans/plan.ts';
 import type { PlanInput, RebuildPlan } from '../rebuild-metastore/index.ts';
 import type { Remains } from './observe.ts';

@@ -4,7 +4,11 @@ import { chainIdentitySchema, chainSchema } from '../../core/codec/shapes.ts';
 import { memberPlacementSchema } from '../../core/placement/members.ts';
 import { logResultSchema } from '../../core/reconstruct/rebuild.ts';
 import { startedMemberSchema } from '../../engines/metastore/admin.ts';
-import { placementShape, plannedMemberSchema, survivorShape } from '../../plans/newMetaStore/schema.ts';
+import {
+  placementShape,
+  plannedMemberSchema,
+  survivorShape,
+} from '../../engines/metastore/newCluster/schema.ts';
 import { planHead, plannedResult } from '../../plans/plan.ts';
 import { planSchema, rebuildResultSchema } from '../rebuild-metastore/native/schema.ts';
 

@@ -1,4 +1,4 @@
-import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
+import { type Cli, type Files, optionOrAnswer } from '../../cli/app.ts';
 import { type Options } from '../../cli/options.ts';
 import type { RestateConfig } from '../../config/config.ts';
 import { draftRestateConfig } from '../../config/draft.ts';
@@ -11,6 +11,7 @@ import { DrError, usageError } from '../../core/errors.ts';
 import type { NodeEvidence, NodeIdent, NodeSettings } from '../../core/restate/evidence.ts';
 import { type ClusterNode, NODES, type NodesConfiguration, toServerId } from '../../core/restate/values.ts';
 import { listOf, plural } from '../../core/text.ts';
+import { type Endpoints } from '../../engines/drivers.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';

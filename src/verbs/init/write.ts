@@ -1,10 +1,11 @@
 import { z } from 'zod';
-import type { Cli, Endpoints, Files } from '../../cli/app.ts';
+import type { Cli, Files } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import type { AnyConfig } from '../../config/config.ts';
 import { type ConfigEdit, editConfig } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
+import type { Endpoints } from '../../engines/drivers.ts';
 import { warnOfIgnoredFlags } from './flags.ts';
 
 export type InitApp = Cli & Files & Endpoints;

@@ -1,10 +1,11 @@
 import { z } from 'zod';
-import type { Cli, Clusters, Command, Files } from '../../cli/app.ts';
+import type { Cli, Command, Files } from '../../cli/app.ts';
 import { type Options } from '../../cli/options.ts';
 import { draftKeys } from '../../config/draft.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
+import type { Clusters } from '../../engines/drivers.ts';
 import { PrivateKey } from '../../repository/signed/key.ts';
 
 type KeysApp = Cli & Files & Clusters;

@@ -1,12 +1,5 @@
 import { z } from 'zod';
-import {
-  type Cli,
-  type Clusters,
-  type Command,
-  confirmApply,
-  type Endpoints,
-  type Typed,
-} from '../../cli/app.ts';
+import { type Cli, type Command, confirmApply, type Typed } from '../../cli/app.ts';
 import { type Options } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import { sha256 } from '../../core/canonical.ts';
@@ -14,6 +7,7 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { ignorePortError, usageError } from '../../core/errors.ts';
 import { MOMENT_FORMS, parseMoment, resolveMoment } from '../../core/moment.ts';
 import { type Advice, momentText } from '../../core/text.ts';
+import { type Clusters, type Endpoints } from '../../engines/drivers.ts';
 import { createObject } from '../../repository/documents.ts';
 import { encodeDocument, withDigest } from '../../repository/native/snapshots/format.ts';
 import type { Repository } from '../../repository/repository.ts';

@@ -1,14 +1,16 @@
 import { z } from 'zod';
-import type { Cli, Clusters, Command, Endpoints, Output } from '../../cli/app.ts';
+import type { Cli, Command, Output } from '../../cli/app.ts';
 import type { AnyConfig, RepositoryConfig } from '../../config/config.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
 import { listOf, truncateLines } from '../../core/text.ts';
+import type { Clusters, Endpoints } from '../../engines/drivers.ts';
 import { decryptedRepository, readKeys } from '../../engines/signing.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { listLineage } from '../../repository/restate/bases/origins.ts';
-import { type RepositoryKeys, SignedRepository } from '../../repository/signed/signedRepository.ts';
+import type { RepositoryKeys } from '../../repository/signed/signedRepository.ts';
+import { SignedRepository } from '../../repository/signed/signedRepository.ts';
 import type { Reporter } from '../../system/ports.ts';
 
 export const unusedSchema = z.object({ name: z.string(), problem: z.string() });

@@ -10,6 +10,7 @@ import { usageError } from '../../core/errors.ts';
 import { logletId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import { appendCommand } from '../../core/reconstruct/holdings.ts';
+import { holdingText } from '../../core/reconstruct/text.ts';
 import { intervals, listOf, plural } from '../../core/text.ts';
 import { openLog } from '../../engines/connection.ts';
 import { newLogIn } from '../../engines/native/cluster.ts';
@@ -17,8 +18,8 @@ import { currentRegister } from '../../engines/native/currentRegister.ts';
 import { openExport, type Written } from '../../engines/native/heldEntries.ts';
 import { assertOneCluster } from '../../engines/native/liveness.ts';
 import { type Unread, unreadText } from '../../log/client/checkTail.ts';
-import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { holdingText } from '../../plans/text.ts';
+import { finishPlan } from '../../plans/flow.ts';
+import { type App } from '../app.ts';
 import { appendAll, exportedEntries, splitLines, untilInterrupted } from './appendLines.ts';
 import { dismissKind, planDismiss } from './dismissal.ts';
 
@@ -26,7 +27,7 @@ import { dismissKind, planDismiss } from './dismissal.ts';
  * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output
  * of `log export`.
  */
-export const logAppendCommand: Command<PlanApp, 'log append'> = async (app, [name = ''], options) => {
+export const logAppendCommand: Command<App, 'log append'> = async (app, [name = ''], options) => {
   if (app.stdin.isTerminal)
     throw usageError('`log append` reads lines from stdin, but stdin is a terminal. Use a pipe or a file.');
   const log = openLog(await app.connect(), parseLogId(name));
@@ -50,7 +51,7 @@ function describeRange({ from, to }: Span): string {
   return to === from + 1n ? `${from}` : `${from}–${to - 1n}`;
 }
 
-export const logCreateCommand: Command<PlanApp, 'log create'> = async (app, [name = ''], options) => {
+export const logCreateCommand: Command<App, 'log create'> = async (app, [name = ''], options) => {
   const givenUp = options.text('acceptLoss');
   if (givenUp !== undefined && givenUp !== name)
     throw usageError(`--accept-loss names log ${givenUp}, but the command creates log ${name}.`);
@@ -77,7 +78,7 @@ const JSON_LIMIT = 10_000;
  * `log read LOG`: prints one payload per line, or one document with `--json`. Exits with 5 if the log may
  * have more entries than can be read now.
  */
-export const logReadCommand: Command<PlanApp, 'log read'> = async (app, [name = ''], options) => {
+export const logReadCommand: Command<App, 'log read'> = async (app, [name = ''], options) => {
   const log = openLog(await app.connect(), parseLogId(name));
   const from = options.position('from') ?? (await log.chain()).trimPoint;
   const to = options.position('to');
@@ -112,7 +113,7 @@ export const logReadCommand: Command<PlanApp, 'log read'> = async (app, [name = 
  * `log tail LOG`: prints the exclusive end of the log. It changes nothing, so without the sequencer it prints
  * only a lower bound.
  */
-export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
+export const logTailCommand: Command<App> = async (app, [name = '']) => {
   const log = openLog(await app.connect(), parseLogId(name));
   const { tail, kind } = await log.checkTail();
   if (kind === 'lowerBound') await log.assertTailObservable();
@@ -131,7 +132,7 @@ export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
  * `log trim LOG --to P`: permanently deletes all entries below a position. Without `--apply` it only reports
  * what it would delete.
  */
-export const logTrimCommand: Command<PlanApp, 'log trim'> = async (app, [name = ''], options) => {
+export const logTrimCommand: Command<App, 'log trim'> = async (app, [name = ''], options) => {
   const trimPoint = options.position('to');
   if (trimPoint === undefined) throw usageError('--to is required.');
   const connection = await app.connect();
@@ -168,7 +169,7 @@ export const logTrimCommand: Command<PlanApp, 'log trim'> = async (app, [name = 
 /**
  * `log export LOG --loglet ID`: writes the entries of a loglet that the log does not serve, as JSON lines.
  */
-export const logExportCommand: Command<PlanApp, 'log export'> = async (app, [name = ''], options) => {
+export const logExportCommand: Command<App, 'log export'> = async (app, [name = ''], options) => {
   const logId = parseLogId(name);
   const request = { logId, logletId: logletId(options.required('loglet')) };
   const { cluster } = await app.connect();
@@ -193,7 +194,7 @@ export const logExportCommand: Command<PlanApp, 'log export'> = async (app, [nam
 };
 
 /** `log dismiss LOG`: records that the entries of loglets outside the chain have been dealt with. */
-export const logDismissCommand: Command<PlanApp, 'log dismiss'> = async (app, [name = ''], options) => {
+export const logDismissCommand: Command<App, 'log dismiss'> = async (app, [name = ''], options) => {
   const logId = parseLogId(name);
   const connection = await app.connect();
   const id = options.parsed('loglet', 'a loglet', logletId);

@@ -8,18 +8,20 @@ import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { exportCommand, lostBeside } from '../../core/reconstruct/holdings.ts';
 import { findTrimmedOverruns } from '../../core/reconstruct/overrun.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
+import { holdingText } from '../../core/reconstruct/text.ts';
 import { listOf } from '../../core/text.ts';
 import { readBackedUp } from '../../engines/native/backedUp.ts';
 import { backupData } from '../../engines/native/backupData.ts';
-import { type Cluster, requireRegister } from '../../engines/native/cluster.ts';
+import { type Cluster, requireArchive, requireRegister } from '../../engines/native/cluster.ts';
 import { findDifferences } from '../../engines/native/compareBackup.ts';
 import { changeChain } from '../../engines/native/currentRegister.ts';
 import { toHolding } from '../../engines/native/displacedEntries.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../plans/flow.ts';
+import { type Applying, type NativePlanKind } from '../../engines/planTarget.ts';
+import { refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { applier, completePlan, type Procedure, type Step } from '../../plans/steps.ts';
-import { endingText, holdingText, titleOf } from '../../plans/text.ts';
+import { endingText, titleOf } from '../../plans/text.ts';
 import type { DismissPlan } from './results.ts';
 
 interface DismissRequest {
@@ -125,7 +127,7 @@ async function replaceBackup({ cluster, plan }: Applying<DismissPlan>): Promise<
 
 export const applyDismiss = applier(dismissSteps);
 
-export const dismissKind: PlanKind<DismissPlan> = {
+export const dismissKind: NativePlanKind<DismissPlan> = {
   steps: dismissSteps,
   text: (plan) =>
     [

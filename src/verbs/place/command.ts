@@ -1,4 +1,4 @@
-import type { Cli, Clusters, Command } from '../../cli/app.ts';
+import type { Cli, Command } from '../../cli/app.ts';
 import { type Options } from '../../cli/options.ts';
 import { type Chain, lastSegment } from '../../core/chain.ts';
 import { describeDurability } from '../../core/durability.ts';
@@ -37,6 +37,7 @@ import {
 } from '../../core/placement/tolerance.ts';
 import { inflect, listOf } from '../../core/text.ts';
 import type { Connection } from '../../engines/connection.ts';
+import type { Clusters } from '../../engines/drivers.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { askAll } from '../../log/askAll.ts';
 import type { LogletPolicy } from '../../log/client/context.ts';

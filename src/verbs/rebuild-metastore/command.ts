@@ -1,4 +1,5 @@
 import type { Command } from '../../cli/app.ts';
+import { evidenceFrom, parseCheckTime } from '../../cli/evidence.ts';
 import { acceptedLogs, type Options, parseLogId } from '../../cli/options.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
@@ -6,14 +7,15 @@ import { type LogId, type LogletId, logletId, recoveryId } from '../../core/ids.
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { evidenceFrom, openEvidence, parseCheckTime } from '../../plans/evidence.ts';
-import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { openEvidence } from '../../engines/native/openEvidence.ts';
+import { finishPlan } from '../../plans/flow.ts';
+import { type App } from '../app.ts';
 import { planRebuild, rebuildKind } from './native/apply.ts';
 import type { RebuildPlan } from './native/schema.ts';
 import { rebuildRegisters } from './restate/command.ts';
 
 /** `rebuild-metastore`: rebuilds a cluster's registers from all surviving evidence (protocol §5). */
-export const rebuildMetastoreCommand: Command<PlanApp, 'rebuild-metastore'> = async (app, _, options) => {
+export const rebuildMetastoreCommand: Command<App, 'rebuild-metastore'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate')
     return rebuildRegisters(app, connection, options, { command: 'rebuild-metastore' });
@@ -111,11 +113,7 @@ function requireEvidence(observation: Observation): void {
  * If the MetaStore is unreachable, only planning is allowed. Applying would seal the log, fail to write the
  * chain, and leave the log sealed.
  */
-function requireRegisters(
-  app: PlanApp,
-  observation: Observation,
-  options: Options<'rebuild-metastore'>,
-): void {
+function requireRegisters(app: App, observation: Observation, options: Options<'rebuild-metastore'>): void {
   if (observation.registerReadable) return;
   const message = 'The target MetaStore is unreachable.';
   if (options.flag('apply'))

@@ -10,8 +10,8 @@ import { LIMITS } from '../../core/limits.ts';
 import { isHosted } from '../../core/logletKinds.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
-import type { PlanApp } from '../../plans/flow.ts';
-import { planForLogs, requireLogNames } from '../../plans/severalLogs/flow.ts';
+import { planForLogs, requireLogNames } from '../../engines/native/severalLogs/flow.ts';
+import type { App } from '../app.ts';
 import { endLog } from '../seal/index.ts';
 import { planReconfigure, reconfigureKind } from './apply.ts';
 import { observeReconfigure, type RequestedChange } from './observe.ts';
@@ -21,7 +21,7 @@ import { matchesRequest } from './plan.ts';
 /**
  * `reconfigure LOG`: seals the last loglet and continues the log in a new one, on given or chosen servers.
  */
-export const reconfigureCommand: Command<PlanApp, 'reconfigure'> = async (app, names, options) => {
+export const reconfigureCommand: Command<App, 'reconfigure'> = async (app, names, options) => {
   const wish = parseRequest(options);
   requireLogNames(names, options);
   const connection = await app.connectAny();

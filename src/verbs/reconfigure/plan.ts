@@ -15,10 +15,11 @@ import type { ClusterId } from '../../core/ids.ts';
 import { isHosted } from '../../core/logletKinds.ts';
 import { byName } from '../../core/logNames.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
+import { settleText } from '../../core/reconstruct/text.ts';
 import { replicaGroups } from '../../core/stripes.ts';
 import { anyOfText, listOf, names } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { endingText, settleText, titleOf } from '../../plans/text.ts';
+import { endingText, titleOf } from '../../plans/text.ts';
 import type { ReconfigureState } from './observe.ts';
 import { type Placement, placementSchema, placementText, toPlacement } from './placement.ts';
 

@@ -1,5 +1,6 @@
 import type { Command } from '../../cli/app.ts';
-import { type Options, replicationIn } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
+import { replicationIn } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import type { ClusterObservation } from '../../core/findings/native/clusterState.ts';
@@ -8,12 +9,13 @@ import type { RestateConnection } from '../../engines/connection.ts';
 import { observeCluster } from '../../engines/native/clusterState.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { examineCopies, readDirectories } from '../../engines/restate/observe/copies.ts';
-import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { finishPlan } from '../../plans/flow.ts';
+import type { App } from '../app.ts';
 import { planRepair, repairKind } from './native/apply.ts';
 import { planCopies, restateRepairKind } from './restate/apply.ts';
 
 /** `repair`: restores missing and damaged copies from intact ones. */
-export const repairCommand: Command<PlanApp, 'repair'> = async (app, _, options) => {
+export const repairCommand: Command<App, 'repair'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return repairRestate(app, connection, options);
   if (options.has('remove', 'rejoin', 'readmit', 'restart', 'resetPartitions'))
@@ -48,7 +50,7 @@ function assertReachable({ observation, metaStore }: ClusterObservation): void {
 }
 
 async function repairRestate(
-  app: PlanApp,
+  app: App,
   connection: RestateConnection,
   options: Options<'repair'>,
 ): Promise<ExitCode> {

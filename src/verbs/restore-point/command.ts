@@ -1,4 +1,4 @@
-import type { Cli, Clusters, Command, Servers } from '../../cli/app.ts';
+import type { Cli, Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
@@ -6,6 +6,7 @@ import { isFailure, usageError } from '../../core/errors.ts';
 import { secondsSince } from '../../core/quantities.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
+import type { Clusters, Servers } from '../../engines/drivers.ts';
 import type { VerifiedPoint } from '../../engines/native/observePoint.ts';
 import { verifyPoint } from '../../engines/native/observePoint.ts';
 import { resumeLogs } from '../../engines/restate/backup/barrier.ts';

@@ -1,8 +1,9 @@
-import { type Cli, orInterrupted, type Servers } from '../../cli/app.ts';
+import { type Cli, orInterrupted } from '../../cli/app.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
-import { dataDeps, requireBackups } from '../../engines/backups.ts';
+import { requireBackups, requireRepository } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
+import { type Servers } from '../../engines/drivers.ts';
 import { extendLocks } from '../../engines/locks.ts';
 import { createNativePoint } from '../../engines/native/createPoint.ts';
 import { prepareDataBackup } from '../../engines/native/repairData.ts';
@@ -45,7 +46,7 @@ export async function createPoint(
 }
 
 async function createOfNative(app: Cli, connection: Connection, name?: string): Promise<CreatedPoint> {
-  const data = await orInterrupted(app, prepareDataBackup(dataDeps(connection)));
+  const data = await orInterrupted(app, prepareDataBackup(requireRepository(connection)));
   const deps = { ...data, points: openPoints(connection), writtenBy: `vlog-dr ${app.version}` };
   return await orInterrupted(app, createNativePoint(deps, name));
 }

@@ -3,7 +3,7 @@ import { parseLogId } from '../../cli/options.ts';
 import { replaceValue } from '../../cli/typed.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { logId } from '../../core/ids.ts';
-import { dataDeps } from '../../engines/backups.ts';
+import { requireRepository } from '../../engines/backups.ts';
 import { observePoint } from '../../engines/native/observePoint.ts';
 import { observeForRestore } from '../../engines/restate/backup/pointVolumes.ts';
 import { openPoints, requireNative, restatePoint } from '../../engines/restorePoints.ts';
@@ -21,7 +21,12 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
   switch (job.kind) {
     case 'native log': {
       const acceptLoss = new Set(options.texts('acceptLoss').map(logId));
-      const plan = await observeAndPlan(dataDeps(job.connection), parseLogId(job.name), acceptLoss);
+      const cluster = requireRepository(job.connection);
+      const plan = await observeAndPlan(
+        { cluster, archive: cluster.archive },
+        parseLogId(job.name),
+        acceptLoss,
+      );
       return await finishPlan(app, job.connection, { plan, kind: restoreKind }, options);
     }
     case 'native point': {

@@ -1,9 +1,9 @@
-import type { Clusters } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { usageError } from '../../core/errors.ts';
 import { parseTime } from '../../core/moment.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
+import type { Clusters } from '../../engines/drivers.ts';
 import type { CopyRequest } from '../../engines/restate/load/copyMapping.ts';
 import { withoutPassword } from '../../engines/restate/load/copySchema.ts';
 import { prefersVolumes } from '../../engines/restate/load/target.ts';

@@ -4,15 +4,16 @@ import { DrError, refusal } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
+import { encodeLogStep } from '../../core/logSteps.ts';
 import { intervals, listOf } from '../../core/text.ts';
 import { type Cluster, logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { assertNotAlive } from '../../engines/native/liveness.ts';
 import { observe } from '../../engines/native/observe.ts';
+import { type Applying, type NativePlanKind } from '../../engines/planTarget.ts';
 import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
 import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
-import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
-import { encodeLogStep } from '../../plans/logSteps.ts';
+import { refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { applier, checkStep, type Procedure, planner, type Step } from '../../plans/steps.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
@@ -159,7 +160,7 @@ async function record(cluster: Cluster, plan: RetirePlan, logId: LogId): Promise
   });
 }
 
-export const retireKind: PlanKind<RetirePlan> = {
+export const retireKind: NativePlanKind<RetirePlan> = {
   steps: retireSteps,
   text: retireText,
   refuseUnlessApplicable: (plan) =>

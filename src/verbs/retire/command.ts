@@ -1,10 +1,11 @@
 import type { Command } from '../../cli/app.ts';
 import { logId, serverId } from '../../core/ids.ts';
-import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { finishPlan } from '../../plans/flow.ts';
+import { type App } from '../app.ts';
 import { observeRetire, planRetire, retireKind } from './apply.ts';
 
 /** `retire SERVER`: takes a server out of service so that later verdicts stay provable. */
-export const retireCommand: Command<PlanApp, 'retire'> = async (app, [server = ''], options) => {
+export const retireCommand: Command<App, 'retire'> = async (app, [server = ''], options) => {
   const connection = await app.connect();
   const acceptLoss = new Set(options.texts('acceptLoss').map(logId));
   const consent = { acceptLoss, destroyed: options.flag('destroyed') };

@@ -4,14 +4,15 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import type { SavedPlan } from '../../plans/file.ts';
-import { applyPlan, type PlanApp, resumeRun } from '../../plans/flow.ts';
+import { applyPlan, resumeRun } from '../../plans/flow.ts';
 import { runSummarySchema, type StepReport, stepReportSchema } from '../../plans/runs/journal.ts';
 import { listSteps } from '../../plans/runs/store.ts';
-import { withTarget } from '../../plans/target.ts';
+import { withTarget } from '../../plans/text.ts';
+import { type App } from '../app.ts';
 import { type AnyPlan, decodePlanFile, findRun, loadKind } from '../savedPlans.ts';
 
 /** `runs list`: lists the runs that were applied to this cluster from this machine, oldest first. */
-export const runsListCommand: Command<PlanApp> = async (app) => {
+export const runsListCommand: Command<App> = async (app) => {
   const config = await app.anyConfig();
   const runs = await app.runs(config).list();
   app.out.result({ runs }, () => {
@@ -31,7 +32,7 @@ export const runsListCommand: Command<PlanApp> = async (app) => {
 };
 
 /** `runs resume ID`: resumes a run that was killed or stopped. Completed steps are not repeated. */
-export const runsResumeCommand: Command<PlanApp> = async (app, [runId = '']) => {
+export const runsResumeCommand: Command<App> = async (app, [runId = '']) => {
   const connection = await app.connectAny();
   const { planJson } = await app.runs(connection.config).show(runId);
   const saved = decodePlanFile(`The plan of run ${runId}`, planJson);
@@ -39,7 +40,7 @@ export const runsResumeCommand: Command<PlanApp> = async (app, [runId = '']) => 
 };
 
 /** `runs show ID`: shows who applied the plan, the outcome of each step, and the plan as it was reviewed. */
-export const runsShowCommand: Command<PlanApp> = async (app, [runId = '']) => {
+export const runsShowCommand: Command<App> = async (app, [runId = '']) => {
   const { head, records, summary, planJson } = await app.runs(await app.anyConfig()).show(runId);
   const steps = listSteps(records);
   const reviewed = await describeRunPlan(app, runId, planJson);
@@ -60,7 +61,7 @@ export const runsShowCommand: Command<PlanApp> = async (app, [runId = '']) => {
  * Returns the error text if the plan cannot be decoded, because a journal is still useful if another version
  * of this tool wrote its plan.
  */
-export async function describeRunPlan({ out }: PlanApp, runId: string, planJson: string): Promise<string> {
+export async function describeRunPlan({ out }: App, runId: string, planJson: string): Promise<string> {
   try {
     return await describeSavedPlan(decodePlanFile(`The plan of run ${runId}`, planJson), out);
   } catch (error) {
@@ -86,7 +87,7 @@ const CONSENTED = {
 } as const;
 
 /** `apply FILE`: applies a plan that was saved with `--plan-out`, on this or another machine. */
-export const applyCommand: Command<PlanApp> = async (app, [file = '']) => {
+export const applyCommand: Command<App> = async (app, [file = '']) => {
   const saved = decodePlanFile(file, await app.readText(file));
   const earlier = await findRun(app, saved.plan.planId);
   const begun = earlier?.isDone === false ? { begun: earlier.runId } : {};

@@ -1,19 +1,21 @@
 import type { Command } from '../../cli/app.ts';
-import { acceptedLogs, type Options, theOnly } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
+import { acceptedLogs, theOnly } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logletId } from '../../core/ids.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import { observeSeal } from '../../engines/native/observeSeal.ts';
+import { planForLogs, requireLogNames } from '../../engines/native/severalLogs/flow.ts';
 import { observeEnd } from '../../engines/restate/observe/logEnd.ts';
-import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { planForLogs, requireLogNames } from '../../plans/severalLogs/flow.ts';
+import { finishPlan } from '../../plans/flow.ts';
+import type { App } from '../app.ts';
 import { planSeal, sealKind } from './native/apply.ts';
 import { endLogKind, planEndLog } from './restate/apply.ts';
 import type { EndLogPlanInput } from './restate/plan.ts';
 
 /** `seal LOG`: seals the last loglet, or another one, with the surviving servers. */
-export const sealCommand: Command<PlanApp, 'seal'> = async (app, names, options) => {
+export const sealCommand: Command<App, 'seal'> = async (app, names, options) => {
   requireLogNames(names, options);
   const connection = await app.connectAny();
   if (connection.engine === 'restate') {
@@ -43,7 +45,7 @@ export const sealCommand: Command<PlanApp, 'seal'> = async (app, names, options)
 
 /** `seal LOG` and `reconfigure LOG` of a Restate cluster. */
 export async function endLog(
-  app: PlanApp,
+  app: App,
   connection: RestateConnection,
   logs: readonly string[],
   { command, request }: Pick<EndLogPlanInput, 'command' | 'request'>,

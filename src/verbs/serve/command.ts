@@ -1,11 +1,13 @@
 import type { z } from 'zod';
-import type { Cli, Command, RunningServer, Servers, ServingLaunch } from '../../cli/app.ts';
+import type { Cli, Command } from '../../cli/app.ts';
 import type { ValueName } from '../../cli/declarations.ts';
 import { type Options } from '../../cli/options.ts';
 import { clusterIdSchema, locationSchema, serverIdSchema } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
+import type { RunningServer, ServingLaunch } from '../../engines/drivers.ts';
+import { type Servers } from '../../engines/drivers.ts';
 
 export const serveLogServerCommand: Command<Cli & Servers, 'serve logserver'> = async (app, _, options) => {
   // A store that was formatted with an invalid value could never be opened.

@@ -9,6 +9,7 @@ import { lossSchema } from '../../core/restate/standby.ts';
 import { findPromotionObstacles } from '../../core/restate/standbyHealth.ts';
 import { listOf } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
+import { type RestatePlanKind } from '../../engines/planTarget.ts';
 import { backUpRestored } from '../../engines/restate/backup/registerSets.ts';
 import { takeSnapshots } from '../../engines/restate/load/snapshots.ts';
 import { findTail } from '../../engines/restate/observe/tails.ts';
@@ -25,7 +26,7 @@ import {
 } from '../../engines/restate/standby/promotion.ts';
 import { enterPhase, requireState } from '../../engines/restate/standby/state.ts';
 import { stopElections, stopProduction } from '../../engines/restate/standby/stopProduction.ts';
-import { nextByDecision, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { adoptFingerprint } from '../../plans/runs/directory.ts';
 import type { Journal } from '../../plans/runs/journal.ts';
@@ -205,7 +206,7 @@ async function assertPlanHolds(input: Promoting, isProductionStopped: boolean): 
     throw new DrError('E_PLAN_OUT_OF_DATE', { message: problems.join(' '), hint: 'Plan again.' });
 }
 
-export const promoteKind: PlanKind<PromotePlan> = {
+export const promoteKind: RestatePlanKind<PromotePlan> = {
   steps: promoteSteps,
   text: planText,
   recap: ({ loss }) => [summarizeLoss(loss)],

@@ -1,5 +1,4 @@
 import type { Command } from '../../cli/app.ts';
-import { openMetrics } from '../../cli/metrics.ts';
 import { openWebhook } from '../../cli/webhook.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { openStandby } from '../../engines/restate/standby/context.ts';
@@ -7,6 +6,7 @@ import type { StandbyEvent } from '../../engines/restate/standby/follower.ts';
 import { StandbyFollower } from '../../engines/restate/standby/follower.ts';
 import { isReady, listStandbyMetrics } from '../../engines/restate/standby/metrics.ts';
 import type { App } from '../app.ts';
+import { openMetrics } from '../metrics.ts';
 import { formatEvent } from './text.ts';
 
 const TRIM_EVERY_MS = 3_600_000;

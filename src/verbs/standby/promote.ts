@@ -4,12 +4,13 @@ import { openStandby, type Standby } from '../../engines/restate/standby/context
 import { observeStandby, previewPromotion } from '../../engines/restate/standby/observe.ts';
 import { checkProduction, findSignsOfLife } from '../../engines/restate/standby/production.ts';
 import { requireState } from '../../engines/restate/standby/state.ts';
-import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { finishPlan } from '../../plans/flow.ts';
 import { completePlan } from '../../plans/steps.ts';
+import { type App } from '../app.ts';
 import { promoteKind as kind } from './apply.ts';
 import { draftFailover, draftSwitchover, type Evidence } from './plan.ts';
 
-export const promoteCommand: Command<PlanApp, 'standby promote'> = async (app, _, options) => {
+export const promoteCommand: Command<App, 'standby promote'> = async (app, _, options) => {
   const accepted = options.texts('acceptLoss');
   if (accepted.some((value) => value !== 'cluster'))
     throw usageError('The loss is accepted as a whole: use `--accept-loss cluster`.');
@@ -27,7 +28,7 @@ export const promoteCommand: Command<PlanApp, 'standby promote'> = async (app, _
   return await finishPlan(app, connection, { plan: completePlan(draft, kind.steps), kind }, options);
 };
 
-export const switchoverCommand: Command<PlanApp, 'standby switchover'> = async (app, _, options) => {
+export const switchoverCommand: Command<App, 'standby switchover'> = async (app, _, options) => {
   const file = app.absolute(options.required('production'));
   const connection = await app.connectAny();
   const evidence = await collectEvidence(openStandby(connection));

@@ -1,6 +1,7 @@
-import type { Cli, Clusters, Command } from '../../cli/app.ts';
+import type { Cli, Command } from '../../cli/app.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { judgeStandby } from '../../core/restate/standbyHealth.ts';
+import type { Clusters } from '../../engines/drivers.ts';
 import { openStandby } from '../../engines/restate/standby/context.ts';
 import { observeStandby, previewPromotion } from '../../engines/restate/standby/observe.ts';
 import { requireState } from '../../engines/restate/standby/state.ts';

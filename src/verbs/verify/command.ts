@@ -1,4 +1,4 @@
-import type { Cli, Clusters, Command, Files } from '../../cli/app.ts';
+import type { Cli, Command, Files } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { acceptedLogs } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
@@ -8,6 +8,7 @@ import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import type { Verification } from '../../core/verification.ts';
 import { openLog } from '../../engines/connection.ts';
+import type { Clusters } from '../../engines/drivers.ts';
 import { verify } from '../../engines/native/verify.ts';
 import type { AckedVerdict, LostEntry } from '../../engines/native/verifyAcked.ts';
 import { parseAcked, verifyAcked } from '../../engines/native/verifyAcked.ts';

@@ -4,13 +4,14 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { z } from 'zod';
-import { type Chain, chainDigest, identityOf } from '../../../src/core/chain.ts';
+import type { Chain } from '../../../src/core/chain.ts';
+import { chainDigest, identityOf } from '../../../src/core/chain.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
 import { logId, recoveryId } from '../../../src/core/ids.ts';
 import * as results from '../../../src/engines/backupReports.ts';
 import { backupsVerifyResultSchema } from '../../../src/engines/backupReports.ts';
-import type { BackupDeps } from '../../../src/engines/backups.ts';
 import { backupNow } from '../../../src/engines/native/backupChains.ts';
+import type { BackedUpCluster } from '../../../src/engines/native/cluster.ts';
 import { diffBackups, listBackups, showBackup } from '../../../src/engines/native/listBackups.ts';
 import { applyPrune, describePrune, planPruneBackups } from '../../../src/engines/native/prune.ts';
 import { verifyBackups } from '../../../src/engines/native/verifyBackups.ts';
@@ -29,7 +30,7 @@ const OTHER = logId('2');
 
 describe('backups of a cluster', () => {
   let dir: string;
-  let deps: BackupDeps;
+  let deps: BackedUpCluster;
   let repository: Repository;
   const chains = chainVersions(aChain(), 5);
   const other = aChain({ logId: OTHER });
@@ -51,7 +52,7 @@ describe('backups of a cluster', () => {
   });
   afterEach(() => rm(dir, { recursive: true }));
 
-  const withMetaStore = async (name: string): Promise<BackupDeps> => ({
+  const withMetaStore = async (name: string): Promise<BackedUpCluster> => ({
     ...deps,
     metaStore: await openFileMetaStore({ dir: join(dir, name) }),
   });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { toDrError } from '../../../src/cli/terminal/failure.ts';
 import { NotOffered, PortError, type PortFailure } from '../../../src/core/errors.ts';
-import { from, type Part } from '../../../src/engines/origin.ts';
+import { from, type Part } from '../../../src/system/origin.ts';
 
 const CASES: [part: Part, failure: PortFailure, code: string][] = [
   ['logServer', 'unavailable', 'E_UNREACHABLE'],

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { EtcdAdmin } from '../../../src/engines/metastore/etcd/etcdAdmin.ts';
 import type { Gateway } from '../../../src/engines/metastore/etcd/options.ts';
-import { mayServeElsewhere } from '../../../src/plans/newMetaStore/plan.ts';
+import { mayServeElsewhere } from '../../../src/engines/metastore/newCluster/plan.ts';
 
 const MEMBERS = [1, 2, 3].map((place) => ({
   name: `m${place}`,

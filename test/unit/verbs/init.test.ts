@@ -1,10 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import type { Cli, Endpoints, Files } from '../../../src/cli/app.ts';
+import type { Cli, Files } from '../../../src/cli/app.ts';
 import { Options, toFlag } from '../../../src/cli/options.ts';
 import { GLOBAL_OPTIONS } from '../../../src/cli/program.ts';
 import { draftConfig } from '../../../src/config/draft.ts';
 import { DrError } from '../../../src/core/errors.ts';
+import type { Endpoints } from '../../../src/engines/drivers.ts';
 import { BackupsWithConfig } from '../../../src/engines/restate/backup/savedConfig.ts';
 import { saveConfig } from '../../../src/repository/identity.ts';
 import type { Repository } from '../../../src/repository/repository.ts';

@@ -4,9 +4,13 @@ import type { LogId } from '../../../src/core/ids.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { proveRegisters } from '../../../src/engines/native/rebuild.ts';
+import { applySeveral, logsThatNeed, planEach } from '../../../src/engines/native/severalLogs/flow.ts';
+import {
+  planSeveral,
+  severalDoneText,
+  severalLogsText,
+} from '../../../src/engines/native/severalLogs/plan.ts';
 import { memoryJournal } from '../../../src/plans/runs/journal.ts';
-import { applySeveral, logsThatNeed, planEach } from '../../../src/plans/severalLogs/flow.ts';
-import { planSeveral, severalDoneText, severalLogsText } from '../../../src/plans/severalLogs/plan.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { planReconfigure, reconfigureKind } from '../../../src/verbs/reconfigure/apply.ts';

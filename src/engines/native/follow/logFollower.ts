@@ -5,9 +5,9 @@ import type { SnapshotDocument } from '../../../repository/native/snapshots/form
 import { describeRef } from '../../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
 import type { Ensured } from '../../../repository/native/snapshots/write.ts';
+import { originOf } from '../../../system/origin.ts';
 import type { Alarms } from '../../follow/alarms.ts';
 import { type FollowDeps, type LogStatus, mayHeal } from '../../follow/status.ts';
-import { originOf } from '../../origin.ts';
 import { cachedChain, THIS_MACHINE } from '../observe.ts';
 import { PastVersions, saveBeside, versionsInHistory } from './versions.ts';
 

@@ -12,7 +12,8 @@ import type { MetaStore } from '../../../log/metaStore.ts';
 import type { SnapshotDocument } from '../../../repository/native/snapshots/format.ts';
 import { describeRef, type SnapshotItem } from '../../../repository/native/snapshots/read.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { type BackupDeps, findSnapshot, formatId } from '../../backups.ts';
+import { findSnapshot, formatId } from '../../backups.ts';
+import { type BackedUpCluster } from '../cluster.ts';
 import { REPORTED } from '../verifyBackups.ts';
 
 export const testRestoreResultSchema = z.object({
@@ -59,7 +60,7 @@ type RestoredLog = TestRestoreResult['logs'][number];
 type Problem = RestoredLog['problems'][number];
 
 interface TestRestore {
-  readonly deps: Required<BackupDeps>;
+  readonly deps: BackedUpCluster;
   /** An empty MetaStore that is discarded afterwards. */
   readonly into: MetaStore;
   readonly clock: Clock;
@@ -219,7 +220,7 @@ function compareSegment(chain: Chain, segment: Segment, copies: readonly LogletS
 
 /** Compares a snapshot with the current register. */
 async function compareWithRegister(
-  { metaStore }: Pick<BackupDeps, 'metaStore'>,
+  { metaStore }: Pick<BackedUpCluster, 'metaStore'>,
   { logId, version, chain }: SnapshotDocument,
 ): Promise<Pick<RestoredLog, 'behind' | 'problems'> & { readonly standing: RestoredLog['register'] }> {
   const register = await attempt(() => metaStore.get(logId));

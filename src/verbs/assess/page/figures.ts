@@ -1,8 +1,8 @@
+import type { Part, Picture } from '../../../cli/picture/picture.ts';
+import { fractionOf, MARKS, marksIn } from '../../../cli/picture/picture.ts';
 import { grouped } from '../../../core/compare.ts';
 import type { AssessedServer, Assessment } from '../../../core/findings/assessment.ts';
 import { durationText, interval } from '../../../core/text.ts';
-import type { Part, Picture } from '../../../plans/picture/picture.ts';
-import { fractionOf, MARKS, marksIn } from '../../../plans/picture/picture.ts';
 import type { Markup, Tone } from './markup.ts';
 import { html, inline } from './markup.ts';
 

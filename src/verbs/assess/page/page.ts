@@ -1,7 +1,7 @@
 import type { AssessedLog, Assessment } from '../../../core/findings/assessment.ts';
 import { describeService } from '../../../core/findings/service.ts';
+import { versionsText } from '../../../core/restate/text.ts';
 import { durationText, inflect, intervals, momentText, names } from '../../../core/text.ts';
-import { versionsText } from '../../../plans/text.ts';
 import { logPicture, takingText } from '../logText.ts';
 import { chainFigure, overviewFigure } from './figures.ts';
 import { html, inline, Markup, type Tone } from './markup.ts';

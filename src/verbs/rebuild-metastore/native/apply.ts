@@ -5,6 +5,7 @@ import { DrError, messageOf, NOTHING_CHANGED } from '../../../core/errors.ts';
 import { describeGeneration, greatestGeneration } from '../../../core/generation.ts';
 import { type LogId, recoveryId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
+import { encodeLogStep } from '../../../core/logSteps.ts';
 import type { LogPlan, LogResult, RestoredLog, WrittenFile } from '../../../core/reconstruct/rebuild.ts';
 import { readConsent, writtenFileSchema } from '../../../core/reconstruct/rebuild.ts';
 import { plural } from '../../../core/text.ts';
@@ -30,8 +31,8 @@ import {
   setAsideLoglets,
   writeOtherSide,
 } from '../../../engines/native/restoreRegister.ts';
-import type { Applied, Applying, PlanKind } from '../../../plans/flow.ts';
-import { encodeLogStep } from '../../../plans/logSteps.ts';
+import type { Applying, NativePlanKind } from '../../../engines/planTarget.ts';
+import type { Applied } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { recapRebuild } from '../../../plans/recap.ts';
 import type { Step, Steps } from '../../../plans/steps.ts';
@@ -54,7 +55,7 @@ import { nextAfterRebuild, nextForRebuild, rebuildText, restoredText } from './t
 
 export type ApplyInput = RebuildInput & Applying<RebuildPlan>;
 
-export const rebuildKind: PlanKind<RebuildPlan> = {
+export const rebuildKind: NativePlanKind<RebuildPlan> = {
   recap: ({ logs }) => recapRebuild(logs),
   steps: rebuildSteps,
   text: (plan, { isVerbose }) => rebuildText(plan, isVerbose),

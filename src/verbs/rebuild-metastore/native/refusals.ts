@@ -4,7 +4,7 @@ import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, type Effect, refusal } from '../../../core/errors.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
 import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
-import { settleText } from '../../../plans/text.ts';
+import { settleText } from '../../../core/reconstruct/text.ts';
 import type { RebuildPlan } from './schema.ts';
 
 /**

@@ -1,4 +1,7 @@
 import type { Typed } from '../../../cli/app.ts';
+import type { Picture } from '../../../cli/picture/picture.ts';
+import { chainPicture } from '../../../cli/picture/picture.ts';
+import { pictureText } from '../../../cli/picture/text.ts';
 import { sameCommand } from '../../../cli/typed.ts';
 import { within, without } from '../../../core/archive.ts';
 import { consentArgs } from '../../../core/commandLine.ts';
@@ -9,8 +12,9 @@ import type { Interval, LogId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { appendCommand } from '../../../core/reconstruct/holdings.ts';
 import type { LogPlan, LogResult, WrittenFile } from '../../../core/reconstruct/rebuild.ts';
+import { holdingText, nodesetText } from '../../../core/reconstruct/text.ts';
+import type { Advice } from '../../../core/text.ts';
 import {
-  type Advice,
   anyOfText,
   inflect,
   interval,
@@ -20,16 +24,7 @@ import {
   plural,
   truncateLines,
 } from '../../../core/text.ts';
-import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
-import { pictureText } from '../../../plans/picture/text.ts';
-import {
-  actionsText,
-  byLogs,
-  elideSegments,
-  holdingText,
-  MOST_IN_FULL,
-  nodesetText,
-} from '../../../plans/text.ts';
+import { actionsText, byLogs, elideSegments, MOST_IN_FULL } from '../../../plans/text.ts';
 import type { RebuildPlan } from './schema.ts';
 
 type Segment = LogPlan['segments'][number];

@@ -1,20 +1,23 @@
 import type { Cli, Files } from '../../../cli/app.ts';
-import { type Options, replicationIn } from '../../../cli/options.ts';
+import { evidenceFrom } from '../../../cli/evidence.ts';
+import type { Options } from '../../../cli/options.ts';
+import { replicationIn } from '../../../cli/options.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
-import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
+import type { ExitCode } from '../../../core/errorCatalogue.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../../core/errors.ts';
 import { needsAttention } from '../../../core/restate/applicationText.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
 import type { RestateConnection } from '../../../engines/connection.ts';
 import type { EtcdRemains } from '../../../engines/metastore/survivors.ts';
+import type { RestatePlanKind } from '../../../engines/planTarget.ts';
 import { observeForRebuild } from '../../../engines/restate/observe/backedUp.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
-import { evidenceFrom } from '../../../plans/evidence.ts';
-import type { PlanApp, PlanKind } from '../../../plans/flow.ts';
 import { finishPlan, nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { recapLoss } from '../../../plans/recap.ts';
 import { runProcedure } from '../../../plans/steps.ts';
+import type { App } from '../../app.ts';
 import { planRegisters, registersSteps } from './apply.ts';
 import type { RegistersConsent } from './consent.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
@@ -31,7 +34,7 @@ interface RebuildRequest {
  * evidence.
  */
 export async function rebuildRegisters(
-  app: PlanApp,
+  app: App,
   connection: RestateConnection,
   options: Options<'rebuild-metastore'>,
   { command, remains, newEtcd }: RebuildRequest,
@@ -75,7 +78,7 @@ function refuseOthers(options: Options<'rebuild-metastore'>): void {
   );
 }
 
-export const registersKind: PlanKind<RegistersPlan> = {
+export const registersKind: RestatePlanKind<RegistersPlan> = {
   recap: (plan) => [
     `Verdict: ${verdictText(plan)}.`,
     // On Restate, the records in `possiblyLost` are kept.

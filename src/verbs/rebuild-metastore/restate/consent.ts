@@ -1,5 +1,6 @@
 import type { Risk } from '../../../core/consent.ts';
-import { logId, type ServerId } from '../../../core/ids.ts';
+import type { ServerId } from '../../../core/ids.ts';
+import { logId } from '../../../core/ids.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
 import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuildPlan.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
@@ -8,8 +9,8 @@ import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, formatReplication, NODES, toServerId } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
+import { mayServeElsewhere } from '../../../engines/metastore/newCluster/plan.ts';
 import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
-import { mayServeElsewhere } from '../../../plans/newMetaStore/plan.ts';
 import { distinctSets } from '../native/consent.ts';
 import type { NewEtcd } from './schema.ts';
 

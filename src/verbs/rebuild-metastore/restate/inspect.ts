@@ -1,14 +1,15 @@
 import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
 import { listOf } from '../../../core/text.ts';
+import { startNodeStep, stopNodeStep } from '../../../engines/restate/nodes/steps.ts';
 import { awaitState } from '../../../engines/restate/observe/replicaProgress.ts';
 import { awaitJoined } from '../../../engines/restate/registers/fill.ts';
 import { holdLogs } from '../../../engines/restate/registers/patch.ts';
-import { startNodeStep, stopNodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { type Step, StepResult } from '../../../plans/steps.ts';
+import type { Step } from '../../../plans/steps.ts';
+import { StepResult } from '../../../plans/steps.ts';
 import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
 import { replanAndSave, withSaved } from './replan.ts';
-import { type RegistersPlan } from './schema.ts';
+import type { RegistersPlan } from './schema.ts';
 import { fillSteps, prepareStoreSteps } from './write.ts';
 
 /**

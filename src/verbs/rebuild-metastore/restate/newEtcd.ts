@@ -2,19 +2,21 @@ import { z } from 'zod';
 import { refusal } from '../../../core/errors.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
-import { assertAllReachable, fillStore } from '../../../engines/restate/registers/fill.ts';
-import type { RegisterStore } from '../../../log/registerStore.ts';
+import type { EtcdContext } from '../../../engines/metastore/newCluster/steps.ts';
 import {
   copyStep,
-  type EtcdContext,
   membersThatServe,
   newEtcdSteps,
   VERIFY_MEMBERS,
-} from '../../../plans/newMetaStore/steps.ts';
+} from '../../../engines/metastore/newCluster/steps.ts';
+import { assertAllReachable, fillStore } from '../../../engines/restate/registers/fill.ts';
+import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { runSteps, type Step, type StepResult, type Steps } from '../../../plans/steps.ts';
+import type { Step, StepResult, Steps } from '../../../plans/steps.ts';
+import { runSteps } from '../../../plans/steps.ts';
 import { silentReporter } from '../../../system/ports.ts';
-import { type RegistersApplyInput, type SavedInput, type SavedRebuild, withSaved } from './replan.ts';
+import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
+import { withSaved } from './replan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 import { describeFill } from './write.ts';
 

@@ -11,8 +11,12 @@ import {
   restateLogSchema,
 } from '../../../core/restate/rebuildPlan.ts';
 import { UNKNOWN_CODES } from '../../../core/restate/rebuildSet.ts';
-import { placementShape, plannedMemberSchema, survivorShape } from '../../../plans/newMetaStore/schema.ts';
-import { replicationSchema, restateHead } from '../../../plans/plan.ts';
+import {
+  placementShape,
+  plannedMemberSchema,
+  survivorShape,
+} from '../../../engines/metastore/newCluster/schema.ts';
+import { replicationSchema, restateHead } from '../../../engines/restate/format/planHead.ts';
 
 /** A survivor of an etcd. Only the versions of its registers are listed. */
 const setSurvivorSchema = z.strictObject({

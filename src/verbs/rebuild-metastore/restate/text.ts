@@ -1,12 +1,13 @@
+import { chainPicture, type Picture } from '../../../cli/picture/picture.ts';
+import { pictureText } from '../../../cli/picture/text.ts';
 import { describeApplication, describeLoss } from '../../../core/restate/applicationText.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuildPlan.ts';
+import { notJoined, versionsText } from '../../../core/restate/text.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { anyOfText, intervals, listOf, names } from '../../../core/text.ts';
 import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
-import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
-import { pictureText } from '../../../plans/picture/text.ts';
-import { byLogs, endingText, MOST_IN_FULL, notJoined, titleOf, versionsText } from '../../../plans/text.ts';
+import { byLogs, endingText, MOST_IN_FULL, titleOf } from '../../../plans/text.ts';
 import type { RegistersPlan } from './schema.ts';
 import type { RegistersOutcome } from './settle.ts';
 

@@ -4,6 +4,7 @@ import { grouped, sumBy } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf } from '../../../core/errors.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
+import { encodeLogStep } from '../../../core/logSteps.ts';
 import type { CopyRepair, LogRepair, RepairCounts, SegmentRepair } from '../../../core/repair.ts';
 import { listDeliveries, repairStepSchema } from '../../../core/repair.ts';
 import { inflect, listOf, names, plural, truncateLines } from '../../../core/text.ts';
@@ -17,8 +18,8 @@ import {
   recordCopies,
   repairCopy,
 } from '../../../engines/native/repairCopies.ts';
-import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
-import { encodeLogStep } from '../../../plans/logSteps.ts';
+import { type Applying, type NativePlanKind } from '../../../engines/planTarget.ts';
+import { refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import {
   applier,
@@ -206,7 +207,7 @@ function leftText(left: RepairPlan['left']): string[] {
   });
 }
 
-export const repairKind: PlanKind<RepairPlan> = {
+export const repairKind: NativePlanKind<RepairPlan> = {
   steps: repairSteps,
   text: repairText,
   exitCode: chooseExit,

@@ -1,8 +1,9 @@
 import { describeDurability } from '../../../core/durability.ts';
+import { settleText } from '../../../core/reconstruct/text.ts';
 import type { Gap, SealStep } from '../../../core/seal.ts';
 import { placeText } from '../../../core/seal.ts';
 import { inflect, listOf, names } from '../../../core/text.ts';
-import { endingText, settleText, titleOf } from '../../../plans/text.ts';
+import { endingText, titleOf } from '../../../plans/text.ts';
 import type { SealPlan } from './plan.ts';
 
 /** Formats a seal plan for the operator to review. */

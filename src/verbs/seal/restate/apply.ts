@@ -4,9 +4,9 @@ import type { LogTail } from '../../../core/restate/rebuildPlan.ts';
 import { logTailSchema } from '../../../core/restate/rebuildPlan.ts';
 import { formatReplication, toNodeId } from '../../../core/restate/values.ts';
 import { anyOfText, listOf, names } from '../../../core/text.ts';
+import type { RestateApplying, RestatePlanKind } from '../../../engines/planTarget.ts';
 import { describeUnconfirmed, findTail } from '../../../engines/restate/observe/tails.ts';
 import { assertTakesChains, extendBehind } from '../../../engines/restate/registers/extend.ts';
-import type { PlanKind, RestateApplying } from '../../../plans/flow.ts';
 import { refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import type { Procedure } from '../../../plans/steps.ts';
@@ -80,7 +80,7 @@ async function prove({ cluster }: RestateApplying<EndLogPlan>): Promise<void> {
     });
 }
 
-export const endLogKind: PlanKind<EndLogPlan> = {
+export const endLogKind: RestatePlanKind<EndLogPlan> = {
   steps: endLogSteps,
   text: endLogText,
   refuseUnlessApplicable: (plan) => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Endpoints } from '../../../../src/cli/app.ts';
 import { examineRestate } from '../../../../src/engines/doctor/restate.ts';
+import type { Endpoints } from '../../../../src/engines/drivers.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
 import { withoutLauncher } from '../../../../src/engines/restate/nodes/local.ts';
 import { discoverRoutes, parseAddress } from '../../../../src/verbs/init/restate.ts';

@@ -4,8 +4,8 @@ import { PortError } from '../../../../src/core/errors.ts';
 import { findSlowRestore } from '../../../../src/core/findings/restate/checks/backups.ts';
 import type { RestoreMeasurement } from '../../../../src/core/restate/restoreTime.ts';
 import { assessRestoreTime } from '../../../../src/engines/assess/restate/repository.ts';
+import type { RestatePlanKind } from '../../../../src/engines/planTarget.ts';
 import { describeArchive } from '../../../../src/engines/restate/archive/summary.ts';
-import type { PlanKind } from '../../../../src/plans/flow.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { addMeasurement, readMeasurements } from '../../../../src/repository/restate/bases/measurements.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
@@ -89,7 +89,7 @@ async function restore({ copy = false, exit = 0, isReadOnly = false, plans = 1, 
         );
       return { exit };
     },
-  } as PlanKind<RestoreClusterPlan>;
+  } as RestatePlanKind<RestoreClusterPlan>;
   const timer = new RestoreTimer(connection);
   await world.pass(1_000);
   const timed = Array.from({ length: plans }, () => timer.endPlanning(kind)).at(-1);

@@ -5,12 +5,12 @@ import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts'
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 import { observeForRebuild } from '../../../../src/engines/restate/observe/backedUp.ts';
-import type { DepsFor } from '../../../../src/plans/flow.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { emptyNodesKind, planEmptyNodes } from '../../../../src/verbs/empty-nodes/apply.ts';
 import { observeForEmptying } from '../../../../src/verbs/empty-nodes/observe.ts';
-import { type EmptyNodesPlan, emptyNodesPlanSchema } from '../../../../src/verbs/empty-nodes/plan.ts';
+import type { EmptyNodesPlan } from '../../../../src/verbs/empty-nodes/plan.ts';
+import { emptyNodesPlanSchema } from '../../../../src/verbs/empty-nodes/plan.ts';
 import { draftRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
 import { everywhere, evidence, FINGERPRINT, found, segment } from '../../../support/restate/evidence.ts';
 import {
@@ -205,7 +205,7 @@ describe('empty-nodes', () => {
       clock: new VirtualClock(),
       journal: { runId: 'RUN', step: (_: string, run: () => unknown) => run(), report: () => [] },
     };
-    const applying = emptyNodesKind.apply(planned, context as unknown as DepsFor<EmptyNodesPlan>);
+    const applying = emptyNodesKind.apply(planned, context as never);
     return { calls, outcome: await applying.catch((error: unknown) => error) };
   }
 

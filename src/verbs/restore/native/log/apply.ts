@@ -6,8 +6,8 @@ import { barred, runChecks } from '../../../../core/findings/native/findings.ts'
 import type { LogId } from '../../../../core/ids.ts';
 import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
 import { intervals, listOf } from '../../../../core/text.ts';
-import type { DataBackupDeps } from '../../../../engines/native/backupData.ts';
-import { requireRegister } from '../../../../engines/native/cluster.ts';
+import type { DataBackup } from '../../../../engines/native/backupData.ts';
+import { requireArchive, requireRegister } from '../../../../engines/native/cluster.ts';
 import { observeCluster } from '../../../../engines/native/clusterState.ts';
 import {
   assertRestoreFits,
@@ -18,15 +18,18 @@ import {
   writeManifest,
 } from '../../../../engines/native/restore/installArchives.ts';
 import { findFinalLoglets, findSegmentsInNeed } from '../../../../engines/native/restore/observeLog.ts';
-import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../../../plans/flow.ts';
+import type { Applying, NativePlanKind } from '../../../../engines/planTarget.ts';
+import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { shortRanges } from '../../../../plans/recap.ts';
-import { applier, type Procedure, planner, stepResult } from '../../../../plans/steps.ts';
+import type { Procedure } from '../../../../plans/steps.ts';
+import { applier, planner, stepResult } from '../../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../../plans/text.ts';
 import { repositoryIdentity } from '../../../../repository/identity.ts';
 import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
 import { observeReconfigure } from '../../../reconfigure/index.ts';
-import { draftRestore, manifestStepSchema, type RestorePlan, restoredStepSchema } from './plan.ts';
+import type { RestorePlan } from './plan.ts';
+import { draftRestore, manifestStepSchema, restoredStepSchema } from './plan.ts';
 
 interface RestoreInput extends Applying<RestorePlan> {
   readonly archive: LogArchive;
@@ -91,7 +94,7 @@ function restoreSteps(
 
 export const applyRestore = applier(restoreSteps);
 
-export const restoreKind: PlanKind<RestorePlan> = {
+export const restoreKind: NativePlanKind<RestorePlan> = {
   recap: ({ verdict, segments }) => {
     const left = segments.flatMap((segment) => segment.left);
     const last = segments.find(({ place }) => place === 'last');
@@ -160,7 +163,7 @@ const planRestore = planner(draftRestore, restoreSteps);
 
 /** Observes the log, its servers and the repository, and plans the restore. Changes nothing. */
 export async function observeAndPlan(
-  { cluster, archive }: DataBackupDeps,
+  { cluster, archive }: DataBackup,
   logId: LogId,
   acceptLoss: ReadonlySet<LogId>,
 ): Promise<RestorePlan> {

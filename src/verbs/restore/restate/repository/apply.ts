@@ -3,17 +3,20 @@ import { sameCommand } from '../../../../cli/typed.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { attempt, causeOf, DrError, isPortError, reasonOf } from '../../../../core/errors.ts';
-import { type ApplicationResult, applicationResultSchema } from '../../../../core/restate/application.ts';
+import type { ApplicationResult } from '../../../../core/restate/application.ts';
+import { applicationResultSchema } from '../../../../core/restate/application.ts';
 import { needsAttention } from '../../../../core/restate/applicationText.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
 import { requireBackups } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
+import type { RestatePlanKind } from '../../../../engines/planTarget.ts';
 import { backUpRestored } from '../../../../engines/restate/backup/registerSets.ts';
 import { readClusterTime } from '../../../../engines/restate/client/clusterClock.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
 import { assertOwnDestination } from '../../../../engines/restate/load/destination.ts';
-import { Loader, type Members, membersStepSchema } from '../../../../engines/restate/load/loader.ts';
+import type { Members } from '../../../../engines/restate/load/loader.ts';
+import { Loader, membersStepSchema } from '../../../../engines/restate/load/loader.ts';
 import { awaitPartitions } from '../../../../engines/restate/load/replay.ts';
 import { takeSnapshots } from '../../../../engines/restate/load/snapshots.ts';
 import { digestContent } from '../../../../engines/restate/load/target.ts';
@@ -21,14 +24,15 @@ import { withUnlistedClusters } from '../../../../engines/restate/moments/lineag
 import { openSource } from '../../../../engines/restate/moments/source.ts';
 import { writeUnlisted } from '../../../../engines/restate/moments/unlisted.ts';
 import { identAt, pollNodes } from '../../../../engines/restate/nodes/nodeControl.ts';
+import { startNodeStep } from '../../../../engines/restate/nodes/steps.ts';
 import { checkInvocations, checkMessages } from '../../../../engines/restate/observe/messages.ts';
-import { nextByDecision, type PlanKind, refuseByDecision } from '../../../../plans/flow.ts';
-import { startNodeStep } from '../../../../plans/nodeSteps.ts';
+import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
 import { adoptFingerprint } from '../../../../plans/runs/directory.ts';
 import type { Journal } from '../../../../plans/runs/journal.ts';
-import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../../../plans/steps.ts';
+import type { Procedure } from '../../../../plans/steps.ts';
+import { planner, runProcedure, StepResult, stepResult } from '../../../../plans/steps.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { writeOrigin } from '../../../../repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
@@ -269,7 +273,7 @@ async function checkApplication(
 
 export const planRestoreCluster = planner(draftRestoreCluster, restoreSteps);
 
-export const restoreClusterKind: PlanKind<RestoreClusterPlan> = {
+export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
   recap: ({ verdict, at }) => [`Verdict: ${verdict.toUpperCase()}.`, recapRollback(at)],
   steps: restoreSteps,
   text: restoreClusterText,

@@ -1,8 +1,9 @@
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
+import type { RestatePlanKind } from '../../../../engines/planTarget.ts';
 import { storeMeasurement, withWatchMs } from '../../../../engines/restate/load/measure.ts';
-import type { PlanKind } from '../../../../plans/flow.ts';
-import { type Clock, steadyClock } from '../../../../system/ports.ts';
+import type { Clock } from '../../../../system/ports.ts';
+import { steadyClock } from '../../../../system/ports.ts';
 import type { RestoreClusterPlan } from './plan.ts';
 
 /** Every partition answers when this step ends. */
@@ -30,7 +31,7 @@ export class RestoreTimer {
    * Returns a kind whose `apply` is timed. The wait for a confirmation lies between this call and `apply`,
    * and does not count. A saved plan or a resumed run never uses this kind, because its total is unknown.
    */
-  endPlanning(kind: PlanKind<RestoreClusterPlan>): PlanKind<RestoreClusterPlan> {
+  endPlanning(kind: RestatePlanKind<RestoreClusterPlan>): RestatePlanKind<RestoreClusterPlan> {
     // A second plan follows an attempt that found damage, so its time is not that of one restore.
     if (this.#hasPlanned) return kind;
     this.#hasPlanned = true;

@@ -1,9 +1,11 @@
 import { z } from 'zod';
-import { type Frozen, pointIdSchema } from '../../../../core/codec/common.ts';
+import type { Frozen } from '../../../../core/codec/common.ts';
+import { pointIdSchema } from '../../../../core/codec/common.ts';
 import { encodeConsent } from '../../../../core/consent.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { applicationResultSchema } from '../../../../core/restate/application.ts';
-import { type ClusterSign, judgeSigns } from '../../../../core/restate/clusterSigns.ts';
+import type { ClusterSign } from '../../../../core/restate/clusterSigns.ts';
+import { judgeSigns } from '../../../../core/restate/clusterSigns.ts';
 import type { Requirements } from '../../../../core/restate/compatibility.ts';
 import { findIncompatibilities, listVersionAssumptions } from '../../../../core/restate/compatibility.ts';
 import { copiesIn } from '../../../../core/restate/endLog.ts';
@@ -18,7 +20,9 @@ import {
   listEmptyNodes,
 } from '../../../../core/restate/target.ts';
 import { listOf } from '../../../../core/text.ts';
-import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../../plans/plan.ts';
+import { replicationSchema, restateHead } from '../../../../engines/restate/format/planHead.ts';
+import type { Draft } from '../../../../plans/plan.ts';
+import { plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
 import { restoredLogsStepSchema } from '../volumes/plan.ts';

@@ -2,7 +2,8 @@ import { z } from 'zod';
 import type { Frozen } from '../../../../core/codec/common.ts';
 import { changeSchema, objectIdShape, objectValuesSchema } from '../../../../core/restate/objectSchemas.ts';
 import { OUTCOMES } from '../../../../core/restate/stateRepair.ts';
-import { plannedResult, restateHead } from '../../../../plans/plan.ts';
+import { restateHead } from '../../../../engines/restate/format/planHead.ts';
+import { plannedResult } from '../../../../plans/plan.ts';
 import { restoreClusterPlanSchema } from '../repository/plan.ts';
 
 const { at, verdict, point, source, logs } = restoreClusterPlanSchema.shape;

@@ -4,8 +4,10 @@ import { attempt, DrError, isPortError, refusal } from '../../../../core/errors.
 import { logsText } from '../../../../core/logNames.ts';
 import { registersAtPoint } from '../../../../core/restate/atPoint.ts';
 import { PROVISIONING_ADVICE } from '../../../../core/restate/autoProvision.ts';
+import { notJoined } from '../../../../core/restate/text.ts';
 import { CHAINS } from '../../../../core/restate/values.ts';
 import { listOf, momentText } from '../../../../core/text.ts';
+import { type RestateApplying, type RestatePlanKind } from '../../../../engines/planTarget.ts';
 import { copiesStepSchema, type HeldLog, setOf } from '../../../../engines/restate/backup/pointCopies.ts';
 import { checkCopies } from '../../../../engines/restate/backup/pointVolumes.ts';
 import { backUpRestored } from '../../../../engines/restate/backup/registerSets.ts';
@@ -16,16 +18,16 @@ import {
   identAt,
   missingStepSchema,
 } from '../../../../engines/restate/nodes/nodeControl.ts';
+import { nodeStep, startNodeStep, stopNodeStep } from '../../../../engines/restate/nodes/steps.ts';
 import { beginWith } from '../../../../engines/restate/observe/partitionSnapshots.ts';
 import { describeUnconfirmed, findTail } from '../../../../engines/restate/observe/tails.ts';
 import { freezeElections, mayPassWhileFilling } from '../../../../engines/restate/registers/patch.ts';
 import { restatePoint } from '../../../../engines/restorePoints.ts';
-import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../../plans/flow.ts';
-import { nodeStep, startNodeStep, stopNodeStep } from '../../../../plans/nodeSteps.ts';
+import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
-import { endingText, notJoined, pointTitle, titleOf } from '../../../../plans/text.ts';
+import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import type { RestatePoint } from '../../../../repository/restorePoint.ts';
 import type { Reporter } from '../../../../system/ports.ts';
@@ -214,7 +216,7 @@ async function saveRegisters({ plan, point, name, keep, journal }: RestoreInput,
   return await keep.save(journal.runId, values);
 }
 
-export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
+export const restoreRegistersKind: RestatePlanKind<RestoreRegistersPlan> = {
   recap: ({ point }) => [recapRollback(point.at)],
   steps: restoreSteps,
   text: restoreRegistersText,

@@ -12,7 +12,8 @@ import { formatReplication, toServerId } from '../../../../core/restate/values.t
 import { inflect, listOf } from '../../../../core/text.ts';
 import type { HeldLog } from '../../../../engines/restate/backup/pointCopies.ts';
 import type { RestoreState } from '../../../../engines/restate/backup/pointVolumes.ts';
-import { type Draft, restateHead } from '../../../../plans/plan.ts';
+import { restateHead } from '../../../../engines/restate/format/planHead.ts';
+import type { Draft } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
 

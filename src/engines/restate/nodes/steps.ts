@@ -1,8 +1,8 @@
-import { omitUndefined } from '../core/compare.ts';
-import type { NodeControl, NodeLocation } from '../engines/restate/cluster.ts';
-import { locateNode } from '../engines/restate/nodes/nodeControl.ts';
-import type { Journal } from './runs/journal.ts';
-import type { Step } from './steps.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import type { Journal } from '../../../plans/runs/journal.ts';
+import type { Step } from '../../../plans/steps.ts';
+import type { NodeControl, NodeLocation } from '../cluster.ts';
+import { locateNode } from './nodeControl.ts';
 
 type NodeStep = Step<{ readonly processControl: NodeControl; readonly journal: Journal }>;
 

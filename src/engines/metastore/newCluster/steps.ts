@@ -1,8 +1,11 @@
 import { z } from 'zod';
-import type { MemberConfig } from '../../config/members.ts';
-import { DrError } from '../../core/errors.ts';
-import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
-import { listOf } from '../../core/text.ts';
+import type { MemberConfig } from '../../../config/members.ts';
+import { DrError } from '../../../core/errors.ts';
+import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
+import { listOf } from '../../../core/text.ts';
+import type { Journal } from '../../../plans/runs/journal.ts';
+import { StepResult, type Steps, stepResult } from '../../../plans/steps.ts';
+import type { Reporter } from '../../../system/ports.ts';
 import {
   type MemberStatus,
   type MetaStoreAdmin,
@@ -10,11 +13,8 @@ import {
   openedClusterSchema,
   type StartedMember,
   startedMemberSchema,
-} from '../../engines/metastore/admin.ts';
-import type { Closable } from '../../engines/metastore/etcd/options.ts';
-import type { Reporter } from '../../system/ports.ts';
-import type { Journal } from '../runs/journal.ts';
-import { StepResult, type Steps, stepResult } from '../steps.ts';
+} from '../admin.ts';
+import type { Closable } from '../etcd/options.ts';
 import { checkHostsStep, describeHostChange } from './hosts.ts';
 import type { NewMetaStore } from './schema.ts';
 

@@ -1,30 +1,31 @@
-import { type Options, parseLogId } from '../../cli/options.ts';
-import { lastSegment, type Segment } from '../../core/chain.ts';
-import { commandOn, consentFlags } from '../../core/commandLine.ts';
-import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError, isFailure, usageError } from '../../core/errors.ts';
-import { commandFor, verbFor } from '../../core/findings/causes.ts';
-import { severityOf } from '../../core/findings/finding.ts';
-import type { LogId } from '../../core/ids.ts';
-import type { ServerStatus } from '../../core/logletState.ts';
-import type { Connection } from '../../engines/connection.ts';
-import type { Cluster } from '../../engines/native/cluster.ts';
-import { judge } from '../../engines/native/clusterState.ts';
-import type { LogServer } from '../../log/logServer.ts';
-import { TaskPool } from '../../system/concurrency.ts';
-import { withMethods } from '../../system/ports.ts';
-import { type Applying, finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../flow.ts';
-import { type Draft, hasWork } from '../plan.ts';
-import { listChanges } from '../runs/effect.ts';
-import { forLog, listActions, type Procedure, runProcedure } from '../steps.ts';
-import {
-  type LogPlan,
-  planSeveral,
-  type SeveralLogsPlan,
-  type SeveralLogsResult,
-  severalDoneText,
-  severalLogsText,
-} from './plan.ts';
+import type { Options } from '../../../cli/options.ts';
+import { parseLogId } from '../../../cli/options.ts';
+import type { Segment } from '../../../core/chain.ts';
+import { lastSegment } from '../../../core/chain.ts';
+import { commandOn, consentFlags } from '../../../core/commandLine.ts';
+import type { ExitCode } from '../../../core/errorCatalogue.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
+import { DrError, isFailure, usageError } from '../../../core/errors.ts';
+import { commandFor, verbFor } from '../../../core/findings/causes.ts';
+import { severityOf } from '../../../core/findings/finding.ts';
+import type { LogId } from '../../../core/ids.ts';
+import type { ServerStatus } from '../../../core/logletState.ts';
+import type { LogServer } from '../../../log/logServer.ts';
+import type { PlanApp } from '../../../plans/flow.ts';
+import { finishPlan, refuseByDecision } from '../../../plans/flow.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { hasWork } from '../../../plans/plan.ts';
+import { listChanges } from '../../../plans/runs/effect.ts';
+import type { Procedure } from '../../../plans/steps.ts';
+import { forLog, listActions, runProcedure } from '../../../plans/steps.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { withMethods } from '../../../system/ports.ts';
+import type { Connection } from '../../connection.ts';
+import type { Applying, NativePlanKind } from '../../planTarget.ts';
+import type { Cluster } from '../cluster.ts';
+import { judge } from '../clusterState.ts';
+import type { LogPlan, SeveralLogsPlan, SeveralLogsResult } from './plan.ts';
+import { planSeveral, severalDoneText, severalLogsText } from './plan.ts';
 
 export function requireLogNames(names: readonly string[], options: Options<'seal' | 'reconfigure'>): void {
   const isAll = options.flag('all');
@@ -33,7 +34,7 @@ export function requireLogNames(names: readonly string[], options: Options<'seal
 }
 
 /** A command that can be given several logs. */
-export interface LogVerb<P extends LogPlan, Result = unknown> extends PlanKind<P> {
+export interface LogVerb<P extends LogPlan, Result = unknown> extends NativePlanKind<P> {
   readonly command: SeveralLogsPlan['command'];
   summary(plan: P): string;
   readonly steps: (plan: Draft<P>) => Procedure<Applying<P>, Result>;
@@ -45,7 +46,7 @@ const PLANNED_AT_ONCE = 16;
 
 /** Plans for one log, or combines several logs into one plan with one consent and one journal. */
 export async function planForLogs<P extends LogPlan>(
-  app: PlanApp,
+  app: PlanApp<Connection>,
   connection: Connection,
   request: {
     readonly names: readonly string[];
@@ -178,7 +179,7 @@ async function applyPart<P extends LogPlan>(
   }
 }
 
-export function severalLogsKind<P extends LogPlan>(verb: LogVerb<P>): PlanKind<SeveralLogsPlan<P>> {
+export function severalLogsKind<P extends LogPlan>(verb: LogVerb<P>): NativePlanKind<SeveralLogsPlan<P>> {
   return {
     steps: ({ logs }) => ({
       steps: logs.filter(hasWork).flatMap((log) => forLog(log.logId, verb.steps(log).steps)),

@@ -1,5 +1,6 @@
-import type { Cli, Servers } from './app.ts';
-import type { Options } from './options.ts';
+import type { Cli } from '../cli/app.ts';
+import type { Options } from '../cli/options.ts';
+import type { Servers } from '../engines/drivers.ts';
 
 /** Implements `--metrics-port` until the command ends. Returns the URL, or `null` without that option. */
 export async function openMetrics(

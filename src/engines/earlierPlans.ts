@@ -1,20 +1,12 @@
+import { decodeLogStep } from '../core/logSteps.ts';
 import { upgradePositions } from '../log/wire/earlierReplies.ts';
-import { decodeLogStep } from './logSteps.ts';
+import { type SavedPlan, type UpgradedPlan } from '../plans/file.ts';
+import type { Journal } from '../plans/runs/journal.ts';
+import { type OpenRun, type RunStore } from '../plans/runs/store.ts';
 
 /** Converts the plans and journal results of dda11f9d to the current format. All values are plain JSON. */
 
 type Json = Readonly<Record<string, unknown>>;
-
-/** Why a plan can be shown but must not be applied, and the command that replaces it. */
-export interface Obsolete {
-  readonly reason: string;
-  readonly command: string;
-}
-
-export interface UpgradedPlan {
-  readonly plan: Json;
-  readonly obsolete?: Obsolete;
-}
 
 /**
  * Returns `undefined` if the plan is not in a format of an earlier release. The caller validates the result.
@@ -163,4 +155,24 @@ function asObject(value: unknown): Json {
 
 function asObjects(value: unknown): Json[] {
   return Array.isArray(value) ? value.map(asObject) : [];
+}
+
+/**
+ * Adapts the journal if an earlier release made the run's plan, because that release may also have begun the
+ * run.
+ */
+export async function journalFor(
+  runs: RunStore,
+  { earlier }: SavedPlan,
+  { journal, runId }: OpenRun,
+): Promise<Journal> {
+  if (earlier === undefined) return journal;
+  const results = new Map<string, unknown>();
+  for (const record of (await runs.show(runId)).records)
+    if ('step' in record) results.set(record.step, record.type === 'done' ? record.result : undefined);
+  const step = async <T>(name: string, run: () => Promise<T>, decode?: (stored: unknown) => T) => {
+    if (isPassedStep(name, results)) return undefined as T;
+    return await journal.step(name, run, () => decode?.(upgradeStepResult(name, results, earlier.plan)) as T);
+  };
+  return { runId, step, report: () => journal.report() };
 }

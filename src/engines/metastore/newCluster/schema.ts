@@ -1,7 +1,7 @@
 import { z } from 'zod';
-import { memberConfigSchema } from '../../config/members.ts';
-import type { Frozen } from '../../core/codec/common.ts';
-import { memberHostSchema } from '../../engines/metastore/admin.ts';
+import { memberConfigSchema } from '../../../config/members.ts';
+import type { Frozen } from '../../../core/codec/common.ts';
+import { memberHostSchema } from '../admin.ts';
 
 export const plannedMemberSchema = z.strictObject({
   ...memberConfigSchema.shape,

@@ -1,18 +1,13 @@
-import { type MemberConfig, memberConfigSchema } from '../../config/members.ts';
-import { omitUndefined } from '../../core/compare.ts';
-import { type ConsentFlag, hasConsent } from '../../core/consent.ts';
-import { refusal } from '../../core/errors.ts';
-import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
-import type { PlacedMember } from '../../core/placement/members.ts';
-import { chooseMembers, isMajority } from '../../core/placement/tolerance.ts';
-import { listOf } from '../../core/text.ts';
-import {
-  describeObstacles,
-  type MemberHost,
-  type MemberStatus,
-  type SurvivorSource,
-} from '../../engines/metastore/admin.ts';
-import type { FoundSet, FoundSurvivor } from '../../engines/metastore/survivors.ts';
+import { type MemberConfig, memberConfigSchema } from '../../../config/members.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import { type ConsentFlag, hasConsent } from '../../../core/consent.ts';
+import { refusal } from '../../../core/errors.ts';
+import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
+import type { PlacedMember } from '../../../core/placement/members.ts';
+import { chooseMembers, isMajority } from '../../../core/placement/tolerance.ts';
+import { listOf } from '../../../core/text.ts';
+import { describeObstacles, type MemberHost, type MemberStatus, type SurvivorSource } from '../admin.ts';
+import type { FoundSet, FoundSurvivor } from '../survivors.ts';
 import type { NewMetaStore, Placement, PlannedMember, PlannedRemains } from './schema.ts';
 
 /**

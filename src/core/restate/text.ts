@@ -1,0 +1,15 @@
+import { names } from '../text.ts';
+
+/** Reports the nodes that had not joined when a recovery stopped waiting for them. */
+export function notJoined(nodes: readonly string[]): string[] {
+  return nodes.length === 0
+    ? []
+    : [`Not joined yet: ${names(nodes)}. Run \`vlog-dr assess\` to see what to do.`];
+}
+
+/** Registers in Restate's notation: `bifrost_config@4`. */
+export function versionsText(registers: Readonly<Record<string, number>>): string {
+  return Object.entries(registers)
+    .map(([key, version]) => `${key}@${version}`)
+    .join(' ');
+}

@@ -1,0 +1,145 @@
+import { type Files } from '../cli/app.ts';
+import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
+import { metaStoreAt } from '../config/normalize.ts';
+import { refusal } from '../core/errors.ts';
+import { type EvidenceOptions } from '../core/evidence.ts';
+import type { MetaStore } from '../log/metaStore.ts';
+import { type PlanKind, type PlanTarget } from '../plans/flow.ts';
+import { type Plan } from '../plans/plan.ts';
+import type { Journal } from '../plans/runs/journal.ts';
+import { type RunStore } from '../plans/runs/store.ts';
+import { type AnyConnection, type RestateConnection } from './connection.ts';
+import { type Clusters, type Servers, type Stores } from './drivers.ts';
+import { journalFor } from './earlierPlans.ts';
+import type { MetaStoreAdmin, RegisterStoreAdmin } from './metastore/admin.ts';
+import type { Cluster } from './native/cluster.ts';
+import { assertOneCluster } from './native/liveness.ts';
+import type { ExtraEvidence } from './native/observe.ts';
+import { openEvidence } from './native/openEvidence.ts';
+import type { RegisterKeep } from './restate/cluster.ts';
+import type { RestateContext } from './restate/context.ts';
+import { isRestatePlan } from './restate/format/planHead.ts';
+
+/** The context of an apply to a native cluster. The plan was made with the same `into` and `extra`. */
+interface NativeRun {
+  readonly cluster: Cluster;
+  readonly into: MetaStore;
+  readonly extra: ExtraEvidence;
+  readonly journal: Journal;
+  readonly writeLines: Files['writeLines'];
+  /** Controls the processes of the MetaStore's members. It is opened on demand. */
+  readonly metaStoreAdmin: () => Promise<MetaStoreAdmin>;
+}
+
+/** The context of an apply to a Restate cluster. */
+interface RestateRun
+  extends RestateContext,
+    Pick<Servers, 'openThrowAwayRestate'>,
+    Pick<Clusters, 'connectRestateTo'> {
+  readonly connection: RestateConnection;
+  readonly evidence: EvidenceOptions;
+  readonly journal: Journal;
+  readonly keep: RegisterKeep;
+  /** Controls the processes of the cluster's etcd members. It is opened on demand. */
+  readonly registerStoreAdmin: () => Promise<RegisterStoreAdmin | undefined>;
+}
+
+export type NativePlanKind<P extends Plan> = PlanKind<P, NativeRun>;
+export type RestatePlanKind<P extends Plan> = PlanKind<P, RestateRun>;
+
+/** The context of the steps of most native plans. */
+export interface Applying<P extends Plan> extends Pick<NativeRun, 'cluster' | 'journal'> {
+  readonly plan: P;
+}
+
+/** The context of the steps of most Restate plans. */
+export interface RestateApplying<P extends Plan> extends RestateContext {
+  readonly plan: P;
+  readonly journal: Journal;
+}
+
+type Drivers = Files & Clusters & Stores & Servers;
+
+/** Presents a connection of either engine to the plan flow. */
+export function openPlanTarget(drivers: Drivers, connection: AnyConnection, runs: RunStore): PlanTarget {
+  return {
+    cluster: connection.config.cluster,
+    runs,
+    nameMetaStore: (evidence) => nameTarget(connection.config, evidence),
+    assertOwns: (plan) => assertSameCluster(connection, plan),
+    assertChangeable: async () => {
+      if (connection.engine === 'native') await assertOneCluster(connection.cluster);
+    },
+    openContext: async (saved, run) =>
+      await openRun(drivers, connection, saved.evidence, await journalFor(runs, saved, run)),
+  };
+}
+
+async function openRun(
+  drivers: Drivers,
+  connection: AnyConnection,
+  evidence: EvidenceOptions,
+  journal: Journal,
+): Promise<NativeRun | RestateRun> {
+  if (connection.engine === 'native')
+    return {
+      ...(await openEvidence(drivers, connection, evidence)),
+      cluster: connection.cluster,
+      journal,
+      writeLines: drivers.writeLines,
+      metaStoreAdmin: () => drivers.openMetaStoreAdmin(connection.config),
+    };
+  return {
+    ...connection,
+    connection,
+    journal,
+    evidence,
+    keep: drivers.registerKeep(connection.config),
+    connectRestateTo: drivers.connectRestateTo,
+    openThrowAwayRestate: drivers.openThrowAwayRestate,
+    registerStoreAdmin: () => drivers.openRegisterStoreAdmin(connection.config),
+  };
+}
+
+/**
+ * Names the MetaStore to which a plan writes, as an address that `--metastore` accepts. The name is printed
+ * and saved, so it holds no credentials.
+ */
+export function nameTarget(config: AnyConfig, { into }: EvidenceOptions): string {
+  if (into === undefined || config.driver === 'restate') return nameMetaStore(config.metaStore);
+  // The paths in the evidence are already absolute.
+  const metaStore = metaStoreAt(into, config, (path) => path);
+  return metaStore === undefined ? withoutSecrets(into) : nameMetaStore(metaStore);
+}
+
+function nameMetaStore(metaStore: AnyConfig['metaStore']): string {
+  switch (metaStore.kind) {
+    case 'file':
+      return metaStore.dir;
+    case 'file-http':
+    case 'zookeeper':
+      return withoutSecrets(metaStore.url);
+    case 'etcd': {
+      const endpoints = metaStore.endpoints.map(withoutSecrets);
+      const hosts = endpoints.map((url, index) => (index === 0 ? url : url.replace(/^\w+:\/\//, '')));
+      return `etcd+${hosts.join(',')}${'prefix' in metaStore ? metaStore.prefix : ''}`;
+    }
+    case 'builtin':
+      return "the built-in metadata store of the cluster's nodes";
+    case 'object-store':
+      return "the object store that holds the metadata of the cluster's nodes";
+  }
+}
+
+function withoutSecrets(url: string): string {
+  return url.replace(/\/\/[^/]*@/, '//').replace(/[?#].*/, '');
+}
+
+function assertSameCluster({ engine, config }: AnyConnection, plan: Plan): void {
+  if (isOfCluster(config, plan.cluster) && (engine === 'restate') === isRestatePlan(plan)) return;
+  throw refusal('E_WRONG_CLUSTER', {
+    message:
+      `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}), but the configuration ` +
+      `describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}).`,
+  });
+}
