@@ -21,6 +21,9 @@ export function unsignedAssumption({ isSigned }: { readonly isSigned: boolean })
   );
 }
 
+/** A verdict holds only under its assumptions, so they are cut only if there is one for each of many logs. */
+const MOST_ASSUMPTIONS = 30;
+
 interface PlanEnding {
   readonly planId: string;
   readonly assumptions: readonly string[];
@@ -33,7 +36,10 @@ export function actionsText({ actions, assumptions }: PlanEnding): string[] {
     ...(actions.length === 0 ? [] : ['', 'What will be done:']),
     ...actionLines(actions).map((says, index) => `  ${index + 1}. ${says}`),
     ...(assumptions.length === 0 ? [] : ['', 'This plan assumes:']),
-    ...truncateLines(assumptions.map((one) => `  - ${one}`)),
+    ...truncateLines(
+      assumptions.map((one) => `  - ${one}`),
+      MOST_ASSUMPTIONS,
+    ),
   ];
 }
 

@@ -23,6 +23,8 @@ export interface CliOptions {
   readonly stdin?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
+  /** The launcher of another build. */
+  readonly bin?: string;
   /** Sends SIGKILL as soon as this many records of the run's journal are durable. */
   readonly killAtRecord?: number;
   /**
@@ -56,7 +58,7 @@ export function startCli(args: readonly string[], options: CliOptions = {}): Run
     ...(atRecord === undefined ? [] : ['--import', AT_RECORD]),
     ...(killAtCall === undefined ? [] : ['--import', CALL_KILLER]),
   ];
-  const child = spawn(process.execPath, [...loaded, BIN, ...args], {
+  const child = spawn(process.execPath, [...loaded, options.bin ?? BIN, ...args], {
     env: {
       ...process.env,
       NO_COLOR: '1',
