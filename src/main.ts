@@ -1,10 +1,10 @@
 import { createRequire } from 'node:module';
-import { orInterrupted } from './cli/app.ts';
 import { type Invocation, parseCommandLine, runInvocation } from './cli/program.ts';
 import type { ProcessIo } from './cli/terminal/terminal.ts';
 import { typedIn } from './cli/typed.ts';
 import { COMMAND_TABLE } from './commands.ts';
 import { ERROR_CATALOGUE, EXIT, type ExitCode } from './core/errorCatalogue.ts';
+import { orInterrupted } from './system/retry.ts';
 import type { App } from './verbs/app.ts';
 
 /** Runs one command line and handles every error. It loads only the modules that the command uses. */

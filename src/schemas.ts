@@ -18,7 +18,11 @@ import {
 } from './engines/backupReports.ts';
 import { doctorResultSchema } from './engines/doctor/result.ts';
 import { followEventSchema } from './engines/follow/status.ts';
+import { admitResultSchema } from './engines/native/admit/plan.ts';
+import { fenceResultSchema } from './engines/native/fence/plan.ts';
+import { reconfigureResultSchema } from './engines/native/reconfigure/plan.ts';
 import { testRestoreResultSchema } from './engines/native/restore/testSnapshots.ts';
+import { retireResultSchema } from './engines/native/retire/plan.ts';
 import { ackedResultSchema } from './engines/native/verifyAcked.ts';
 import { standbyEventSchema } from './engines/restate/standby/follower.ts';
 import {
@@ -42,13 +46,11 @@ import {
   sandboxVerbSchema,
 } from './lab/sandbox/results.ts';
 import { plannedResult } from './plans/plan.ts';
-import { admitResultSchema } from './verbs/admit/plan.ts';
 import type { App } from './verbs/app.ts';
 import { backupResultSchema } from './verbs/backup/results.ts';
 import { pointTestedSchema } from './verbs/backups/testPoint.ts';
 import { restateTestedSchema } from './verbs/backups/testRestate.ts';
 import { emptyNodesResultSchema } from './verbs/empty-nodes/plan.ts';
-import { fenceResultSchema } from './verbs/fence/plan.ts';
 import { forceNewClusterResultSchema } from './verbs/force-new-cluster/schema.ts';
 import { historyDiffSchema, historyQuerySchema, historyShowSchema } from './verbs/history/results.ts';
 import { initResultSchema } from './verbs/init/write.ts';
@@ -66,7 +68,6 @@ import {
 } from './verbs/log/results.ts';
 import { rebuildResultSchema } from './verbs/rebuild-metastore/native/schema.ts';
 import { registersPlanSchema } from './verbs/rebuild-metastore/restate/schema.ts';
-import { reconfigureResultSchema } from './verbs/reconfigure/plan.ts';
 import { repairResultSchema } from './verbs/repair/native/schema.ts';
 import { restateRepairResultSchema } from './verbs/repair/restate/plan.ts';
 import { restoreResultSchema } from './verbs/restore/native/log/plan.ts';
@@ -80,7 +81,6 @@ import {
   pointsListSchema,
   pointsVerifiedSchema,
 } from './verbs/restore-point/results.ts';
-import { retireResultSchema } from './verbs/retire/plan.ts';
 import { runResultSchema, runsResultSchema } from './verbs/runs/command.ts';
 import { severalLogsResultDocumentSchema } from './verbs/savedPlans.ts';
 import { sealResultSchema } from './verbs/seal/native/plan.ts';

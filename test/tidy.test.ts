@@ -61,6 +61,7 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/engines/follow': ['zod'],
   'src/engines/restate/follow': ['zod'],
   'src/engines/restate/standby': ['zod'],
+  'src/engines/metastore/newCluster': ['zod'],
   'src/verbs': ['zod'],
   'src/guide': ['zod', 'yaml', 'node:crypto'],
 };
@@ -75,6 +76,7 @@ const PURE = [
   'src/config/members.ts',
   'src/engines/metastore/admin.ts',
   'src/engines/restate/format/',
+  'src/engines/native/reconfigure/placement.ts',
   'src/engines/metastore/newCluster/plan.ts',
   'src/engines/metastore/newCluster/schema.ts',
   'src/plans/plan.ts',
@@ -242,10 +244,12 @@ test('only core/findings creates findings', () => {
 });
 
 test('plans depend only on pure modules', () => {
-  const plans = files.filter((file) => /^src\/verbs\/.*\/(.*P|p)lan\.ts$/.test(file));
+  const plans = files.filter((file) => /^src\/(verbs|engines\/native)\/.*\/(.*P|p)lan\.ts$/.test(file));
   expect(plans.length).toBeGreaterThan(0);
   const reached = plans.flatMap((plan) => [...closure(plan)].map((file) => [plan, file] as const));
-  expect(reached.filter(([, file]) => !PURE.some((place) => file.startsWith(place)))).toEqual([]);
+  expect(
+    reached.filter(([, file]) => !plans.includes(file) && !PURE.some((place) => file.startsWith(place))),
+  ).toEqual([]);
 });
 
 test('no file uses a banned construct, such as the clock in side-effect-free code', () => {

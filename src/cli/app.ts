@@ -164,25 +164,6 @@ export interface CommandTable<A = never> {
 }
 
 /**
- * Stops waiting for `work` on an interrupt. Commands with `endsItself` use it for work that is safe to
- * abandon, because the next run resumes it.
- */
-export async function orInterrupted<T>({ signal }: Pick<Cli, 'signal'>, work: Promise<T>): Promise<T> {
-  let interrupt = () => {};
-  const interrupted = new Promise<never>((_, reject) => {
-    interrupt = () => reject(signal.reason);
-    if (signal.aborted) interrupt();
-    signal.addEventListener('abort', interrupt);
-  });
-  try {
-    return await Promise.race([work, interrupted]);
-  } finally {
-    // A follower calls this repeatedly with the same signal, so listeners would accumulate.
-    signal.removeEventListener('abort', interrupt);
-  }
-}
-
-/**
  * Asks for confirmation before a plan is applied. `--yes` skips the prompt, but never accepts a loss or an
  * unproven verdict. Those have their own flags and are part of the plan.
  */

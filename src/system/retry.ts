@@ -77,3 +77,25 @@ export async function rest(clock: Clock, ms: number, signal: AbortSignal): Promi
     if (!signal.aborted) throw error;
   }
 }
+
+/**
+ * Stops waiting for `work` on an interrupt. Commands with `endsItself` use it for work that is safe to
+ * abandon, because the next run resumes it.
+ */
+export async function orInterrupted<T>(
+  { signal }: { readonly signal: AbortSignal },
+  work: Promise<T>,
+): Promise<T> {
+  let interrupt = () => {};
+  const interrupted = new Promise<never>((_, reject) => {
+    interrupt = () => reject(signal.reason);
+    if (signal.aborted) interrupt();
+    signal.addEventListener('abort', interrupt);
+  });
+  try {
+    return await Promise.race([work, interrupted]);
+  } finally {
+    // A follower calls this repeatedly with the same signal, so listeners would accumulate.
+    signal.removeEventListener('abort', interrupt);
+  }
+}

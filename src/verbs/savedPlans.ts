@@ -2,6 +2,11 @@ import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
 import { ignoreDrError } from '../core/errors.ts';
 import { upgradePlan } from '../engines/earlierPlans.ts';
+import { admitPlanSchema } from '../engines/native/admit/plan.ts';
+import { dismissPlanSchema } from '../engines/native/dismissal.ts';
+import { fencePlanSchema } from '../engines/native/fence/plan.ts';
+import { reconfigurePlanSchema } from '../engines/native/reconfigure/plan.ts';
+import { retirePlanSchema } from '../engines/native/retire/plan.ts';
 import { type LogVerb, severalLogsKind } from '../engines/native/severalLogs/flow.ts';
 import {
   type LogPlan,
@@ -11,15 +16,11 @@ import {
 import { decodeSavedPlan, type SavedPlan } from '../plans/file.ts';
 import type { PlanKind } from '../plans/flow.ts';
 import { plannedResult } from '../plans/plan.ts';
-import { admitPlanSchema } from './admit/plan.ts';
 import type { App } from './app.ts';
 import { emptyNodesPlanSchema } from './empty-nodes/plan.ts';
-import { fencePlanSchema } from './fence/plan.ts';
 import { forceNewClusterPlanSchema } from './force-new-cluster/schema.ts';
-import { dismissPlanSchema } from './log/results.ts';
 import { planSchema } from './rebuild-metastore/native/schema.ts';
 import { registersPlanSchema } from './rebuild-metastore/restate/schema.ts';
-import { reconfigurePlanSchema } from './reconfigure/plan.ts';
 import { repairPlanSchema } from './repair/native/schema.ts';
 import { restateRepairPlanSchema } from './repair/restate/plan.ts';
 import { restorePlanSchema } from './restore/native/log/plan.ts';
@@ -27,7 +28,6 @@ import { restorePointPlanSchema } from './restore/native/point/plan.ts';
 import { restoreClusterPlanSchema } from './restore/restate/repository/plan.ts';
 import { restoreStatePlanSchema } from './restore/restate/state/schema.ts';
 import { restoreRegistersPlanSchema } from './restore/restate/volumes/plan.ts';
-import { retirePlanSchema } from './retire/plan.ts';
 import { sealPlanSchema } from './seal/native/plan.ts';
 import { endLogPlanSchema } from './seal/restate/plan.ts';
 import { promotePlanSchema } from './standby/schema.ts';
@@ -81,10 +81,10 @@ export function decodePlanFile(name: string, text: string): SavedPlan<AnyPlan> {
 const KINDS: Kinds = {
   'rebuild-metastore': async () => (await import('./rebuild-metastore/native/apply.ts')).rebuildKind,
   seal: async () => (await import('./seal/native/apply.ts')).sealKind,
-  reconfigure: async () => (await import('./reconfigure/apply.ts')).reconfigureKind,
-  fence: async () => (await import('./fence/apply.ts')).fenceKind,
-  admit: async () => (await import('./admit/apply.ts')).admitKind,
-  retire: async () => (await import('./retire/apply.ts')).retireKind,
+  reconfigure: async () => (await import('./reconfigure/command.ts')).reconfigureKind,
+  fence: async () => (await import('./fence/command.ts')).fenceKind,
+  admit: async () => (await import('./admit/command.ts')).admitKind,
+  retire: async () => (await import('./retire/command.ts')).retireKind,
   'force-new-cluster': async () => (await import('./force-new-cluster/apply.ts')).forceNewClusterKind,
   'rebuild-registers': async () => (await import('./rebuild-metastore/restate/command.ts')).registersKind,
   'end-log': async () => (await import('./seal/restate/apply.ts')).endLogKind,
@@ -93,7 +93,7 @@ const KINDS: Kinds = {
   'restore-cluster': async () => (await import('./restore/restate/repository/apply.ts')).restoreClusterKind,
   'restore-state': async () => (await import('./restore/restate/state/apply.ts')).restoreStateKind,
   restore: async () => (await import('./restore/native/log/apply.ts')).restoreKind,
-  dismiss: async () => (await import('./log/dismissal.ts')).dismissKind,
+  dismiss: async () => (await import('./log/command.ts')).dismissKind,
   repair: async () => (await import('./repair/native/apply.ts')).repairKind,
   'restate-repair': async () => (await import('./repair/restate/apply.ts')).restateRepairKind,
   'promote-standby': async () => (await import('./standby/apply.ts')).promoteKind,

@@ -1,6 +1,7 @@
 import type { Entry } from '../../src/core/chain.ts';
 import { crc32c, toJson } from '../../src/core/codec/common.ts';
 import { logId, recoveryId, serverId } from '../../src/core/ids.ts';
+import { listRetained, retainObjects } from '../../src/engines/signers.ts';
 import { LogArchive } from '../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../src/repository/repository.ts';
@@ -8,7 +9,6 @@ import { SetBackups } from '../../src/repository/restate/registerSets.ts';
 import { RestorePoints } from '../../src/repository/restorePoints.ts';
 import { PrivateKey, PublicKey } from '../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../src/repository/signed/signedRepository.ts';
-import { listRetained, retainObjects } from '../../src/verbs/keys/revoke.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from './cluster.ts';
 import { MemoryMetaStore } from './memory/metaStore.ts';
 import { MemoryRepository } from './memory/repository.ts';

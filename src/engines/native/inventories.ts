@@ -7,9 +7,9 @@ import type {
   RepositoryEvidence,
   ServerAnswer,
 } from '../../core/evidence.ts';
-import type { ClusterId, LogId } from '../../core/ids.ts';
+import type { ClusterId, LogId, ServerId } from '../../core/ids.ts';
 import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from '../../core/logletState.ts';
-import type { InventoryItem } from '../../log/logServer.ts';
+import type { InventoryItem, LogServer } from '../../log/logServer.ts';
 import type { SnapshotDocument } from '../../repository/native/snapshots/format.ts';
 import { describeRef } from '../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
@@ -189,4 +189,22 @@ async function newestSound(snapshots: Snapshots, logId: LogId) {
 
 function toEvidence({ version, chain, takenAt }: SnapshotDocument): ChainEvidence {
   return { source: 'snapshot', name: `snapshot ${version} of log ${chain.logId}`, chain, takenAt };
+}
+
+export const UNKNOWN_LOCATION = 'unknown/unknown/unknown';
+
+/**
+ * Returns the location of every server that a descriptor names. No proof would hold if the configuration
+ * omitted one.
+ */
+export async function findServersInDescriptors(server: LogServer): Promise<Map<ServerId, string>> {
+  const found = new Map<ServerId, string>();
+  for await (const line of server.inventory()) {
+    if (line.item !== 'loglet') continue;
+    const { nodeset, lineage, stores } = line.state.descriptor;
+    for (const store of stores) if (!found.has(store.serverId)) found.set(store.serverId, UNKNOWN_LOCATION);
+    for (const member of [...nodeset, ...lineage.flatMap((entry) => entry.nodeset)])
+      found.set(member.serverId, member.location);
+  }
+  return found;
 }

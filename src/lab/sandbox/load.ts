@@ -4,11 +4,11 @@ import { toJson } from '../../core/codec/common.ts';
 import { asFailure, DrError, isFailure } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
+import { countAcknowledged } from '../../engines/native/appendLines.ts';
 import type { VirtualLog } from '../../log/client/virtualLog.ts';
 import { orDiskError } from '../../system/files.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
 import { rest } from '../../system/retry.ts';
-import { countAcknowledged } from '../../verbs/log/appendLines.ts';
 import type { LoadSummary } from './results.ts';
 
 interface LoadOptions {

@@ -1,5 +1,4 @@
 import type { Command, Output } from '../../cli/app.ts';
-import { orInterrupted } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
@@ -19,6 +18,7 @@ import type { RecordsBackup } from '../../engines/restate/backup/backupRecords.t
 import { backupRecords } from '../../engines/restate/backup/backupRecords.ts';
 import { logsIn, saveSet, takeSet } from '../../engines/restate/backup/registerSets.ts';
 import { byLogs } from '../../plans/text.ts';
+import { orInterrupted } from '../../system/retry.ts';
 import type { App } from '../app.ts';
 import { follow } from './follow.ts';
 import type { BackupResult } from './results.ts';

@@ -1,4 +1,4 @@
-import { type Command, orInterrupted } from '../../cli/app.ts';
+import { type Command } from '../../cli/app.ts';
 import { escapeText, formatCsvLine, formatLongTable } from '../../cli/valueText.ts';
 import { toJson } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
@@ -9,6 +9,7 @@ import { type OpenMoment, openMoment } from '../../engines/restate/history/pastM
 import { type QueryResult, runQuery } from '../../engines/restate/history/query.ts';
 import { requireRestate } from '../../engines/restate/moments/lineage.ts';
 import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
+import { orInterrupted } from '../../system/retry.ts';
 import type { App } from '../app.ts';
 
 const FORMATS = ['table', 'json', 'csv'] as const;

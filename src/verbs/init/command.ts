@@ -1,13 +1,13 @@
 import type { Command } from '../../cli/app.ts';
 import { usageError } from '../../core/errors.ts';
+import { type App } from '../app.ts';
 import { reportUnusedFlags } from './flags.ts';
 import { initFromRepository } from './fromRepository.ts';
 import { initFromServer, initNew } from './native.ts';
 import { initKubernetes, initRestate } from './restate.ts';
-import type { InitApp } from './write.ts';
 
 /** `init`: writes a configuration file. It never overwrites one. */
-export const initCommand: Command<InitApp, 'init'> = async (app, _, options) => {
+export const initCommand: Command<App, 'init'> = async (app, _, options) => {
   const driver = options.oneOf('driver', ['native', 'restate']);
   const [isNew, isRecovery] = [options.flag('new'), options.text('fromRepository') !== undefined];
   if (options.text('kubernetes') !== undefined) {

@@ -1,33 +1,29 @@
 import { type Cli, optionOrAnswer } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
-import type {
-  AnyConfig,
-  Config,
-  EtcdConfig,
-  MetaStoreConfig,
-  ProcessControl,
-  RestateConfig,
-} from '../../config/config.ts';
+import type { AnyConfig } from '../../config/config.ts';
+import { listNativeAddresses, listRestateAddresses } from '../../config/describe.ts';
 import { draftRestateConfig } from '../../config/draft.ts';
 import { type ConfigEdit, editConfig } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
-import { nextCommand, shellText } from '../../core/commandLine.ts';
+import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { listOf, momentText } from '../../core/text.ts';
+import { type Driver } from '../../engines/storedClusters.ts';
 import type { Repository } from '../../repository/repository.ts';
+import { type App } from '../app.ts';
 import { reportUnusedFlags } from './flags.ts';
 import { listOverrides } from './overrides.ts';
 import { listNodes } from './restate.ts';
-import { type Driver, type Found, findStoredCluster } from './storedClusters.ts';
-import { completeConfig, type InitApp, outputFile } from './write.ts';
+import { type Found, findStoredCluster } from './storedClusters.ts';
+import { completeConfig, outputFile } from './write.ts';
 
 /**
  * `init --from-repository`: recovers the configuration that was saved with the backups, and applies the flags
  * to it.
  */
 export async function initFromRepository(
-  app: InitApp,
+  app: App,
   options: Options<'init'>,
   driver: Driver | undefined,
 ): Promise<ExitCode> {
@@ -123,51 +119,4 @@ async function confirmContents(app: Cli, config: AnyConfig, { url, signed }: Rep
     message: 'The addresses were not confirmed. No file was written, and nothing was sent to them.',
     hint: 'Use `vlog-dr init --address URL` to query a server that you know.',
   });
-}
-
-function listNativeAddresses({ logServers, metaStore, zookeeper }: Config): string[] {
-  const location =
-    metaStore.kind === 'etcd'
-      ? metaStore.endpoints.join(', ')
-      : metaStore.kind === 'file'
-        ? metaStore.dir
-        : metaStore.url;
-  return [
-    ...[...logServers, ...(zookeeper ? [zookeeper] : [])].map((server) => `${server.id} ${server.url}`),
-    `MetaStore ${location}`,
-    ...describeMemberControl(metaStore),
-  ];
-}
-
-function listRestateAddresses(config: RestateConfig): string[] {
-  const { addresses, nodes, dial = {}, metaStore, partitionSnapshots, processControl: control } = config;
-  return listOf(
-    ...nodes.map(({ name, address, host }) => `${name} ${address}${host ? ` on host ${host}` : ''}`),
-    ...addresses.filter((address) => nodes.every((node) => node.address !== address)),
-    ...Object.entries(dial).map(([from, to]) => `${from} is dialled at ${to}`),
-    metaStore.kind === 'etcd' && `etcd ${metaStore.endpoints.join(', ')}`,
-    partitionSnapshots &&
-      `partition snapshots ${listOf(partitionSnapshots.url, partitionSnapshots.endpoint).join(' at ')}`,
-    config.snapshotCache !== undefined && `snapshot cache ${config.snapshotCache}`,
-    ...describeControl(control, 'nodes'),
-    ...(metaStore.kind === 'etcd' ? describeMemberControl(metaStore) : []),
-  );
-}
-
-function describeMemberControl(metaStore: MetaStoreConfig | Omit<EtcdConfig, 'prefix'>): string[] {
-  if (metaStore.kind !== 'etcd' && metaStore.kind !== 'zookeeper') return [];
-  const { processControl, members = [] } = metaStore;
-  if (processControl === undefined) return [];
-  const hosts = members.map((member) => {
-    const address = 'peerUrl' in member ? member.peerUrl : member.address;
-    return `member ${member.name} on host ${member.host ?? address}`;
-  });
-  return [...describeControl(processControl, 'members'), ...hosts];
-}
-
-function describeControl(control: ProcessControl, servers: string): string[] {
-  if (control.kind !== 'hooks')
-    return listOf(control.automatic === true && `${servers} are controlled through ${control.kind}`);
-  const hooks = [control.status, control.stop, control.start, control.shell];
-  return hooks.map((hook) => `a hook that runs on this machine: ${shellText(hook)}`);
 }

@@ -6,15 +6,14 @@ import { describeValue } from '../../config/problems.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
-import type { ServerId } from '../../core/ids.ts';
 import { plural } from '../../core/text.ts';
-import type { LogServer } from '../../log/logServer.ts';
+import { findServersInDescriptors, UNKNOWN_LOCATION } from '../../engines/native/inventories.ts';
+import { type App } from '../app.ts';
 import { parseByServer } from './flags.ts';
-import { type InitApp, pathInConfig, writeConfig } from './write.ts';
+import { pathInConfig, writeConfig } from './write.ts';
 
 /** The default of `serve logserver --location`. */
 const DEFAULT_LOCATION = 'local/z1/r1';
-const UNKNOWN_LOCATION = 'unknown/unknown/unknown';
 
 /** `init --new`: describes a cluster whose servers have not been started yet, under a new cluster id. */
 export async function initNew(app: Cli & Files, options: Options<'init'>): Promise<ExitCode> {
@@ -42,7 +41,7 @@ export async function initNew(app: Cli & Files, options: Options<'init'>): Promi
 }
 
 /** `init --address`: asks one LogServer for the cluster's id and members. */
-export async function initFromServer(app: InitApp, options: Options<'init'>): Promise<ExitCode> {
+export async function initFromServer(app: App, options: Options<'init'>): Promise<ExitCode> {
   const urls = parseByServer(options, 'server', 'URL');
   const message = 'Address of any LogServer (http://HOST:PORT):';
   const address = await optionOrAnswer(app, options, { name: 'address', message });
@@ -110,20 +109,4 @@ export function listCredentials(app: Files, options: Options<'init'>): DraftCred
       options.texts(name).map((given) => [name, pathInConfig(app, options, given)]),
     ),
   );
-}
-
-/**
- * Returns the location of every server that a descriptor names. No proof would hold if the configuration
- * omitted one.
- */
-async function findServersInDescriptors(server: LogServer): Promise<Map<ServerId, string>> {
-  const found = new Map<ServerId, string>();
-  for await (const line of server.inventory()) {
-    if (line.item !== 'loglet') continue;
-    const { nodeset, lineage, stores } = line.state.descriptor;
-    for (const store of stores) if (!found.has(store.serverId)) found.set(store.serverId, UNKNOWN_LOCATION);
-    for (const member of [...nodeset, ...lineage.flatMap((entry) => entry.nodeset)])
-      found.set(member.serverId, member.location);
-  }
-  return found;
 }

@@ -9,20 +9,20 @@ import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
 import type { NodeEvidence, NodeIdent, NodeSettings } from '../../core/restate/evidence.ts';
-import { type ClusterNode, NODES, type NodesConfiguration, toServerId } from '../../core/restate/values.ts';
+import { type NodesConfiguration, toServerId } from '../../core/restate/values.ts';
 import { listOf, plural } from '../../core/text.ts';
 import { type Endpoints } from '../../engines/drivers.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
-import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';
+import { dataDirOf, splitAnswers } from '../../engines/restate/observe/discovery.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
-import { mergeNewest } from '../../engines/restate/registers/cached.ts';
-import { type InitApp, writeConfig } from './write.ts';
+import { type App } from '../app.ts';
+import { writeConfig } from './write.ts';
 
 /**
  * `init --driver restate`: discovers the configuration through one node. Only the repository has to come from
  * the operator.
  */
-export async function initRestate(app: InitApp, options: Options<'init'>): Promise<ExitCode> {
+export async function initRestate(app: App, options: Options<'init'>): Promise<ExitCode> {
   const message = 'Fabric address of any node (http://HOST:5122):';
   const address = parseAddress(await optionOrAnswer(app, options, { name: 'address', message }), '--address');
   const tls = readTlsFiles(app, options);
@@ -69,28 +69,10 @@ export async function initRestate(app: InitApp, options: Options<'init'>): Promi
 }
 
 /**
- * A node's data directory is the subdirectory of its `base-dir` that has the node's name. If `base-dir` is
- * unset or relative, only the path of the node's unix socket shows where that is.
- */
-function dataDirOf(
-  { id, name }: ClusterNode,
-  settings: readonly NodeSettings[],
-  observed: readonly NodeEvidence[],
-): { dataDir?: string } {
-  const baseDir = settings.find(({ nodeId }) => nodeId === id)?.baseDir;
-  if (baseDir?.startsWith('/')) return { dataDir: `${baseDir.replace(/\/+$/, '')}/${name}` };
-  const [socket = ''] = observed.flatMap(({ answer }) =>
-    answer.kind === 'answered' && answer.ident.node?.id === id ? (answer.ident.fabricSocket ?? []) : [],
-  );
-  const directory = socket.slice(0, socket.lastIndexOf('/'));
-  return directory.startsWith('/') && directory.endsWith(`/${name}`) ? { dataDir: directory } : {};
-}
-
-/**
  * `init --kubernetes`: discovers a Restate cluster's pods and volumes, and queries its nodes through
  * port-forwards.
  */
-export async function initKubernetes(app: InitApp, options: Options<'init'>): Promise<ExitCode> {
+export async function initKubernetes(app: App, options: Options<'init'>): Promise<ExitCode> {
   const [, namespace, statefulSet] =
     /^([a-z0-9][a-z0-9-]*)(?:\/([a-z0-9.-]+))?$/.exec(options.text('kubernetes') ?? '') ?? [];
   if (namespace === undefined) throw usageError('--kubernetes expects NAMESPACE or NAMESPACE/STATEFULSET.');
@@ -188,19 +170,6 @@ export async function discoverRoutes(
     advertised === address ? route.dial : { [advertised]: route.dial[address] ?? address, ...route.dial };
   const cluster = await app.openRestate(advertised, { ...route, dial });
   return { cluster, observed: await cluster.observe(), dial };
-}
-
-/** What `init` learns from the answers of Restate nodes, however it has found them. */
-
-function splitAnswers(observed: readonly NodeEvidence[]) {
-  const all = observed.map(({ answer }) => answer);
-  const answers = all.filter((answer) => answer.kind === 'answered');
-  return {
-    answers,
-    silent: all.filter((answer) => answer.kind === 'silent'),
-    /** The newest nodes configuration that any node has cached. */
-    nodes: decodedOrUndefined(mergeNewest(answers.map(({ caches }) => caches)).get(NODES), decodeNodes),
-  };
 }
 
 async function findMetaStore(

@@ -1,34 +1,15 @@
-import type { Cli, Files } from '../../cli/app.ts';
+import type { Files } from '../../cli/app.ts';
 import { type Options } from '../../cli/options.ts';
 import type { RepositoryConfig } from '../../config/config.ts';
-import { extractCluster } from '../../config/edits.ts';
-import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import { ignoreDrError, usageError } from '../../core/errors.ts';
-import type { NodesConfiguration } from '../../core/restate/values.ts';
+import { usageError } from '../../core/errors.ts';
 import { momentText } from '../../core/text.ts';
-import { loadRestateConfig } from '../../engines/restate/backup/savedConfig.ts';
-import { listCurrentClusters, readNewestRegisters } from '../../engines/restate/observe/backedUp.ts';
 import { readPrivateKey } from '../../engines/signing.ts';
-import { clustersIn, loadConfig, type SavedConfig } from '../../repository/identity.ts';
+import { type Driver, listClusters, type StoredCluster } from '../../engines/storedClusters.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { SetBackups } from '../../repository/restate/registerSets.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
-import type { InitApp } from './write.ts';
-
-export type Driver = 'native' | 'restate';
-
-/** A cluster that has backups in a repository. */
-export interface StoredCluster {
-  readonly driver: Driver;
-  /** The id of a native cluster, or the fingerprint of a Restate cluster. */
-  readonly id: string;
-  readonly name?: string;
-  /** The configuration that was saved last, reduced to this cluster. */
-  readonly saved?: SavedConfig;
-  /** Restate only: the nodes in the newest backup. */
-  readonly nodes?: NodesConfiguration;
-}
+import { type App } from '../app.ts';
 
 export interface Found {
   readonly repository: Repository;
@@ -39,7 +20,7 @@ export interface Found {
 
 /** Opens the repository of `--from-repository`, and selects the cluster to recover. */
 export async function findStoredCluster(
-  app: InitApp,
+  app: App,
   options: Options<'init'>,
   driver: Driver | undefined,
 ): Promise<Found> {
@@ -50,7 +31,8 @@ export async function findStoredCluster(
   const versioned: RepositoryConfig = { ...access, retention: { mode: 'governance', days: 36_500 } };
   for (const config of [access, versioned]) {
     const repository = keyless(await app.openRepository(config));
-    const all = await listClusters(app, repository, id);
+    const backups = new SetBackups({ repository, clock: app.clock, writtenBy: `vlog-dr ${app.version}` });
+    const all = await listClusters(backups, id);
     if (all.length === 0) continue;
     // Earlier releases ignored `--name`, so a name that matches no cluster is not an error.
     const wanted = options.text('name');
@@ -77,34 +59,6 @@ async function resolveRepository(app: Files, options: Options<'init'>): Promise<
     ...(endpoint !== undefined && { endpoint, pathStyle: true }),
     ...omitUndefined({ region: options.text('repoRegion') }),
   };
-}
-
-/** A Restate cluster that a restore has replaced is listed only if it is `wanted`. */
-async function listClusters(app: Cli, repository: Repository, wanted?: string): Promise<StoredCluster[]> {
-  const native = (await clustersIn(repository)).map(async (id): Promise<StoredCluster> => {
-    const whole = await loadConfig({ repository, clusterId: id });
-    const saved = whole && { ...whole, text: extractCluster(whole.text, { id }) };
-    // An invalid configuration of one cluster must not prevent the recovery of another.
-    const config =
-      saved && (await ignoreDrError(() => parseConfigText(saved.text, 'the saved configuration')));
-    return { driver: 'native', id, ...omitUndefined({ saved, name: config?.cluster.name }) };
-  });
-  const backups = new SetBackups({ repository, clock: app.clock, writtenBy: `vlog-dr ${app.version}` });
-  const listRestate = async (): Promise<StoredCluster[]> => {
-    const named = (await backups.clusters()).filter((one) => String(one) === wanted);
-    const fingerprints =
-      named.length > 0 ? named : (await listCurrentClusters(backups)).map(({ fingerprint }) => fingerprint);
-    return await Promise.all(fingerprints.map((fingerprint) => describeRestate(backups, fingerprint)));
-  };
-  return (await Promise.all([Promise.all(native), listRestate()])).flat();
-}
-
-async function describeRestate(backups: SetBackups, fingerprint: bigint): Promise<StoredCluster> {
-  const nodes = (await readNewestRegisters(backups, fingerprint))?.nodes;
-  const identity = { id: String(fingerprint), ...omitUndefined({ name: nodes?.clusterName }) };
-  const whole = await loadRestateConfig(backups.repository, fingerprint);
-  const saved = whole && { ...whole, text: extractCluster(whole.text, identity) };
-  return { driver: 'restate', ...identity, ...omitUndefined({ saved, nodes }) };
 }
 
 function choose(

@@ -5,10 +5,7 @@ import type { AnyConfig } from '../../config/config.ts';
 import { type ConfigEdit, editConfig } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import type { Endpoints } from '../../engines/drivers.ts';
 import { warnOfIgnoredFlags } from './flags.ts';
-
-export type InitApp = Cli & Files & Endpoints;
 
 export function outputFile(app: Files, options: Options<'init'>): string {
   return app.absolute(options.text('out') ?? options.text('config') ?? 'vlog-dr.yaml');

@@ -1,14 +1,13 @@
 import { z } from 'zod';
-import type { Cli, Command, Files } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import { type Options } from '../../cli/options.ts';
 import { draftKeys } from '../../config/draft.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
-import type { Clusters } from '../../engines/drivers.ts';
 import { PrivateKey } from '../../repository/signed/key.ts';
+import { type App } from '../app.ts';
 
-type KeysApp = Cli & Files & Clusters;
 type KeyOptions = Options<'keys create' | 'keys rotate'>;
 
 /** The printed result. A key is identified by its public key, `ed25519:…`. */
@@ -22,7 +21,7 @@ export const keyMadeSchema = z.object({
  * `keys create`: creates a cluster's first key. It only writes the key file, because the configuration
  * decides which keys are trusted.
  */
-export const keysCreateCommand: Command<KeysApp, 'keys create'> = async (app, _, options) => {
+export const keysCreateCommand: Command<App, 'keys create'> = async (app, _, options) => {
   if (options.flag('encryption')) return createIdentity(app, options);
   const config = await app.anyConfig();
   if (config.repository?.keys !== undefined)
@@ -41,7 +40,7 @@ export const keysCreateCommand: Command<KeysApp, 'keys create'> = async (app, _,
 };
 
 /** `keys rotate`: creates the next key. Every reader must trust it before any machine signs with it. */
-export const keysRotateCommand: Command<KeysApp, 'keys rotate'> = async (app, _, options) => {
+export const keysRotateCommand: Command<App, 'keys rotate'> = async (app, _, options) => {
   if (options.flag('encryption')) return rotateIdentity(app, options);
   const config = await app.anyConfig();
   const trusted = config.repository?.keys?.trusted;
@@ -60,7 +59,7 @@ export const keysRotateCommand: Command<KeysApp, 'keys rotate'> = async (app, _,
   ]);
 };
 
-async function createIdentity(app: KeysApp, options: KeyOptions): Promise<ExitCode> {
+async function createIdentity(app: App, options: KeyOptions): Promise<ExitCode> {
   const config = await app.anyConfig();
   const keys = config.repository?.keys;
   if (keys === undefined)
@@ -86,7 +85,7 @@ async function createIdentity(app: KeysApp, options: KeyOptions): Promise<ExitCo
 }
 
 /** An identity file can hold several identities, so older backups stay readable after a rotation. */
-async function rotateIdentity(app: KeysApp, options: KeyOptions): Promise<ExitCode> {
+async function rotateIdentity(app: App, options: KeyOptions): Promise<ExitCode> {
   const config = await app.anyConfig();
   const { identity, recipients } = config.repository?.keys ?? {};
   if (identity === undefined || recipients === undefined)
@@ -103,14 +102,14 @@ async function rotateIdentity(app: KeysApp, options: KeyOptions): Promise<ExitCo
   ]);
 }
 
-async function makeKey(app: KeysApp, options: KeyOptions) {
+async function makeKey(app: App, options: KeyOptions) {
   const { key, pem } = PrivateKey.generate();
   const id = key.text.slice('ed25519:'.length, 'ed25519:'.length + 8);
   return { key: key.text, ...(await writeSecret(app, options, `repository-key-${id}.pem`, pem)) };
 }
 
 /** Writes the same file format as `age-keygen`. */
-async function makeIdentity(app: KeysApp, options: KeyOptions) {
+async function makeIdentity(app: App, options: KeyOptions) {
   const { identity, recipient } = await (await import('../../repository/signed/age.ts')).newIdentity();
   const name = `repository-identity-${recipient.slice('age1'.length, 'age1'.length + 8)}.txt`;
   const text = `# public key: ${recipient}\n${identity}\n`;
@@ -118,7 +117,7 @@ async function makeIdentity(app: KeysApp, options: KeyOptions) {
 }
 
 /** Writes the file next to the configuration, unless `--out` gives another path. */
-async function writeSecret(app: KeysApp, options: KeyOptions, name: string, text: string) {
+async function writeSecret(app: App, options: KeyOptions, name: string, text: string) {
   const config = await app.anyConfig();
   const directory = app.absolute(config.file).replace(/[^/]*$/, '');
   const file = app.absolute(options.text('out') ?? directory + name);
@@ -127,7 +126,7 @@ async function writeSecret(app: KeysApp, options: KeyOptions, name: string, text
   return { file, configured: file.startsWith(directory) ? file.slice(directory.length) : file };
 }
 
-function print({ out }: KeysApp, made: z.infer<typeof keyMadeSchema>, lines: readonly string[]): ExitCode {
+function print({ out }: App, made: z.infer<typeof keyMadeSchema>, lines: readonly string[]): ExitCode {
   out.result(made, () => lines.join('\n'));
   return EXIT.done;
 }

@@ -2,25 +2,13 @@ import { z } from 'zod';
 import { type Cli, type Command, confirmApply, type Typed } from '../../cli/app.ts';
 import { type Options } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
-import { sha256 } from '../../core/canonical.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { ignorePortError, usageError } from '../../core/errors.ts';
+import { usageError } from '../../core/errors.ts';
 import { MOMENT_FORMS, parseMoment, resolveMoment } from '../../core/moment.ts';
 import { type Advice, momentText } from '../../core/text.ts';
 import { type Clusters, type Endpoints } from '../../engines/drivers.ts';
-import { createObject } from '../../repository/documents.ts';
-import { encodeDocument, withDigest } from '../../repository/native/snapshots/format.ts';
-import type { Repository } from '../../repository/repository.ts';
-import {
-  digestInKey,
-  type Held,
-  keyOf,
-  opened,
-  RETAINED_PREFIX,
-  type RetainedDocument,
-  splitName,
-} from '../../repository/signed/names.ts';
-import { openSigners, type Signers, unusedSchema } from './signers.ts';
+import { listRetained, retainObjects, type Signers, UNSIGNED } from '../../engines/signers.ts';
+import { openSigners, unusedSchema } from './signers.ts';
 
 export const keysRevokeSchema = z.object({
   repository: z.string(),
@@ -32,8 +20,6 @@ export const keysRevokeSchema = z.object({
   applied: z.boolean(),
 });
 type KeysRevoked = z.infer<typeof keysRevokeSchema>;
-
-const UNSIGNED = 'unsigned';
 
 /**
  * `keys revoke`: signs a list of the revoked key's existing objects with a key that stays trusted, so that
@@ -66,15 +52,6 @@ export const keysRevokeCommand: Command<Cli & Clusters & Endpoints, 'keys revoke
   return EXIT.done;
 };
 
-/** Writes the signed list. It is durable when the promise resolves. */
-export async function retainObjects(
-  { signed }: Pick<Signers, 'signed'>,
-  fields: Pick<RetainedDocument, 'revoked' | 'objects' | 'writtenAt' | 'writtenBy'>,
-): Promise<void> {
-  const document = withDigest({ schemaVersion: 1, kind: 'kept', ...fields });
-  await createObject(signed, `${RETAINED_PREFIX}${document.digest}.json`, encodeDocument(document));
-}
-
 function assertRevocable({ keys }: Signers, revoked: string): void {
   if (keys.own === undefined)
     throw usageError('This machine has no private key (`repository.keys.file`) to sign the list with.');
@@ -97,52 +74,6 @@ function storedBefore({ clock, reporter }: Cli, options: Options<'keys revoke'>)
     if ('agoMs' in moment) reporter.note(`By the clock of this machine, "${text}" is ${momentText(at)}.`);
     return Number.isNaN(at) ? undefined : at;
   });
-}
-
-/**
- * Also includes the objects that earlier lists retained, because the key being revoked may have signed those
- * lists.
- */
-export async function listRetained(
-  signers: Pick<Signers, 'raw' | 'signed' | 'prefixes'>,
-  revoked: string,
-  before?: number,
-) {
-  // The SHA-256 of each object, by name.
-  const objects: Record<string, string> = {};
-  const unused: KeysRevoked['unused'] = [];
-  for (const prefix of signers.prefixes)
-    for await (const { name, held } of signers.signed.everything(prefix)) {
-      const isOfKey =
-        revoked === UNSIGNED
-          ? held === undefined && splitName(name) === undefined
-          : held?.signer?.text === revoked;
-      if (!isOfKey && held?.sha256 === undefined) continue;
-      const problem = isOfKey && before !== undefined ? await tooLate(signers.raw, name, before) : undefined;
-      const digest = problem === undefined ? await digestOf(signers, held ?? { name }) : undefined;
-      if (digest === undefined) unused.push({ name, problem: problem ?? 'It does not match its signature.' });
-      else objects[name] = digest;
-    }
-  return { objects, unused };
-}
-
-async function tooLate(raw: Repository, name: string, before: number): Promise<string | undefined> {
-  const storedAt = await raw.storedAt?.(name);
-  if (storedAt === undefined) return 'The repository does not report when it was stored.';
-  return storedAt < before ? undefined : `It was stored ${momentText(storedAt)}.`;
-}
-
-/**
- * Returns the digest of the bytes as stored, or `undefined` if they differ from the bytes that were signed.
- */
-async function digestOf({ raw }: Pick<Signers, 'raw'>, held: Held): Promise<string | undefined> {
-  const key = keyOf(held.name);
-  const named = digestInKey(key);
-  if (named !== undefined) return named;
-  const bytes = await raw.get(held.name);
-  if (bytes === undefined) return undefined;
-  const content = await ignorePortError(async () => opened(key, held, bytes), 'corrupt');
-  return content && sha256(bytes);
 }
 
 function nameOf(revoked: string): string {

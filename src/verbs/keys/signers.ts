@@ -1,17 +1,14 @@
 import { z } from 'zod';
 import type { Cli, Command, Output } from '../../cli/app.ts';
-import type { AnyConfig, RepositoryConfig } from '../../config/config.ts';
+import type { RepositoryConfig } from '../../config/config.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError, usageError } from '../../core/errors.ts';
+import { usageError } from '../../core/errors.ts';
 import { listOf, truncateLines } from '../../core/text.ts';
 import type { Clusters, Endpoints } from '../../engines/drivers.ts';
+import { listPrefixes, type Signers } from '../../engines/signers.ts';
 import { decryptedRepository, readKeys } from '../../engines/signing.ts';
-import type { Repository } from '../../repository/repository.ts';
-import { listLineage } from '../../repository/restate/bases/origins.ts';
-import type { RepositoryKeys } from '../../repository/signed/signedRepository.ts';
 import { SignedRepository } from '../../repository/signed/signedRepository.ts';
-import type { Reporter } from '../../system/ports.ts';
 
 export const unusedSchema = z.object({ name: z.string(), problem: z.string() });
 
@@ -36,17 +33,6 @@ export const keysListSchema = z.object({
 });
 type KeysList = z.infer<typeof keysListSchema>;
 
-/** Two views of a repository: the raw objects, and the objects as verified with the trusted keys. */
-export interface Signers {
-  readonly raw: Repository;
-  readonly signed: SignedRepository;
-  readonly keys: RepositoryKeys;
-  /** The recipients for which this machine encrypts. */
-  readonly recipients: readonly string[];
-  /** The key prefixes of this cluster's objects. */
-  readonly prefixes: readonly string[];
-}
-
 export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Signers> {
   const config = await app.anyConfig();
   if (config.repository === undefined) throw usageError('No repository is configured.');
@@ -58,61 +44,6 @@ export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Sign
   const prefixes = await listPrefixes(config, { raw, signed }, app.reporter);
   return { raw, signed, keys, recipients, prefixes };
 }
-
-type Views = Pick<Signers, 'raw' | 'signed'>;
-
-/**
- * Returns only this cluster's prefixes, because other clusters may share the repository and use their own
- * keys.
- */
-async function listPrefixes(config: AnyConfig, views: Views, reporter: Reporter): Promise<string[]> {
-  if (config.driver === 'native') {
-    const { id } = config.cluster;
-    return ['repository.json', `clusters/${id}/`, `restore-points/${id}/`];
-  }
-  const { fingerprint } = config.cluster;
-  if (fingerprint !== undefined)
-    return (await listFingerprints(fingerprint, views, reporter)).flatMap((one) =>
-      RESTATE_PREFIXES.map((prefix) => `${prefix}${one}/`),
-    );
-  for await (const _ of views.raw.list('clusters/'))
-    throw usageError(
-      'Other clusters use this repository. ' +
-        "Add this cluster's `fingerprint` under `cluster` in the configuration.",
-    );
-  return RESTATE_PREFIXES;
-}
-
-/**
- * Lists the fingerprints of a cluster and of the clusters that restores have replaced with it, whose backups
- * can still be restored. Unsigned origins are followed too, because they may predate signing. An origin makes
- * no object trusted.
- */
-async function listFingerprints(
-  newest: bigint,
-  { raw, signed }: Views,
-  reporter: Reporter,
-): Promise<bigint[]> {
-  const origins = {
-    url: raw.url,
-    get: async (key: string) => (await signed.get(key)) ?? (await raw.get(key)),
-  };
-  const fingerprints = new Set([newest]);
-  try {
-    for await (const { replaces } of listLineage(origins, newest))
-      if (replaces !== undefined) fingerprints.add(replaces);
-  } catch (error) {
-    // Damage must not prevent revoking a stolen key.
-    if (!(error instanceof DrError) || error.code !== 'E_BAD_SNAPSHOT') throw error;
-    reporter.warn(
-      `${error.context?.key} is damaged, so the backups from before that restore are not included. ` +
-        'To include them, run the command again with the earlier `cluster.fingerprint`.',
-    );
-  }
-  return [...fingerprints];
-}
-
-const RESTATE_PREFIXES = ['restate/', 'restate-bases/', 'restate-records/', 'restore-points/'];
 
 /**
  * `keys list`: shows which key signed each object. It looks only at object names; `backups verify` reads the

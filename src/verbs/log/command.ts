@@ -13,15 +13,23 @@ import { appendCommand } from '../../core/reconstruct/holdings.ts';
 import { holdingText } from '../../core/reconstruct/text.ts';
 import { intervals, listOf, plural } from '../../core/text.ts';
 import { openLog } from '../../engines/connection.ts';
+import {
+  appendAll,
+  exportedEntries,
+  splitLines,
+  untilInterrupted,
+} from '../../engines/native/appendLines.ts';
 import { newLogIn } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
+import type { DismissPlan } from '../../engines/native/dismissal.ts';
+import { applyDismiss, dismissSteps, planDismiss } from '../../engines/native/dismissal.ts';
 import { openExport, type Written } from '../../engines/native/heldEntries.ts';
 import { assertOneCluster } from '../../engines/native/liveness.ts';
+import { type NativePlanKind } from '../../engines/planTarget.ts';
 import { type Unread, unreadText } from '../../log/client/checkTail.ts';
-import { finishPlan } from '../../plans/flow.ts';
+import { finishPlan, refuseByDecision } from '../../plans/flow.ts';
+import { endingText, titleOf } from '../../plans/text.ts';
 import { type App } from '../app.ts';
-import { appendAll, exportedEntries, splitLines, untilInterrupted } from './appendLines.ts';
-import { dismissKind, planDismiss } from './dismissal.ts';
 
 /**
  * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output
@@ -224,3 +232,23 @@ function linePrinter(out: Output, withPositions: boolean) {
   };
   return { print, flush };
 }
+
+export const dismissKind: NativePlanKind<DismissPlan> = {
+  steps: dismissSteps,
+  text: (plan) =>
+    [
+      titleOf(plan, `log ${plan.logId}, dismiss entries that the log does not serve`),
+      ...plan.loglets.map((one) => `  ${holdingText(one)}`),
+      ...endingText(plan),
+    ].join('\n'),
+  refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_FORK'),
+  apply: async (plan, { cluster, journal }) => {
+    await applyDismiss({ cluster, plan, journal });
+    const ids = plan.loglets.map((one) => one.logletId);
+    return {
+      results: { result: { dismissed: ids } },
+      text: `Log ${plan.logId} now records that the entries of ${ids.join(', ')} were dealt with.`,
+      exit: EXIT.done,
+    };
+  },
+};

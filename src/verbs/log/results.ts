@@ -1,34 +1,8 @@
 import { z } from 'zod';
-import {
-  digestSchema,
-  type Frozen,
-  logIdSchema,
-  logletIdSchema,
-  positionSchema,
-  spanSchema,
-} from '../../core/codec/common.ts';
+import { positionSchema } from '../../core/codec/common.ts';
 import { holdingSchema } from '../../core/reconstruct/holdings.ts';
-import { planHead, plannedResult } from '../../plans/plan.ts';
-
-/** `log dismiss`: records that the entries of loglets outside the chain have been dealt with. */
-export const dismissPlanSchema = z.strictObject({
-  ...planHead,
-  kind: z.literal('dismiss'),
-  logId: logIdSchema,
-  loglets: z.array(holdingSchema),
-  /** The objects in the repository that differ from the log, and no longer count as its backup afterwards. */
-  setAside: z
-    .array(
-      z.strictObject({
-        logletId: logletIdSchema,
-        objects: z.array(
-          z.strictObject({ ...spanSchema.shape, sizeBytes: z.number().int().min(1), sha256: digestSchema }),
-        ),
-      }),
-    )
-    .exactOptional(),
-});
-export type DismissPlan = Frozen<z.infer<typeof dismissPlanSchema>>;
+import { dismissPlanSchema } from '../../engines/native/dismissal.ts';
+import { plannedResult } from '../../plans/plan.ts';
 
 /** Results of the `log` commands and of `verify --acked`, as printed. */
 const logId = z.string();

@@ -1,4 +1,4 @@
-import { type Cli, orInterrupted } from '../../cli/app.ts';
+import { type Cli } from '../../cli/app.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
 import { requireBackups, requireRepository } from '../../engines/backups.ts';
@@ -11,6 +11,7 @@ import { createRestatePoint } from '../../engines/restate/backup/createPoint.ts'
 import { openPoints, ownClusterKey } from '../../engines/restorePoints.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import type { CreatedPoint } from '../../repository/restorePoints.ts';
+import { orInterrupted } from '../../system/retry.ts';
 import type { PointCreated } from './results.ts';
 
 /** Creates a restore point of a native or a Restate cluster. */

@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
-import { orInterrupted } from '../../../src/cli/app.ts';
+import { orInterrupted } from '../../../src/system/retry.ts';
 
 test('removes its listener when the work ends, and rejects pending work on an interrupt', async () => {
   const stop = new AbortController();

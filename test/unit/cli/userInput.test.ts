@@ -12,8 +12,8 @@ import { parseDurability } from '../../../src/core/durability.ts';
 import { DrError } from '../../../src/core/errors.ts';
 import { DAY_MS, MIB } from '../../../src/core/quantities.ts';
 import { credentialsIn } from '../../../src/engines/credentials.ts';
+import { splitLines } from '../../../src/engines/native/appendLines.ts';
 import { parseAcked } from '../../../src/engines/native/verifyAcked.ts';
-import { splitLines } from '../../../src/verbs/log/appendLines.ts';
 import { runMain } from '../../support/inProcess.ts';
 import { collect } from '../../support/snapshots.ts';
 

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
+import { listRetained, retainObjects } from '../../../src/engines/signers.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';
 import { EncryptedRepository } from '../../../src/repository/signed/encryptedRepository.ts';
 import { PrivateKey, PublicKey } from '../../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
-import { listRetained, retainObjects } from '../../../src/verbs/keys/revoke.ts';
 import { repositoryContract } from '../../contract/repository.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { collect } from '../../support/snapshots.ts';

@@ -4,6 +4,9 @@ import type { LogId } from '../../../src/core/ids.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { proveRegisters } from '../../../src/engines/native/rebuild.ts';
+import { planReconfigure } from '../../../src/engines/native/reconfigure/apply.ts';
+import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
+import { matchesRequest } from '../../../src/engines/native/reconfigure/plan.ts';
 import { applySeveral, logsThatNeed, planEach } from '../../../src/engines/native/severalLogs/flow.ts';
 import {
   planSeveral,
@@ -13,9 +16,7 @@ import {
 import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
-import { planReconfigure, reconfigureKind } from '../../../src/verbs/reconfigure/apply.ts';
-import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
-import { matchesRequest } from '../../../src/verbs/reconfigure/plan.ts';
+import { reconfigureKind } from '../../../src/verbs/reconfigure/command.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';

@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import type { Durability } from '../../../src/core/durability.ts';
 import type { ServerId } from '../../../src/core/ids.ts';
+import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
-import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 

@@ -5,6 +5,7 @@ import { createNativePoint } from '../../../src/engines/native/createPoint.ts';
 import { openExport } from '../../../src/engines/native/heldEntries.ts';
 import { heldLog } from '../../../src/engines/native/observePoint.ts';
 import { namedData } from '../../../src/engines/native/prune.ts';
+import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
 import { verify } from '../../../src/engines/native/verify.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { RestorePoints } from '../../../src/repository/restorePoints.ts';
@@ -13,7 +14,6 @@ import { EncryptedRepository } from '../../../src/repository/signed/encryptedRep
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
-import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { applyRestore, observeAndPlan } from '../../../src/verbs/restore/native/log/apply.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { LOG, payloads, texts } from '../../support/cluster.ts';

@@ -9,6 +9,7 @@ import { intervals, listOf } from '../../../../core/text.ts';
 import type { DataBackup } from '../../../../engines/native/backupData.ts';
 import { requireArchive, requireRegister } from '../../../../engines/native/cluster.ts';
 import { observeCluster } from '../../../../engines/native/clusterState.ts';
+import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
 import {
   assertRestoreFits,
   continueLog,
@@ -27,7 +28,6 @@ import { applier, planner, stepResult } from '../../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../../plans/text.ts';
 import { repositoryIdentity } from '../../../../repository/identity.ts';
 import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
-import { observeReconfigure } from '../../../reconfigure/index.ts';
 import type { RestorePlan } from './plan.ts';
 import { draftRestore, manifestStepSchema, restoredStepSchema } from './plan.ts';
 

@@ -1,28 +1,53 @@
+import { z } from 'zod';
 import type { Chain } from '../../core/chain.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
+import {
+  digestSchema,
+  type Frozen,
+  logIdSchema,
+  logletIdSchema,
+  spanSchema,
+} from '../../core/codec/common.ts';
 import { NOTHING_CHANGED } from '../../core/errors.ts';
 import { findEntriesBeyondEnds } from '../../core/findings/native/checks/rollback.ts';
 import type { LogId, LogletId } from '../../core/ids.ts';
 import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
-import { exportCommand, lostBeside } from '../../core/reconstruct/holdings.ts';
+import { exportCommand, holdingSchema, lostBeside } from '../../core/reconstruct/holdings.ts';
 import { findTrimmedOverruns } from '../../core/reconstruct/overrun.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
-import { holdingText } from '../../core/reconstruct/text.ts';
 import { listOf } from '../../core/text.ts';
-import { readBackedUp } from '../../engines/native/backedUp.ts';
-import { backupData } from '../../engines/native/backupData.ts';
-import { type Cluster, requireArchive, requireRegister } from '../../engines/native/cluster.ts';
-import { findDifferences } from '../../engines/native/compareBackup.ts';
-import { changeChain } from '../../engines/native/currentRegister.ts';
-import { toHolding } from '../../engines/native/displacedEntries.ts';
-import { observe } from '../../engines/native/observe.ts';
-import { type Applying, type NativePlanKind } from '../../engines/planTarget.ts';
-import { refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
+import { planHead } from '../../plans/plan.ts';
 import { applier, completePlan, type Procedure, type Step } from '../../plans/steps.ts';
-import { endingText, titleOf } from '../../plans/text.ts';
-import type { DismissPlan } from './results.ts';
+import { type Applying } from '../planTarget.ts';
+import { readBackedUp } from './backedUp.ts';
+import { backupData } from './backupData.ts';
+import { type Cluster, requireArchive, requireRegister } from './cluster.ts';
+import { findDifferences } from './compareBackup.ts';
+import { changeChain } from './currentRegister.ts';
+import { toHolding } from './displacedEntries.ts';
+import { observe } from './observe.ts';
+
+/** `log dismiss`: records that the entries of loglets outside the chain have been dealt with. */
+export const dismissPlanSchema = z.strictObject({
+  ...planHead,
+  kind: z.literal('dismiss'),
+  logId: logIdSchema,
+  loglets: z.array(holdingSchema),
+  /** The objects in the repository that differ from the log, and no longer count as its backup afterwards. */
+  setAside: z
+    .array(
+      z.strictObject({
+        logletId: logletIdSchema,
+        objects: z.array(
+          z.strictObject({ ...spanSchema.shape, sizeBytes: z.number().int().min(1), sha256: digestSchema }),
+        ),
+      }),
+    )
+    .exactOptional(),
+});
+
+export type DismissPlan = Frozen<z.infer<typeof dismissPlanSchema>>;
 
 interface DismissRequest {
   readonly logId: LogId;
@@ -87,7 +112,7 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
   return completePlan(draft, dismissSteps);
 }
 
-function dismissSteps(plan: Draft<DismissPlan>): Procedure<Applying<DismissPlan>, void> {
+export function dismissSteps(plan: Draft<DismissPlan>): Procedure<Applying<DismissPlan>, void> {
   const { logId, loglets, setAside = [] } = plan;
   const differing = setAside.map(({ logletId }) => logletId);
   const ids = loglets.map(({ logletId }) => logletId).filter((id) => !differing.includes(id));
@@ -126,23 +151,3 @@ async function replaceBackup({ cluster, plan }: Applying<DismissPlan>): Promise<
 }
 
 export const applyDismiss = applier(dismissSteps);
-
-export const dismissKind: NativePlanKind<DismissPlan> = {
-  steps: dismissSteps,
-  text: (plan) =>
-    [
-      titleOf(plan, `log ${plan.logId}, dismiss entries that the log does not serve`),
-      ...plan.loglets.map((one) => `  ${holdingText(one)}`),
-      ...endingText(plan),
-    ].join('\n'),
-  refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_FORK'),
-  apply: async (plan, { cluster, journal }) => {
-    await applyDismiss({ cluster, plan, journal });
-    const ids = plan.loglets.map((one) => one.logletId);
-    return {
-      results: { result: { dismissed: ids } },
-      text: `Log ${plan.logId} now records that the entries of ${ids.join(', ')} were dealt with.`,
-      exit: EXIT.done,
-    };
-  },
-};

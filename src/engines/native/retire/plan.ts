@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import { type Span, union, without } from '../../core/archive.ts';
-import { type Chain, lastSegment, type Segment } from '../../core/chain.ts';
+import { type Span, union, without } from '../../../core/archive.ts';
+import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import {
   type Frozen,
   generationSchema,
@@ -9,17 +9,17 @@ import {
   serverIdSchema,
   spanSchema,
   storeIdSchema,
-} from '../../core/codec/common.ts';
-import { planConsents } from '../../core/consent.ts';
-import { describeRule } from '../../core/durability.ts';
-import { canContinue, logServerRules } from '../../core/ensemble.ts';
-import { type Copy, listLoglets, type Observation, type ServerAnswer } from '../../core/evidence.ts';
-import { compareGenerations, describeGeneration } from '../../core/generation.ts';
-import type { LogId, LogletId, Position, ServerId, StoreId } from '../../core/ids.ts';
-import { logsText } from '../../core/logNames.ts';
-import { type GenerationsSeen, generationsSeen, storesNamed } from '../../core/membership.ts';
-import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
-import { uncovered } from '../../core/reconstruct/segments.ts';
+} from '../../../core/codec/common.ts';
+import { planConsents } from '../../../core/consent.ts';
+import { describeRule } from '../../../core/durability.ts';
+import { canContinue, logServerRules } from '../../../core/ensemble.ts';
+import { type Copy, listLoglets, type Observation, type ServerAnswer } from '../../../core/evidence.ts';
+import { compareGenerations, describeGeneration } from '../../../core/generation.ts';
+import type { LogId, LogletId, Position, ServerId, StoreId } from '../../../core/ids.ts';
+import { logsText } from '../../../core/logNames.ts';
+import { type GenerationsSeen, generationsSeen, storesNamed } from '../../../core/membership.ts';
+import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../../core/quorum.ts';
+import { uncovered } from '../../../core/reconstruct/segments.ts';
 import {
   copiesOf,
   membersOf,
@@ -27,9 +27,9 @@ import {
   type Stripe,
   separateStripes,
   storedStripes,
-} from '../../core/stripes.ts';
-import { anyOfText, listOf, ranges } from '../../core/text.ts';
-import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
+} from '../../../core/stripes.ts';
+import { anyOfText, listOf, ranges } from '../../../core/text.ts';
+import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 
 /** `retire SERVER`: takes a server out of service, so that later verdicts stay provable. */
 export const retirePlanSchema = z.strictObject({

@@ -1,28 +1,28 @@
-import { canonicalJson } from '../../core/canonical.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
-import { refusal } from '../../core/errors.ts';
-import { describeGeneration } from '../../core/generation.ts';
-import type { ServerId } from '../../core/ids.ts';
-import { listed } from '../../core/logNames.ts';
-import { listKnownLogs } from '../../core/missingLogs.ts';
-import { listOf, plural } from '../../core/text.ts';
-import type { Cluster } from '../../engines/native/cluster.ts';
-import { observe } from '../../engines/native/observe.ts';
-import { type Applying, type NativePlanKind } from '../../engines/planTarget.ts';
-import { askAll, describeReplies } from '../../log/askAll.ts';
-import { recordLog } from '../../log/client/recordLog.ts';
-import { refuseByDecision } from '../../plans/flow.ts';
-import type { Draft } from '../../plans/plan.ts';
-import { applier, checkStep, type Procedure, planner } from '../../plans/steps.ts';
-import { endingText, titleOf } from '../../plans/text.ts';
-import { isNotMade } from '../../repository/backends/file.ts';
-import { TaskPool } from '../../system/concurrency.ts';
+import { canonicalJson } from '../../../core/canonical.ts';
+import { refusal } from '../../../core/errors.ts';
+import { describeGeneration } from '../../../core/generation.ts';
+import type { ServerId } from '../../../core/ids.ts';
+import { listKnownLogs } from '../../../core/missingLogs.ts';
+import { plural } from '../../../core/text.ts';
+import { askAll, describeReplies } from '../../../log/askAll.ts';
+import { recordLog } from '../../../log/client/recordLog.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { applier, checkStep, type Procedure, planner } from '../../../plans/steps.ts';
+import { isNotMade } from '../../../repository/backends/file.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { type Applying } from '../../planTarget.ts';
+import type { Cluster } from '../cluster.ts';
+import { observe } from '../observe.ts';
 import { type AdmitPlan, type AdmitPlanInput, draftAdmit } from './plan.ts';
 
 /**
  * Gives the store its first generation. The store's identity is part of the plan, so another disk is refused.
  */
-function admitSteps({ server, storeId, generation }: Draft<AdmitPlan>): Procedure<Applying<AdmitPlan>, void> {
+export function admitSteps({
+  server,
+  storeId,
+  generation,
+}: Draft<AdmitPlan>): Procedure<Applying<AdmitPlan>, void> {
   return {
     steps: [
       checkStep(assertHolds),
@@ -90,37 +90,6 @@ async function recordLogs({ cluster, plan }: Applying<AdmitPlan>): Promise<void>
       `${plan.server} is admitted, but has not recorded the names of ${plural(failures, 'log')}. ` +
         '`vlog-dr reconfigure --all --apply` records them.',
     );
-}
-
-export const admitKind: NativePlanKind<AdmitPlan> = {
-  steps: admitSteps,
-  text: admitText,
-  refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_ADMISSIBLE'),
-  apply: async (plan, { cluster, journal }) => {
-    await applyAdmit({ cluster, plan, journal });
-    const { server, storeId, generation } = plan;
-    const held = generation === undefined ? '' : ` at generation ${describeGeneration(generation)}`;
-    const use =
-      cluster.ensemble?.serverId === server
-        ? 'a log uses it after you reconfigure that log with `--kind zookeeper`'
-        : 'future reconfigurations will use it, and `vlog-dr repair` copies data to it';
-    return {
-      results: { result: { server, storeId, generation } },
-      text: `${server} is now a member${held}. It holds no data yet: ${use}.`,
-      exit: EXIT.done,
-    };
-  },
-};
-
-/** Formats the plan for the operator who has to confirm it. */
-function admitText(plan: AdmitPlan): string {
-  return listOf(
-    titleOf(plan, `admit ${plan.server}${plan.storeId === undefined ? '' : ` (store ${plan.storeId})`}`),
-    plan.generation !== undefined &&
-      `The highest generation is ${describeGeneration(plan.generation)}` +
-        `${plan.toldBy.length === 0 ? '' : `, according to ${listed(plan.toldBy)}`}.`,
-    ...endingText(plan),
-  ).join('\n');
 }
 
 export const planAdmit = planner(draftAdmit, admitSteps);

@@ -1,22 +1,18 @@
-import { type ConsentFlag, hasConsent, listSubjects } from '../../core/consent.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError, refusal } from '../../core/errors.ts';
-import type { Observation } from '../../core/evidence.ts';
-import type { LogId, ServerId } from '../../core/ids.ts';
-import { logsText } from '../../core/logNames.ts';
-import { encodeLogStep } from '../../core/logSteps.ts';
-import { intervals, listOf } from '../../core/text.ts';
-import { type Cluster, logContext, requireRegister } from '../../engines/native/cluster.ts';
-import { assertCurrent } from '../../engines/native/currentRegister.ts';
-import { assertNotAlive } from '../../engines/native/liveness.ts';
-import { observe } from '../../engines/native/observe.ts';
-import { type Applying, type NativePlanKind } from '../../engines/planTarget.ts';
-import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
-import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
-import { refuseByDecision } from '../../plans/flow.ts';
-import type { Draft } from '../../plans/plan.ts';
-import { applier, checkStep, type Procedure, planner, type Step } from '../../plans/steps.ts';
-import { endingText, titleOf } from '../../plans/text.ts';
+import { listSubjects } from '../../../core/consent.ts';
+import { DrError, refusal } from '../../../core/errors.ts';
+import type { Observation } from '../../../core/evidence.ts';
+import type { LogId, ServerId } from '../../../core/ids.ts';
+import { logsText } from '../../../core/logNames.ts';
+import { encodeLogStep } from '../../../core/logSteps.ts';
+import { agreed, askAll, describeReplies } from '../../../log/askAll.ts';
+import { complete, reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { applier, checkStep, type Procedure, planner, type Step } from '../../../plans/steps.ts';
+import { type Applying } from '../../planTarget.ts';
+import { type Cluster, logContext, requireRegister } from '../cluster.ts';
+import { assertCurrent } from '../currentRegister.ts';
+import { assertNotAlive } from '../liveness.ts';
+import { observe } from '../observe.ts';
 import { draftRetire, losesMore, type RetireConsent, type RetirePlan, type RetirePlanInput } from './plan.ts';
 
 /**
@@ -25,7 +21,7 @@ import { draftRetire, losesMore, type RetireConsent, type RetirePlan, type Retir
  * in between, the store refuses all clients, and a recovery that cannot reach it is `unproven` until the
  * record is written. That is why a failure in one log does not hold up the others.
  */
-function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, LogId[]> {
+export function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, LogId[]> {
   const { server, storeId, alreadyRetired, logs } = plan;
   const unrecorded = logs.filter(({ recorded }) => !recorded).map(({ logId }) => logId);
   const failed = new Map<LogId, DrError>();
@@ -158,55 +154,6 @@ async function record(cluster: Cluster, plan: RetirePlan, logId: LogId): Promise
       'The server itself refuses all requests; no entry was changed.',
     hint: 'Resume the run.',
   });
-}
-
-export const retireKind: NativePlanKind<RetirePlan> = {
-  steps: retireSteps,
-  text: retireText,
-  refuseUnlessApplicable: (plan) =>
-    refuseByDecision(plan, 'E_STILL_NEEDED', (missing) => suggestNext(plan, missing)),
-  apply: async (plan, { cluster, journal }) => {
-    const recordedIn = await applyRetire({ cluster, plan, journal });
-    const { server, stores } = plan;
-    return {
-      results: { result: { server, stores, recordedIn } },
-      text:
-        `${server} is out of service, and every log records that. ` +
-        'Later recoveries do not need to wait for it.',
-      next: 'remove the server from the configuration.',
-      exit: EXIT.done,
-    };
-  },
-};
-
-/** Suggests the option that loses no data first, and then the conditions for the alternative. */
-function suggestNext({ server, needs }: RetirePlan, missing: readonly ConsentFlag[]): string {
-  const copies = `\`vlog-dr repair --replace ${server} --apply\` copies the entries that only ${server} holds`;
-  const saves = hasConsent(needs, 'destroyed') ? `Start ${server}: ${copies}` : copies;
-  const otherwise = hasConsent(missing, 'destroyed')
-    ? `Only if every disk of ${server} is destroyed, add ${missing.join(' ')}.`
-    : `To give up those positions, add ${missing.join(' ')}.`;
-  return `${saves}; then plan again. ${otherwise}`;
-}
-
-/** Formats a retirement plan for the operator to review. */
-function retireText(plan: RetirePlan): string {
-  return [
-    titleOf(plan, `take ${plan.server} out of service permanently`),
-    `Stores: ${plan.stores.join(', ') || 'none known'}` +
-      `${plan.alreadyRetired ? '; it already refuses every generation' : ''}`,
-    ...plan.logs.map(logText),
-    ...endingText(plan),
-  ].join('\n');
-}
-
-function logText(log: RetirePlan['logs'][number]): string {
-  const info = listOf(
-    log.recorded ? 'recorded' : 'not recorded yet',
-    log.inLastNodeset ? 'APPENDS TO IT' : 'does not append to it',
-    log.onlyHere.length > 0 && `ONLY HERE: ${intervals(log.onlyHere)}`,
-  );
-  return `  Log ${log.logId}: ${info.join(', ')}`;
 }
 
 export const planRetire = planner(draftRetire, retireSteps);

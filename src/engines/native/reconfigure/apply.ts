@@ -1,18 +1,15 @@
-import { lastSegment } from '../../core/chain.ts';
-import { describeDurability } from '../../core/durability.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
-import { refusal } from '../../core/errors.ts';
-import type { LogletId } from '../../core/ids.ts';
-import { logContext, requireRegister } from '../../engines/native/cluster.ts';
-import { currentRegister } from '../../engines/native/currentRegister.ts';
-import type { LogVerb } from '../../engines/native/severalLogs/flow.ts';
-import { type Applying } from '../../engines/planTarget.ts';
-import { probeServers } from '../../log/client/reconfigure/provision.ts';
-import { type Reconfigured, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
-import { recordLog } from '../../log/client/recordLog.ts';
-import { refuseByDecision } from '../../plans/flow.ts';
-import type { Draft } from '../../plans/plan.ts';
-import { applier, checkStep, type Procedure, planner, stepResult } from '../../plans/steps.ts';
+import { lastSegment } from '../../../core/chain.ts';
+import { describeDurability } from '../../../core/durability.ts';
+import { refusal } from '../../../core/errors.ts';
+import type { LogletId } from '../../../core/ids.ts';
+import { probeServers } from '../../../log/client/reconfigure/provision.ts';
+import { type Reconfigured, reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
+import { recordLog } from '../../../log/client/recordLog.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { applier, checkStep, type Procedure, planner, stepResult } from '../../../plans/steps.ts';
+import { type Applying } from '../../planTarget.ts';
+import { logContext, requireRegister } from '../cluster.ts';
+import { currentRegister } from '../currentRegister.ts';
 import { rulesFor } from './observe.ts';
 import { placementText, toPlacement } from './placement.ts';
 import {
@@ -23,27 +20,29 @@ import {
   type ReconfigurePlan,
   type ReconfigureResult,
   reconfiguredStepSchema,
-  reconfiguredText,
-  reconfigureSummary,
-  reconfigureText,
 } from './plan.ts';
 
 /**
  * When a killed run is resumed, it finds its own loglet or another client's already installed, and completes
  * that reconfiguration (`log/client/reconfigure`).
  */
-function reconfigureSteps(
+export function reconfigureSteps(
   plan: Draft<ReconfigurePlan>,
 ): Procedure<Applying<ReconfigurePlan>, ReconfigureResult> {
   const { logId, wish, last, prepare, successor } = plan;
   const installed = stepResult(reconfiguredStepSchema);
+  const change = wish.durability
+    ? `the policy ${describeDurability(wish.durability)}. Changing the policy`
+    : 'ZooKeeper. This first move to the ensemble';
   return {
     steps: [
       checkStep(assertLast, `Check that loglet ${last.logletId} is still the last one.`),
       prepare &&
         installed.from({
           name: 'prepare',
-          describe: `Seal loglet ${last.logletId}, and continue in a loglet that allows its successor to use ${wish.durability ? `the policy ${describeDurability(wish.durability)}. Changing the policy` : 'ZooKeeper. This first move to the ensemble'} takes two reconfigurations.`,
+          describe:
+            `Seal loglet ${last.logletId}, and continue in a loglet that allows its successor to use ` +
+            `${change} takes two reconfigurations.`,
           run: async (input) => toStepResult(await run(input, { suspect: last.logletId })),
         }),
       installed.from({
@@ -116,24 +115,5 @@ function toStepResult({ outcome, chain }: Reconfigured): ReconfiguredStep {
   const { version, segments } = chain;
   return { outcome, version, segments: segments.length, logletId, start, ...toPlacement(last) };
 }
-
-export const reconfigureKind: LogVerb<ReconfigurePlan, ReconfigureResult> = {
-  steps: reconfigureSteps,
-  command: 'reconfigure',
-  summary: reconfigureSummary,
-  isClean: ({ asWished }) => asWished,
-  text: reconfigureText,
-  refuseUnlessApplicable: (plan) =>
-    refuseByDecision(plan, plan.last.sealable ? 'E_NO_ADMISSIBLE_NODESET' : 'E_UNSEALABLE'),
-  apply: async (plan, { cluster, journal }) => {
-    const result = await applyReconfigure({ cluster, plan, journal });
-    return {
-      results: { result },
-      text: reconfiguredText(plan, result),
-      next: result.asWished ? undefined : 'run the same command again.',
-      exit: result.asWished ? EXIT.done : EXIT.attention,
-    };
-  },
-};
 
 export const planReconfigure = planner(draftReconfigure, reconfigureSteps);

@@ -1,30 +1,20 @@
-import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
-import { describeGeneration } from '../../core/generation.ts';
-import type { ServerId } from '../../core/ids.ts';
-import type { Cluster } from '../../engines/native/cluster.ts';
-import { observe } from '../../engines/native/observe.ts';
-import { type Applying, type NativePlanKind } from '../../engines/planTarget.ts';
-import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
-import { sealOn } from '../../log/loglets/stores.ts';
-import { refuseByDecision } from '../../plans/flow.ts';
-import type { Draft } from '../../plans/plan.ts';
-import { applier, type Procedure, planner, stepResult } from '../../plans/steps.ts';
-import {
-  draftFence,
-  type FencePlan,
-  type FenceResult,
-  fencedText,
-  fenceText,
-  hasUnresolved,
-  serversStepSchema,
-} from './plan.ts';
+import { DrError } from '../../../core/errors.ts';
+import { describeGeneration } from '../../../core/generation.ts';
+import type { ServerId } from '../../../core/ids.ts';
+import { agreed, askAll, describeReplies } from '../../../log/askAll.ts';
+import { sealOn } from '../../../log/loglets/stores.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { applier, type Procedure, planner, stepResult } from '../../../plans/steps.ts';
+import { type Applying } from '../../planTarget.ts';
+import type { Cluster } from '../cluster.ts';
+import { observe } from '../observe.ts';
+import { draftFence, type FencePlan, type FenceResult, serversStepSchema } from './plan.ts';
 
 /**
  * Fencing is the first step. After it, the old control plane cannot change anything on the fenced servers, so
  * later observations of them remain valid.
  */
-function fenceSteps(plan: Draft<FencePlan>): Procedure<Applying<FencePlan>, FenceResult> {
+export function fenceSteps(plan: Draft<FencePlan>): Procedure<Applying<FencePlan>, FenceResult> {
   const { servers, quarantine, generation } = plan;
   const [fenced, sealedOn] = [stepResult(serversStepSchema), stepResult(serversStepSchema)];
   const behind = servers.filter(({ state }) => state === 'behind').map(({ id }) => id);
@@ -82,28 +72,6 @@ async function setAside(cluster: Cluster, plan: FencePlan): Promise<ServerId[]> 
     for (const id of agreed(replies)) sealedOn.add(id);
   }
   return [...sealedOn].sort();
-}
-
-export const fenceKind: NativePlanKind<FencePlan> = {
-  steps: fenceSteps,
-  text: fenceText,
-  exitCode: chooseExit,
-  refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_STALE_GENERATION'),
-  apply: async (plan, { cluster, journal }) => {
-    const result = await applyFence({ cluster, plan, journal });
-    return {
-      results: { result },
-      text: fencedText(plan, result),
-      next: plan.servers.some(({ state }) => state === 'silent')
-        ? '`vlog-dr fence --apply` when the unreachable servers return, or add --watch.'
-        : undefined,
-      exit: chooseExit(plan),
-    };
-  },
-};
-
-function chooseExit(plan: FencePlan): ExitCode {
-  return hasUnresolved(plan) || plan.decision === 'refuse' ? EXIT.attention : EXIT.done;
 }
 
 export const planFence = planner(draftFence, fenceSteps);

@@ -1,15 +1,18 @@
-import type { z } from 'zod';
-import { orInterrupted } from '../../cli/app.ts';
-import type { Frozen } from '../../core/codec/common.ts';
+import { type Span } from '../../core/archive.ts';
 import { exportedPayload } from '../../core/codec/exportedEntry.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { AppendResult } from '../../log/client/appendQueue.ts';
 import type { VirtualLog } from '../../log/client/virtualLog.ts';
-import type { logAppendResultSchema } from './results.ts';
+import { orInterrupted } from '../../system/retry.ts';
 
-type AppendedLines = Omit<Frozen<z.infer<typeof logAppendResultSchema>>, 'logId'>;
+interface AppendedLines {
+  readonly outcome: AppendResult['outcome'];
+  readonly entries: number;
+  readonly acknowledged: number;
+  readonly ranges: readonly Span[];
+}
 
 const BATCH_ENTRIES = 1_000;
 const BATCH_BYTES = 1024 * 1024;

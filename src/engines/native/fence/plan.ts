@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import type { Span } from '../../core/archive.ts';
-import { type Chain, findSegment, lastSegment } from '../../core/chain.ts';
+import type { Span } from '../../../core/archive.ts';
+import { type Chain, findSegment, lastSegment } from '../../../core/chain.ts';
 import {
   type Frozen,
   generationSchema,
@@ -8,21 +8,19 @@ import {
   logletIdSchema,
   serverIdSchema,
   spanSchema,
-} from '../../core/codec/common.ts';
-import { grouped, largest, smallest } from '../../core/compare.ts';
-import type { Observation, ObservedServer } from '../../core/evidence.ts';
+} from '../../../core/codec/common.ts';
+import { grouped, largest, smallest } from '../../../core/compare.ts';
+import type { Observation, ObservedServer } from '../../../core/evidence.ts';
 import {
   compareGenerations,
   describeGeneration,
   FIRST_GENERATION,
   type Generation,
-} from '../../core/generation.ts';
-import type { LogletState } from '../../core/logletState.ts';
-import { generationsSeen, storesNamed, storesRetired } from '../../core/membership.ts';
-import { exportCommand } from '../../core/reconstruct/holdings.ts';
-import { interval, listOf, names } from '../../core/text.ts';
-import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { endingText, titleOf } from '../../plans/text.ts';
+} from '../../../core/generation.ts';
+import type { LogletState } from '../../../core/logletState.ts';
+import { generationsSeen, storesNamed, storesRetired } from '../../../core/membership.ts';
+import { listOf } from '../../../core/text.ts';
+import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 
 /**
  * `fence`: moves returning servers to the current generation, and quarantines their loglets that are not in
@@ -194,59 +192,4 @@ function whyOutside(
   return order === 0 && descriptor.index <= lastSegment(chain).index
     ? 'another loglet has its place'
     : undefined;
-}
-
-/**
- * Two cases need the operator's attention. A server that could not be fenced may still return and obey the
- * old control plane, and entries that are not in the log need to be reviewed.
- */
-export function hasUnresolved({ servers, quarantine }: FencePlan): boolean {
-  const isOpen = servers.some(({ state }) => state === 'silent' || state === 'other cluster');
-  return isOpen || quarantine.some(({ entries }) => entries !== undefined);
-}
-
-/** Formats a fence plan for the operator to review. */
-export function fenceText(plan: FencePlan): string {
-  return [
-    titleOf(plan, `fence the servers that are below generation ${describeGeneration(plan.generation)}`),
-    ...plan.servers.map(serverText),
-    ...plan.quarantine.flatMap(outsideText),
-    ...plan.servers
-      .filter((server) => server.state === 'not admitted' && server.detail === undefined)
-      .map((server) => `${server.id} has a new store. Admit it with \`vlog-dr admit ${server.id} --apply\`.`),
-    ...endingText(plan, { hasUnresolved: hasUnresolved(plan) }),
-  ].join('\n');
-}
-
-function outsideText(loglet: FencePlan['quarantine'][number]): string[] {
-  const { logId, logletId, index, servers, because, open, entries } = loglet;
-  const line =
-    `  Outside the chain: loglet ${logletId} of log ${logId}, segment ${index}, on ${names(servers)}: ` +
-    `${because}${open.length === 0 ? '; sealed' : ''}`;
-  if (entries === undefined) return [line];
-  return [
-    line,
-    `     IT HOLDS ENTRIES ${interval(entries)} THAT THE LOG DOES NOT HAVE, and they may have been ` +
-      `acknowledged. They are kept. \`${exportCommand(logId, logletId)}\` writes them to a file.`,
-  ];
-}
-
-function serverText(server: FencePlan['servers'][number]): string {
-  const held = server.generation === undefined ? '' : `, generation ${describeGeneration(server.generation)}`;
-  const detail = server.detail === undefined ? '' : `: ${server.detail}`;
-  return (
-    `  ${server.id}  ${server.state === 'silent' ? 'UNREACHABLE' : server.state.toUpperCase()}` +
-    `${held}${detail}`
-  );
-}
-
-export function fencedText(plan: FencePlan, result: FenceResult): string {
-  const silent = plan.servers.filter((server) => server.state === 'silent').map((server) => server.id);
-  return listOf(
-    `Now at generation ${describeGeneration(plan.generation)}: ${names(result.fenced)}.`,
-    result.sealedOn.length > 0 &&
-      `Loglets that are not in the chain were sealed on ${names(result.sealedOn)}. ` +
-        'Their entries are kept but not served.',
-    silent.length > 0 && `NOT FENCED: ${names(silent)} did not answer.`,
-  ).join('\n');
 }

@@ -1,25 +1,25 @@
-import { type Chain, lastSegment } from '../../core/chain.ts';
-import { largest } from '../../core/compare.ts';
-import type { Durability } from '../../core/durability.ts';
-import { DrError, NOTHING_CHANGED, refusal } from '../../core/errors.ts';
-import { type LogId, logletId, type ServerId } from '../../core/ids.ts';
-import { isHosted } from '../../core/logletKinds.ts';
-import { listed } from '../../core/logNames.ts';
-import { assertRoom } from '../../core/registerSize.ts';
-import { findRolledBackTail } from '../../core/rollback.ts';
-import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
-import { readBackedUpEnd } from '../../engines/native/backedUp.ts';
-import { type Cluster, logContext } from '../../engines/native/cluster.ts';
-import { currentRegister } from '../../engines/native/currentRegister.ts';
+import { type Chain, lastSegment } from '../../../core/chain.ts';
+import { largest } from '../../../core/compare.ts';
+import type { Durability } from '../../../core/durability.ts';
+import { DrError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
+import { type LogId, logletId, type ServerId } from '../../../core/ids.ts';
+import { isHosted } from '../../../core/logletKinds.ts';
+import { listed } from '../../../core/logNames.ts';
+import { assertRoom } from '../../../core/registerSize.ts';
+import { findRolledBackTail } from '../../../core/rollback.ts';
+import { foreseenAtSeal, inferTail, tailAnswer } from '../../../core/tail.ts';
 import {
   chooseSuccessor,
   probeServers,
   type SuccessorRequest,
   stopIfLater,
-} from '../../log/client/reconfigure/provision.ts';
-import { contradicted } from '../../log/client/reconfigure/seal.ts';
-import { storesOf } from '../../log/loglets/kinds.ts';
-import { findOutdatedServers } from '../../log/loglets/striped.ts';
+} from '../../../log/client/reconfigure/provision.ts';
+import { contradicted } from '../../../log/client/reconfigure/seal.ts';
+import { storesOf } from '../../../log/loglets/kinds.ts';
+import { findOutdatedServers } from '../../../log/loglets/striped.ts';
+import { readBackedUpEnd } from '../backedUp.ts';
+import { type Cluster, logContext } from '../cluster.ts';
+import { currentRegister } from '../currentRegister.ts';
 import { type Placement, toPlacement } from './placement.ts';
 
 /** The operator's requirements for the successor loglet. */

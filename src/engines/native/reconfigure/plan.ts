@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { type Chain, lastSegment } from '../../core/chain.ts';
+import { type Chain, lastSegment } from '../../../core/chain.ts';
 import {
   durabilitySchema,
   type Frozen,
@@ -9,19 +9,16 @@ import {
   positionSchema,
   serverIdSchema,
   versionSchema,
-} from '../../core/codec/common.ts';
-import { sameDurability } from '../../core/durability.ts';
-import type { ClusterId } from '../../core/ids.ts';
-import { isHosted } from '../../core/logletKinds.ts';
-import { byName } from '../../core/logNames.ts';
-import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
-import { settleText } from '../../core/reconstruct/text.ts';
-import { replicaGroups } from '../../core/stripes.ts';
-import { anyOfText, listOf, names } from '../../core/text.ts';
-import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { endingText, titleOf } from '../../plans/text.ts';
+} from '../../../core/codec/common.ts';
+import { sameDurability } from '../../../core/durability.ts';
+import type { ClusterId } from '../../../core/ids.ts';
+import { isHosted } from '../../../core/logletKinds.ts';
+import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../../core/quorum.ts';
+import { replicaGroups } from '../../../core/stripes.ts';
+import { anyOfText, listOf } from '../../../core/text.ts';
+import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 import type { ReconfigureState } from './observe.ts';
-import { type Placement, placementSchema, placementText, toPlacement } from './placement.ts';
+import { type Placement, placementSchema, toPlacement } from './placement.ts';
 
 /** `reconfigure LOG`: seals the last loglet and continues the log in a new one. */
 export const reconfigurePlanSchema = z.strictObject({
@@ -135,43 +132,6 @@ export function needsIntermediate(
 ): boolean {
   const durability = isHosted(wish) ? successor?.durability : wish.durability;
   return durability !== undefined && !nextRules.some((rule) => sameDurability(rule.durability, durability));
-}
-
-/** Formats a reconfiguration plan for the operator to review. */
-export function reconfigureText(plan: ReconfigurePlan): string {
-  const { last, successor } = plan;
-  return listOf(
-    titleOf(plan, `reconfigure log ${plan.logId}, version ${plan.version}`),
-    `Now: segment ${last.index} from ${last.start} on, loglet ${last.logletId}, ` +
-      `on ${placementText(last)}; answering: ${names(last.responders)}`,
-    successor !== undefined && `Then: on ${placementText(successor)}`,
-    ...endingText(plan),
-  ).join('\n');
-}
-
-export function reconfiguredText(plan: ReconfigurePlan, result: ReconfigureResult): string {
-  const where = placementText(result);
-  const first =
-    `Log ${plan.logId}: version ${result.version}, ${result.segments} segments. ` +
-    `Appends continue from ${result.start} in loglet ${result.logletId} on ${where}.`;
-  return result.asWished
-    ? first
-    : `${first}\nATTENTION: another client reconfigured the log first, ` +
-        'and its loglet differs from the one that you requested.';
-}
-
-/**
- * One line for a plan of several logs. It names no loglet, so that logs with the same plan share the line.
- */
-export function reconfigureSummary({ decision, successor, last, problems }: ReconfigurePlan): string {
-  if (decision === 'apply' && successor !== undefined) {
-    // Sorted, so that the same servers always print as the same line.
-    const nodeset = successor.nodeset.toSorted((a, b) => byName(a.serverId, b.serverId));
-    return `a new last loglet on ${placementText({ ...successor, nodeset })}.`;
-  }
-  return last.sealable
-    ? `NOT CHANGED. ${problems.join(' ')}`
-    : `NOT CHANGED: the reachable servers cannot determine where it ends.${settleText(last.wouldSettle)}`;
 }
 
 /** Whether a loglet has the requested kind, servers and durability policy. */

@@ -1,1 +1,0 @@
-export { planAdmit } from './apply.ts';

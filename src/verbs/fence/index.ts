@@ -1,1 +1,0 @@
-export { planFence } from './apply.ts';

@@ -1,1 +1,0 @@
-export { observeReconfigure } from './observe.ts';
