@@ -2,7 +2,7 @@ import type { z } from 'zod';
 import type { Frozen } from './codec/common.ts';
 import type { segmentSchema } from './codec/shapes.ts';
 import { ascending } from './compare.ts';
-import type { Position } from './ids.ts';
+import type { LogId, LogletId, Position } from './ids.ts';
 
 /** Positions [from, to). */
 export interface Span {
@@ -113,4 +113,14 @@ export function holds(spans: readonly Span[], position: Position): boolean {
 
 export function positionsIn(spans: readonly Span[]): bigint {
   return spans.reduce((sum, { from, to }) => sum + to - from, 0n);
+}
+
+/**
+ * Committed entries of a segment that only the repository holds, because the log has assigned their positions
+ * again.
+ */
+export interface DisplacedEntries extends Span {
+  readonly logId: LogId;
+  readonly logletId: LogletId;
+  readonly index: number;
 }

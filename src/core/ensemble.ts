@@ -4,8 +4,7 @@ import { canHostSuccessor, ensembleOf, type Location, type SuccessorRule } from 
 import { PortError } from './errors.ts';
 import type { ServerId } from './ids.ts';
 import { isEnsemble, isHosted, type StoreKind } from './logletKinds.ts';
-import { listed } from './logNames.ts';
-import { inflect } from './text.ts';
+import { inflect, listed } from './text.ts';
 
 /** The location of every ensemble. An ensemble spreads its own members over zones, so it belongs to none. */
 export const ENSEMBLE_LOCATION: Location = 'zookeeper';

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { Chain } from './chain.ts';
-import type { Frozen } from './codec/common.ts';
+import { type Frozen, verdictSchema } from './codec/common.ts';
 import type { Location } from './durability.ts';
 import type { Generation } from './generation.ts';
 import type { ClusterId, Interval, LogId, LogletId, Position, ServerId, StoreId } from './ids.ts';
@@ -180,4 +180,12 @@ export const NO_EVIDENCE: EvidenceOptions = {
 /** The copies of loglets on all servers that answered. */
 export function listLoglets({ servers }: Pick<Observation, 'servers'>): LogletState[] {
   return servers.flatMap(({ answer }) => (answer.kind === 'answered' ? answer.loglets : []));
+}
+
+/** How well the evidence supports a rebuilt log. */
+export type Verdict = z.infer<typeof verdictSchema>;
+
+export function decideVerdict(problems: readonly { readonly weighs: string }[]): Verdict {
+  if (problems.some((problem) => problem.weighs === 'contradiction')) return 'contradiction';
+  return problems.length > 0 ? 'unproven' : 'proven';
 }

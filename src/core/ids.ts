@@ -21,6 +21,7 @@ export type Incarnation = Brand<string, 'Incarnation'>;
 
 /** A place in a log, counted from 0. `tail` and `end` are exclusive, `start` and `from` inclusive. */
 export type Position = bigint;
+export const MAX_POSITION: Position = (1n << 63n) - 1n;
 
 export const clusterId = (text: string): ClusterId => text as ClusterId;
 export const logId = (text: string): LogId => text as LogId;

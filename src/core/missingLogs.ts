@@ -1,13 +1,13 @@
 import type { Observation, ObservedServer } from './evidence.ts';
 import type { LogId, ServerId } from './ids.ts';
 import type { LogletState } from './logletState.ts';
-import { byName } from './logNames.ts';
 import { storesRetired } from './membership.ts';
 import { storesOfAnyLog } from './reconstruct/candidates.ts';
 import { copiesOf, once } from './reconstruct/order.ts';
 import { logsIn } from './reconstruct/reconstruct.ts';
 import { listTrims } from './reconstruct/trim.ts';
 import { isInstalled } from './siblingCheck.ts';
+import { byName } from './text.ts';
 
 /** A log that a store has recorded, although no chain and no installed loglet of it was found. */
 export interface MissingLog {

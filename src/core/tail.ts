@@ -2,7 +2,6 @@ import { ascending, largest, smallest } from './compare.ts';
 import type { Descriptor } from './descriptor.ts';
 import type { Position, ServerId } from './ids.ts';
 import type { LogletState } from './logletState.ts';
-import { listed } from './logNames.ts';
 import {
   containsCommitQuorum,
   isSealQuorum,
@@ -12,7 +11,7 @@ import {
   type Voter,
 } from './quorum.ts';
 import { replicaGroups } from './stripes.ts';
-import { inflect } from './text.ts';
+import { inflect, listed } from './text.ts';
 
 /**
  * The answer of a store about a loglet. The store is sealed, holds the descriptor, and has the storeId that
@@ -267,4 +266,23 @@ export function contradictionText({ from, to, said, heldBy, lackedBy }: Contradi
     `Stop ${listed(lackedBy)}, and keep ${isOne ? 'its disk' : 'their disks'}: ` +
     `without ${isOne ? 'it' : 'them'} the log can continue without loss.`
   );
+}
+
+/**
+ * Returns the tail of a loglet if it has gone backwards, and otherwise `undefined` (protocol §4). Every
+ * position below `committed` is known to have been committed, and that knowledge must be older than the
+ * answers.
+ *
+ * Stores that were all restored from older copies agree with each other, so only outside evidence reveals the
+ * loss. If the stores contradict each other, the contradiction is reported instead, because it names the
+ * stores to leave out.
+ */
+export function findRolledBackTail(
+  loglet: LogletShape,
+  answers: readonly TailAnswer[],
+  committed: Position,
+): Position | undefined {
+  const inferred = inferTail(loglet, foreseenAtSeal(answers));
+  if (inferred.kind !== 'tail' || inferred.contradiction !== undefined) return undefined;
+  return inferred.tail < committed ? inferred.tail : undefined;
 }

@@ -1,8 +1,6 @@
 import { z } from 'zod';
-import type { Frozen } from './codec/common.ts';
-import { logIdSchema, positionSchema } from './codec/common.ts';
-import type { ReportedFinding, WithCommand } from './findings/causes.ts';
-import { findingSchema } from './findings/causes.ts';
+import { type Frozen, logIdSchema, positionSchema } from './codec/common.ts';
+import { findingSchema, type ReportedFinding, type WithCommand } from './findings/causes.ts';
 import type { FindingCode } from './findings/finding.ts';
 
 const spans = z.array(z.object({ from: positionSchema, to: positionSchema }));
@@ -145,7 +143,7 @@ export function heaviestFirst(problems: readonly VerifyProblem[]): VerifyProblem
   return [...problems].sort((a, b) => WEIGHT[a.weighs] - WEIGHT[b.weighs]);
 }
 
-export function decideVerdict(problems: readonly VerifyProblem[]): Verification['verdict'] {
+export function weighProblems(problems: readonly VerifyProblem[]): Verification['verdict'] {
   if (problems.some((problem) => problem.weighs === 'loss')) return 'loss';
   return problems.some((problem) => problem.weighs === 'risk') ? 'risk' : 'ok';
 }

@@ -1,8 +1,7 @@
 import type { MetaStoreHealth } from './codec/chain.ts';
 import { shellText } from './commandLine.ts';
-import { listed } from './logNames.ts';
 import { metaStoreTraits } from './metaStoreKinds.ts';
-import { inflect } from './text.ts';
+import { inflect, listed } from './text.ts';
 
 type Member = MetaStoreHealth['members'][number];
 

@@ -1,6 +1,5 @@
 import { shellText } from '../core/commandLine.ts';
-import { listed } from '../core/logNames.ts';
-import { durationText, momentText } from '../core/text.ts';
+import { durationText, listed, momentText } from '../core/text.ts';
 import type { JournalRecord, RunHead, RunSummary } from '../plans/runs/journal.ts';
 import type { Playbook } from './format.ts';
 import { type EventOf, listEvents, Progress, stepEvents, type TimedEvent } from './progress.ts';

@@ -1,7 +1,6 @@
 import { consentFlags } from '../core/commandLine.ts';
 import type { Interval } from '../core/ids.ts';
-import { logsText } from '../core/logNames.ts';
-import { listOf, momentText, ranges } from '../core/text.ts';
+import { listOf, logsText, momentText, ranges } from '../core/text.ts';
 import type { Decision } from './plan.ts';
 
 /**

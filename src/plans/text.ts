@@ -1,9 +1,8 @@
 import { consentFlags } from '../core/commandLine.ts';
 import { grouped } from '../core/compare.ts';
 import { missingFlags } from '../core/consent.ts';
-import { capital, logsText } from '../core/logNames.ts';
 import { decodeLogStep, describeBriefly } from '../core/logSteps.ts';
-import { listOf, truncateLines } from '../core/text.ts';
+import { capital, listOf, logsText, truncateLines } from '../core/text.ts';
 import type { Decision, PlanAction } from './plan.ts';
 
 /** The label of each severity, shared by all output. */

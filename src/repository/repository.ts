@@ -1,6 +1,6 @@
 import type { Decoded } from '../core/codec/chain.ts';
 import { isPortError } from '../core/errors.ts';
-import { capital } from '../core/logNames.ts';
+import { capital } from '../core/text.ts';
 import { TaskPool } from '../system/concurrency.ts';
 
 /**

@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { type Frozen, logIdSchema } from '../codec/common.ts';
 import { commandOn, type NextCommand } from '../commandLine.ts';
 import { grouped, omitUndefined } from '../compare.ts';
-import { listed, logsText } from '../logNames.ts';
+import { listed, logsText } from '../text.ts';
 import { EXPLAINED, type Finding, type FindingCode, severityOf } from './finding.ts';
 
 /** A finding about one log or server, in the form in which it is reported. */

@@ -1,6 +1,6 @@
 import { type NextCommand, nextCommand } from '../commandLine.ts';
 import type { LogId, LogletId } from '../ids.ts';
-import { capital } from '../logNames.ts';
+import { capital } from '../text.ts';
 
 /**
  * `critical`: entries or the chain are lost, or may be lost at any moment. `warning`: the next failure may

@@ -1,8 +1,8 @@
 import type { MetaStoreHealth } from '../codec/chain.ts';
 import { shellText } from '../commandLine.ts';
 import { grouped, largest } from '../compare.ts';
-import { listed } from '../logNames.ts';
 import { metaStoreTraits } from '../metaStoreKinds.ts';
+import { listed } from '../text.ts';
 import type { Finding } from './finding.ts';
 
 type Members = Pick<MetaStoreHealth, 'members'>;

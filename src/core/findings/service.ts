@@ -1,6 +1,5 @@
 import type { Position } from '../ids.ts';
-import { capital, logsText } from '../logNames.ts';
-import { inflect } from '../text.ts';
+import { capital, inflect, logsText } from '../text.ts';
 import { NOT_EXAMINED } from './margin.ts';
 
 /** The fields of an assessed log that show what its users can do now. */

@@ -1,12 +1,11 @@
 import { grouped, largest } from '../compare.ts';
 import type { BackedUpLoglet, ChainEvidence, Observation } from '../evidence.ts';
 import type { LogId, LogletId, Position } from '../ids.ts';
-import { findRolledBackTail } from '../rollback.ts';
-import { tailAnswer } from '../tail.ts';
+import { findRolledBackTail, tailAnswers } from '../tail.ts';
 import type { Branching } from './branch.ts';
 import { liveMembers } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
-import type { LogletInfo } from './logletInfo.ts';
+import { highestTail, type LogletInfo } from './logletInfo.ts';
 import { once } from './order.ts';
 import type { LogProblem } from './problems.ts';
 
@@ -78,7 +77,10 @@ export function findBeyondEnd(input: BeyondEndInput): BeyondEnd {
   if (highest === undefined || found === undefined)
     return { problems, ...(reused[0] && { firstMissing: reused[0].from }) };
   const { tip, last } = end;
-  const continueAt = largest(highest.to, last.state === 'unsealable' ? 0n : highestTail(tip));
+  const continueAt = largest(
+    highest.to,
+    last.state === 'unsealable' ? 0n : highestTail(liveMembers(tip), tip.start),
+  );
   const beyond = { firstMissing: reused[0]?.from ?? found, found, continueAt };
   const isTip = highest.logletId === tip.logletId;
   // The operator has to accept the loss of an unsealable loglet in any case, and its backup only reduces that
@@ -101,14 +103,7 @@ function endBelow({ tip, last }: EndOfChain, committed: Position): Position | un
   if (segment?.loss !== undefined) return undefined;
   if (last.state === 'unsealable')
     return last.tailAcceptingLoss < committed ? last.tailAcceptingLoss : undefined;
-  const answers = liveMembers(tip).map(({ serverId, state }) => tailAnswer(serverId, state));
-  return durability && findRolledBackTail({ ...tip, durability }, answers, committed);
-}
-
-function highestTail(tip: LogletInfo): Position {
-  return liveMembers(tip)
-    .map(({ state }) => state.localTail)
-    .reduce(largest, tip.start);
+  return durability && findRolledBackTail({ ...tip, durability }, tailAnswers(liveMembers(tip)), committed);
 }
 
 function toProblem(message: string): LogProblem {

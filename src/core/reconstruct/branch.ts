@@ -1,3 +1,4 @@
+import { grouped } from '../compare.ts';
 import type { Copy } from '../evidence.ts';
 import { compareGenerations, compareMoments, type Generation } from '../generation.ts';
 import type { LogletId } from '../ids.ts';
@@ -38,7 +39,7 @@ export function chooseBranch(
 ): Branching {
   const all = [...merged.loglets.values()].sort(byIndex);
   const installed = all.filter((info) => info.installed.length > 0);
-  const children = childrenOf(installed);
+  const children = grouped(installed, ({ predecessor }) => predecessor);
   const reach = computeReach(installed, children);
   const known = new Set(installed.map((info) => info.logletId));
   const roots = installed.filter((info) => info.predecessor === undefined || !known.has(info.predecessor));
@@ -106,17 +107,6 @@ function descending(loglets: readonly LogletInfo[], roots: ReadonlySet<LogletInf
 
 function byIndex(a: LogletInfo, b: LogletInfo): number {
   return a.index - b.index || (a.logletId < b.logletId ? -1 : 1);
-}
-
-function childrenOf(installed: readonly LogletInfo[]): Map<LogletId, LogletInfo[]> {
-  const children = new Map<LogletId, LogletInfo[]>();
-  for (const info of installed) {
-    if (info.predecessor === undefined) continue;
-    const siblings = children.get(info.predecessor);
-    if (siblings === undefined) children.set(info.predecessor, [info]);
-    else siblings.push(info);
-  }
-  return children;
 }
 
 /**

@@ -7,7 +7,7 @@ import { compareGenerations } from '../generation.ts';
 import type { Position, ServerId, StoreId } from '../ids.ts';
 import type { RecordedLocations } from '../pastLocations.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../quorum.ts';
-import { committedLowerBound, tailAnswer } from '../tail.ts';
+import { committedLowerBound, tailAnswers } from '../tail.ts';
 import { type LogletInfo, successorTerms } from './logletInfo.ts';
 import { once } from './order.ts';
 import type { Claim } from './trim.ts';
@@ -151,7 +151,7 @@ export function coverageAfter(tip: LogletInfo, witnesses: Witnesses): Coverage {
  */
 export function mayBeTrimmedPast(info: LogletInfo, { trims, chains }: Witnesses): boolean {
   const { durability, leastGeneration } = info;
-  const answers = liveMembers(info).map(({ serverId, state }) => tailAnswer(serverId, state));
+  const answers = tailAnswers(liveMembers(info));
   const committed = [
     durability === undefined ? info.start : committedLowerBound({ ...info, durability }, answers),
     ...info.copies.map(({ state }) => state.knownCommitted),

@@ -4,7 +4,7 @@ import type { ChainEvidence, RepositoryEvidence } from '../evidence.ts';
 import { compareMoments } from '../generation.ts';
 import type { LogletId, Position, ServerId } from '../ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../quorum.ts';
-import { type Contradiction, foreseenAtSeal, inferTail, tailAcceptingLoss, tailAnswer } from '../tail.ts';
+import { type Contradiction, foreseenAtSeal, inferTail, tailAcceptingLoss, tailAnswers } from '../tail.ts';
 import {
   coverageAfter,
   isDeadOnArrival,
@@ -20,8 +20,6 @@ import {
   type Witnesses,
 } from './candidates.ts';
 import type { LogletInfo } from './logletInfo.ts';
-
-export { isDeadOnArrival, liveMembers } from './candidates.ts';
 
 /** The proof that the last loglet found is the last one that exists. */
 type EndProof =
@@ -147,7 +145,7 @@ function endByCoverage(input: EndInput, tip: LogletInfo): EndOfChain {
 
 /** Predicts the result of sealing the tip on all responders. */
 function sealedState(tip: LogletInfo): LastLoglet {
-  const answers = liveMembers(tip).map(({ serverId, state }) => tailAnswer(serverId, state));
+  const answers = tailAnswers(liveMembers(tip));
   if (tip.durability === undefined) {
     // Only a close record names the loglet, so its policy is unknown until one of its servers answers.
     const wouldSettle = tip.nodeset.map((member) => [member.serverId]);

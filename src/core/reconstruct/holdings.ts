@@ -2,12 +2,12 @@ import { z } from 'zod';
 import type { Chain } from '../chain.ts';
 import { type Frozen, logletIdSchema, positionSchema, serverIdSchema } from '../codec/common.ts';
 import { shellText } from '../commandLine.ts';
-import { grouped } from '../compare.ts';
+import { grouped, largest, smallest } from '../compare.ts';
 import type { LogId, LogletId, Position } from '../ids.ts';
 import { separateStripes } from '../stripes.ts';
-import { committedLowerBound, tailAnswer } from '../tail.ts';
+import { committedLowerBound, tailAnswers } from '../tail.ts';
 import type { Branching } from './branch.ts';
-import type { LogletInfo } from './logletInfo.ts';
+import { highestCommitted, highestTail, type LogletInfo } from './logletInfo.ts';
 
 /** The entries that servers hold of a loglet outside the chain. */
 export const holdingSchema = z.strictObject({
@@ -44,29 +44,18 @@ type Side = Frozen<z.infer<typeof sideSchema>>;
 function toHolding(info: LogletInfo, next?: Position): Holding {
   const { logletId, index, start, durability, nodeset, descriptor, close } = info;
   const copies = info.copies.filter(({ storeId }) => nodeset.some((member) => member.storeId === storeId));
-  const tail = highest(
-    copies.map(({ state }) => state.localTail),
-    start,
-  );
-  const to = lowest([next ?? tail, close?.end ?? tail], tail);
-  const from =
-    copies.length === 0
-      ? start
-      : lowest(
-          copies.map(({ state }) => state.firstHeld),
-          tail,
-        );
-  const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
-  const stored = durability && committedLowerBound({ nodeset, durability, start }, answers);
-  const known = highest(
-    copies.map(({ state }) => state.knownCommitted),
-    stored ?? start,
-  );
+  const tail = highestTail(copies, start);
+  const to = [next ?? tail, close?.end ?? tail].reduce(smallest, tail);
+  const first =
+    copies.length === 0 ? start : copies.map(({ state }) => state.firstHeld).reduce(smallest, tail);
+  const from = smallest(first, to);
+  const stored = durability && committedLowerBound({ nodeset, durability, start }, tailAnswers(copies));
+  const known = highestCommitted(copies, stored ?? start);
   return {
     logletId,
     index,
-    from: lowest([from], to),
-    acknowledged: highest([lowest([known], to)], lowest([from], to)),
+    from,
+    acknowledged: largest(smallest(known, to), from),
     to,
     servers: copies.filter(({ state }) => state.localTail > state.firstHeld).map(({ serverId }) => serverId),
     ...stripesIn(info),
@@ -86,15 +75,8 @@ function stripesIn({ nodeset, start }: LogletInfo): Pick<Holding, 'stripes'> {
 export function listHoldings(loglets: readonly LogletInfo[]): Holding[] {
   const children = grouped(loglets, ({ predecessor }) => predecessor);
   return loglets.map((info) => {
-    const successors = children.get(info.logletId) ?? [];
-    return toHolding(
-      info,
-      successors[0] &&
-        highest(
-          successors.map(({ start }) => start),
-          info.start,
-        ),
-    );
+    const starts = children.get(info.logletId)?.map(({ start }) => start);
+    return toHolding(info, starts?.reduce(largest, info.start));
   });
 }
 
@@ -113,16 +95,10 @@ export function heldBeyond(info: LogletInfo, from: Position): Holding | undefine
   const { logletId, index, copies } = info;
   const holders = copies.filter(({ state }) => state.localTail > from);
   if (holders.length === 0) return undefined;
-  const to = highest(
-    holders.map(({ state }) => state.localTail),
-    from,
-  );
-  const known = highest(
-    holders.map(({ state }) => state.knownCommitted),
-    from,
-  );
+  const to = highestTail(holders, from);
+  const acknowledged = smallest(highestCommitted(holders, from), to);
   const servers = holders.map(({ serverId }) => serverId);
-  return { logletId, index, from, acknowledged: lowest([known], to), to, servers, ...stripesIn(info) };
+  return { logletId, index, from, acknowledged, to, servers, ...stripesIn(info) };
 }
 
 /** Lists the sides of every fork, whether or not one was chosen. */
@@ -162,10 +138,7 @@ export function lostBeside(
  * the lowest of those ends to this side's end. They belong only to a side that included them.
  */
 function ownEndOf(first: LogletInfo, ties: readonly LogletInfo[], path: readonly LogletInfo[]): Holding[] {
-  const from = lowest(
-    ties.map(({ start }) => start),
-    first.start,
-  );
+  const from = ties.map(({ start }) => start).reduce(smallest, first.start);
   const parent = path.find(({ logletId }) => logletId === first.predecessor);
   if (parent === undefined || from === first.start) return [];
   return [{ ...toHolding(parent), from, acknowledged: from, to: first.start }];
@@ -177,14 +150,6 @@ function withDescendants(first: LogletInfo, all: readonly LogletInfo[]): LogletI
   const children = grouped(all, ({ predecessor }) => predecessor);
   for (const one of found) found.push(...(children.get(one.logletId) ?? []));
   return found;
-}
-
-function highest(positions: readonly Position[], least: Position): Position {
-  return positions.reduce((most, one) => (one > most ? one : most), least);
-}
-
-function lowest(positions: readonly Position[], most: Position): Position {
-  return positions.reduce((least, one) => (one < least ? one : least), most);
 }
 
 /** Formats the positions of a holding, such as `40 to 78 acknowledged, 78 to 80 perhaps acknowledged`. */

@@ -1,6 +1,6 @@
 import { type ArchiveRef, type Span, union } from '../archive.ts';
 import { type Chain, endOfSegment, findSegment, lastSegment, type Segment } from '../chain.ts';
-import { grouped } from '../compare.ts';
+import { grouped, largest } from '../compare.ts';
 import type { Descriptor, LineageEntry } from '../descriptor.ts';
 import type { Durability, NodesetMember } from '../durability.ts';
 import type { ChainEvidence, Copy, RejectedEvidence } from '../evidence.ts';
@@ -309,4 +309,14 @@ export function successorTerms(info: LogletInfo, chains: readonly ChainEvidence[
   if (descriptor === undefined) return ending && { nextRules: ending.nextRules, snapshots: ending.snapshots };
   const isLater = ending && compareGenerations(ending.generation, descriptor.generation) > 0;
   return { nextRules: descriptor.nextRules, snapshots: isLater ? ending.snapshots : descriptor.snapshots };
+}
+
+/** The highest local tail of the copies, and at least `least`. */
+export function highestTail(copies: readonly Copy[], least: Position): Position {
+  return copies.map(({ state }) => state.localTail).reduce(largest, least);
+}
+
+/** The highest position below which some copy knows every entry to be committed, and at least `least`. */
+export function highestCommitted(copies: readonly Copy[], least: Position): Position {
+  return copies.map(({ state }) => state.knownCommitted).reduce(largest, least);
 }

@@ -1,5 +1,5 @@
 import type { AcceptedLoss } from '../chain.ts';
-import { ascending, largest, least } from '../compare.ts';
+import { ascending, largest, least, smallest } from '../compare.ts';
 import type { Interval, Position } from '../ids.ts';
 import { endAfterLoss } from '../tail.ts';
 import type { BeyondEnd } from './backedUp.ts';
@@ -7,7 +7,7 @@ import type { Branching } from './branch.ts';
 import { respondersSeal } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
 import type { HiddenSibling } from './hiddenSiblings.ts';
-import type { LogletInfo } from './logletInfo.ts';
+import { highestCommitted, highestTail, type LogletInfo } from './logletInfo.ts';
 import { joined, type MissingInterval, type SegmentVerdict } from './segments.ts';
 import type { TrimFinding } from './trim.ts';
 
@@ -69,8 +69,7 @@ export function computeLoss(input: LossInput): Loss {
  */
 function unknownOutcome({ tip, last }: EndOfChain): Interval[] {
   if (last.state !== 'sealed') return [];
-  const reported = tip.copies.map((copy) => copy.state.knownCommitted);
-  const from = reported.reduce((most, one) => (one > most ? one : most), last.committed);
+  const from = highestCommitted(tip.copies, last.committed);
   return from < last.tail ? [{ from, to: last.tail }] : [];
 }
 
@@ -84,34 +83,22 @@ function isLost(gap: MissingInterval): boolean {
  */
 function firstDoubt({ end, trim, forks, hiddenSibling, beyondEnd }: LossInput): Position | undefined {
   if (end === undefined) return trim.trimPoint;
-  const { last, proof } = end;
+  const { tip, last, proof } = end;
   const doubts = forks.flat().map((info) => info.start);
   if (hiddenSibling !== undefined) doubts.push(largest(hiddenSibling.of.start, trim.trimPoint));
   if (beyondEnd.firstMissing !== undefined) doubts.push(beyondEnd.firstMissing);
   if (last.state === 'unsealable') doubts.push(last.tailAcceptingLoss);
   // The responders can commit but may not know every entry, because the commit quorums of this policy need
   // not intersect.
-  if (last.state === 'active' && !respondersSeal(end.tip)) doubts.push(highestTail(end));
+  if (last.state === 'active' && !respondersSeal(tip)) doubts.push(highestTail(tip.copies, tip.start));
   if (proof.kind === 'none') {
     doubts.push(...proof.undecided.map((candidate) => candidate.start));
     doubts.push(...proof.beyond.map(({ candidate }) => candidate.start));
-    if (proof.nonWitnesses.length > 0) doubts.push(knownCommitted(end));
+    // An unseen successor may start below the tail that the survivors show, but not below the position
+    // known to be committed.
+    if (proof.nonWitnesses.length > 0) doubts.push(highestCommitted(tip.copies, tip.start));
   }
-  return doubts.length === 0 ? undefined : doubts.reduce((least, one) => (one < least ? one : least));
-}
-
-function highestTail({ tip }: EndOfChain): Position {
-  const tails = tip.copies.map((copy) => copy.state.localTail);
-  return tails.reduce((most, one) => (one > most ? one : most), tip.start);
-}
-
-/**
- * An unseen successor may start below the tail that the survivors show, but not below the position known to
- * be committed.
- */
-function knownCommitted({ tip }: EndOfChain): Position {
-  const known = tip.copies.map((copy) => copy.state.knownCommitted);
-  return known.reduce((most, one) => (one > most ? one : most), tip.start);
+  return doubts.length === 0 ? undefined : doubts.reduce(smallest);
 }
 
 /**
@@ -121,7 +108,7 @@ function knownCommitted({ tip }: EndOfChain): Position {
 function safeParts({ segments, trim: { trimPoint } }: LossInput, doubt: Position | undefined): Interval[] {
   const safe: Interval[] = [];
   for (const segment of segments) {
-    let from = segment.start > trimPoint ? segment.start : trimPoint;
+    let from = largest(segment.start, trimPoint);
     const end = least(segment.end, doubt);
     const gaps = [...segment.missing, ...segment.trimmed].sort((a, b) => ascending(a.from, b.from));
     for (const gap of gaps) {

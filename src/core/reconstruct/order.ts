@@ -1,5 +1,5 @@
 import { type Chain, chainDigest } from '../chain.ts';
-import { ascending } from '../compare.ts';
+import { ascending, grouped } from '../compare.ts';
 import type { ChainEvidence, Copy, Observation, ObservedServer } from '../evidence.ts';
 import { compareMoments } from '../generation.ts';
 import type { LogId } from '../ids.ts';
@@ -21,16 +21,7 @@ export const inOrder = once(
 function byLog<T extends object>(
   logOf: (one: T) => LogId,
 ): (all: readonly T[], logId: LogId) => readonly T[] {
-  const sortedOut = once((all: readonly T[]) => {
-    const logs = new Map<LogId, T[]>();
-    for (const one of all) {
-      const logId = logOf(one);
-      const known = logs.get(logId);
-      if (known === undefined) logs.set(logId, [one]);
-      else known.push(one);
-    }
-    return logs;
-  });
+  const sortedOut = once((all: readonly T[]) => grouped(all, logOf));
   return (all, logId) => sortedOut(all).get(logId) ?? [];
 }
 

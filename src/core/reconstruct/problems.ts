@@ -1,18 +1,16 @@
 import type { NonWitness } from '../coverage.ts';
 import { compareGenerations, describeGeneration } from '../generation.ts';
 import type { LogId, Position, ServerId } from '../ids.ts';
-import { capital, listed, logsText } from '../logNames.ts';
 import { type Contradiction, contradictionText } from '../tail.ts';
+import { capital, listed, logsText } from '../text.ts';
 import type { Branching } from './branch.ts';
 import { hostsOfOtherSide, mayBeTrimmedPast, setsThatWouldDecide, type Witnesses } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
 import type { HiddenSibling } from './hiddenSiblings.ts';
-import type { LogletInfo, MergedLoglets } from './logletInfo.ts';
+import { highestCommitted, type LogletInfo, type MergedLoglets } from './logletInfo.ts';
 import { findOverruns, isDecidedLater, isTrimmedUpTo } from './overrun.ts';
 import type { SegmentVerdict } from './segments.ts';
 import type { TrimFinding } from './trim.ts';
-
-export type Verdict = 'proven' | 'unproven' | 'contradiction';
 
 /**
  * A problem that prevents a log from being proven. `weighs` is its severity: a contradiction forbids every
@@ -56,11 +54,6 @@ interface ProblemInput {
   readonly witnesses: Witnesses;
   readonly forked: readonly LogId[];
   readonly hiddenSibling: HiddenSibling | undefined;
-}
-
-export function decideVerdict(problems: readonly LogProblem[]): Verdict {
-  if (problems.some((problem) => problem.weighs === 'contradiction')) return 'contradiction';
-  return problems.length > 0 ? 'unproven' : 'proven';
 }
 
 export function findProblems(input: ProblemInput): LogProblem[] {
@@ -203,10 +196,7 @@ function committedBeyond(
   },
 ): LogProblem[] {
   const beyond = findOverruns(info, boundary, next);
-  const highest = beyond.reduce(
-    (most, copy) => (copy.state.knownCommitted > most ? copy.state.knownCommitted : most),
-    0n,
-  );
+  const highest = highestCommitted(beyond, 0n);
   if (beyond.length === 0) return [];
   return [
     {

@@ -1,12 +1,12 @@
 import { type Span, union, within, without } from '../archive.ts';
-import { ascending } from '../compare.ts';
+import { ascending, largest, smallest } from '../compare.ts';
 import type { Durability, Location, NodesetMember } from '../durability.ts';
 import { isOnEnsemble, logServerRules } from '../ensemble.ts';
 import type { Copy, ObservedServer } from '../evidence.ts';
 import type { Interval, LogletId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
 import { copiesOf, membersOf, ownPart, ownSpans, type Stripe, storedStripes } from '../stripes.ts';
-import type { InstallEvidence, LogletInfo } from './logletInfo.ts';
+import { highestTail, type InstallEvidence, type LogletInfo } from './logletInfo.ts';
 
 /** One segment of the rebuilt chain: its state, the evidence for it, and how much of its data survives. */
 export interface SegmentVerdict {
@@ -33,7 +33,7 @@ export interface SegmentVerdict {
    * Positions in the same range that no responder has, and that only a snapshot or a cache reports as
    * trimmed.
    */
-  readonly trimmed: readonly { readonly from: Position; readonly to: Position }[];
+  readonly trimmed: readonly Span[];
 }
 
 export interface MissingInterval {
@@ -130,7 +130,7 @@ function judgeStripe(
   context: Context,
 ): SegmentVerdict {
   const copies = giving(info);
-  const from = info.start > trimPoint ? info.start : trimPoint;
+  const from = largest(info.start, trimPoint);
   const gone = copies.length === 0 ? claimed : trimPoint;
   const isTrimmed = end !== undefined && end <= gone && end > info.start;
   const archived = end === undefined ? [] : (info.archive?.spans ?? []);
@@ -210,7 +210,7 @@ export function copiesOffEnsemble({ descriptor }: LogletInfo): number {
  * the end of the span if there is none.
  */
 export function firstPossible(
-  span: { readonly from: Position; readonly to: Position },
+  span: Span,
   path: readonly LogletInfo[],
   context: Pick<Context, 'retired'> & { readonly servers: readonly ObservedServer[] },
 ): Position {
@@ -219,19 +219,19 @@ export function firstPossible(
     const next = path[index + 1]?.start;
     const copies = giving(info);
     const mayReturn = silentMembers(info, { servers, retired: context.retired }).length > 0;
-    const from = info.start > span.from ? info.start : span.from;
+    const from = largest(info.start, span.from);
     const to = next ?? (mayReturn ? span.to : highestTail(copies, from));
     if (from >= span.to) return span.to;
     if (to <= from && next !== undefined) continue;
     const held = mayReturn ? from : lowestHeld(copies, { from, to });
     // The log cannot begin above its last entry.
-    if (held !== undefined) return held < span.to ? held : span.to;
+    if (held !== undefined) return smallest(held, span.to);
     if (next === undefined) return from;
   }
   return span.from;
 }
 
-function lowestHeld(copies: readonly Copy[], span: { from: Position; to: Position }): Position | undefined {
+function lowestHeld(copies: readonly Copy[], span: Span): Position | undefined {
   const [first] = uncovered(span, copies);
   if (first?.from !== span.from) return span.from;
   return first.to < span.to ? first.to : undefined;
@@ -266,10 +266,6 @@ function silentMembers(
   return [...new Set(silent)];
 }
 
-function highestTail(copies: readonly Copy[], from: Position): Position {
-  return copies.reduce((most, { state }) => (state.localTail > most ? state.localTail : most), from);
-}
-
 /** Counts the complete copies. A copy that lacks only entries whose loss was accepted counts as complete. */
 function wholeCopies(
   copies: readonly Copy[],
@@ -296,21 +292,8 @@ export function uncoveredInAnyStripe(
 }
 
 /** The parts of a span that no copy holds intact, ascending. All copies must hold the same stripe. */
-export function uncovered(
-  span: { from: Position; to: Position },
-  copies: readonly Copy[],
-): { from: Position; to: Position }[] {
-  if (copies.some((copy) => holdsAll(copy, span))) return [];
-  const held = copies.flatMap(intactRuns).sort((a, b) => ascending(a.from, b.from));
-  const gaps: { from: Position; to: Position }[] = [];
-  let reached = span.from;
-  for (const run of held) {
-    if (run.from >= span.to) break;
-    if (run.from > reached) gaps.push({ from: reached, to: run.from });
-    if (run.to > reached) reached = run.to;
-  }
-  if (reached < span.to) gaps.push({ from: reached, to: span.to });
-  return gaps;
+export function uncovered(span: Span, copies: readonly Copy[]): Span[] {
+  return copies.some((copy) => holdsAll(copy, span)) ? [] : without(span, copies.flatMap(intactRuns));
 }
 
 /** Detects the usual case, an undamaged copy of the whole span, without computing any intervals. */
@@ -337,7 +320,7 @@ export function joined(intervals: readonly Interval[]): Interval[] {
   for (const next of [...intervals].sort((a, b) => ascending(a.from, b.from))) {
     const last = result.at(-1);
     if (last?.to !== undefined && last.to >= next.from) {
-      const to = next.to === undefined ? undefined : next.to > last.to ? next.to : last.to;
+      const to = next.to === undefined ? undefined : largest(next.to, last.to);
       result[result.length - 1] = { from: last.from, ...(to !== undefined && { to }) };
     } else if (last === undefined || last.to !== undefined) result.push(next);
   }

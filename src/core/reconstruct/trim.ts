@@ -50,8 +50,8 @@ export function findTrim(
     ...chains.filter((one) => !isCopy(one)).map(toClaim),
   ];
   const copied = chains.filter(isCopy).map(toClaim);
-  const confirmed = largest(firm.filter((claim) => isValid(claim, path)))?.trimPoint ?? 0n;
-  const most = largest(copied.filter((claim) => isValid(claim, path)));
+  const confirmed = highestClaim(firm.filter((claim) => isValid(claim, path)))?.trimPoint ?? 0n;
+  const most = highestClaim(copied.filter((claim) => isValid(claim, path)));
   const ignored = [...firm, ...copied].filter(
     (claim) => !isValid(claim, path) && claim.trimPoint > confirmed,
   );
@@ -72,18 +72,15 @@ export function listTrims(
 
 function trimsOn({ serverId, answer }: ObservedServer, logId: LogId): Claim[] {
   if (answer.kind !== 'answered') return [];
-  return trimsIn(answer.trims, logId).map(({ trimPoint, generation }) => ({
-    by: serverId,
-    trimPoint,
-    generation,
-  }));
+  const trims = trimsIn(answer.trims, logId);
+  return trims.map(({ trimPoint, generation }) => ({ by: serverId, trimPoint, generation }));
 }
 
 function toClaim({ name, chain: { trimPoint, generation } }: ChainEvidence): Claim {
   return { by: name, trimPoint, generation };
 }
 
-function largest(claims: readonly Claim[]): Claim | undefined {
+function highestClaim(claims: readonly Claim[]): Claim | undefined {
   return claims.reduce<Claim | undefined>(
     (most, claim) => (most === undefined || claim.trimPoint > most.trimPoint ? claim : most),
     undefined,

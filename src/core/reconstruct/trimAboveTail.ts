@@ -5,6 +5,7 @@ import { containsCommitQuorum, quorumSystem } from '../quorum.ts';
 import type { BeyondEnd } from './backedUp.ts';
 import { liveMembers, type Witnesses } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
+import { highestTail } from './logletInfo.ts';
 import type { Claim } from './trim.ts';
 
 /**
@@ -31,7 +32,7 @@ export function findTrimAboveTail(
     if (state.localTail < confirmed && (isPast || reports.some(({ by }) => by === serverId)))
       possibleHolders.delete(serverId);
   if (containsCommitQuorum(quorumSystem(durability, nodeset), possibleHolders)) return undefined;
-  const found = members.map(({ state }) => state.localTail).reduce(largest, start);
+  const found = highestTail(members, start);
   const continueAt = largest(found, confirmed);
   const message =
     `The log was trimmed to ${confirmed}, but segment ${index} never committed that far. ` +

@@ -1,24 +1,22 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema } from '../codec/common.ts';
+import { namedInvocationSchema } from './records.ts';
 
 /** A loss in the terms of the application. Times are in milliseconds, by the clocks of the nodes. */
 export const applicationLossSchema = z.strictObject({
   /** The time of the last readable record that the partition keeps. */
   since: z.number().exactOptional(),
-  /** The time of the newest record that survives and is given up. */
+  /** The time of the newest record that survives and is given up. The loss may extend beyond it. */
   until: z.number().exactOptional(),
-  /** The partition's invocations that are mentioned in surviving records after the cut. */
-  invocations: z.array(
-    z.strictObject({
-      id: z.string(),
-      service: z.string().exactOptional(),
-      key: z.string().exactOptional(),
-      handler: z.string().exactOptional(),
-      idempotencyKey: z.string().exactOptional(),
-    }),
-  ),
+  /**
+   * The partition's invocations that a surviving record mentions after the cut. Each has lost progress, or is
+   * lost entirely.
+   */
+  invocations: z.array(namedInvocationSchema),
+  /** False if surviving records were left unread, so that they may name more invocations. */
   allRecordsRead: z.boolean(),
 });
+export type ApplicationLoss = Frozen<z.infer<typeof applicationLossSchema>>;
 
 /**
  * Whether other partitions accept the messages of a partition that was rolled back. `accepted late`: only

@@ -1,10 +1,11 @@
-import { listed } from '../logNames.ts';
+import { decideVerdict } from '../evidence.ts';
 import { containsCommitQuorum } from '../quorum.ts';
+import { listed } from '../text.ts';
 import { membersOf, showsExistence, writeSystem } from './loglets.ts';
 import type { RebuiltSet } from './rebuildSet.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import { nodeIdAt, type SetEvidence } from './setEvidence.ts';
-import { type ClusterNode, decideVerdict, type Problem, toServerId } from './values.ts';
+import { type ClusterNode, type Problem, toServerId } from './values.ts';
 
 /**
  * The repository's evidence that a log once reached `end` (exclusive), while this segment was its last one.

@@ -1,4 +1,5 @@
 import { largest, omitUndefined } from '../compare.ts';
+import type { ApplicationLoss } from './application.ts';
 import { findOwner } from './invocationId.ts';
 import type { NamedInvocation, RecordContent } from './records.ts';
 import type { PartitionTable } from './values.ts';
@@ -16,21 +17,6 @@ export interface ScannedRecord {
   readonly lsn: bigint;
   readonly createdAt: number;
   readonly content: RecordContent;
-}
-
-/** A loss in the terms of the application. Times are in milliseconds, by the clocks of the nodes. */
-export interface ApplicationLoss {
-  /** The time of the last readable record that the partition keeps. */
-  readonly since?: number;
-  /** The time of the newest record that survives and is given up. The loss may extend beyond it. */
-  readonly until?: number;
-  /**
-   * The partition's invocations that a surviving record mentions after the cut. Each has lost progress, or is
-   * lost entirely.
-   */
-  readonly invocations: readonly NamedInvocation[];
-  /** False if surviving records were left unread, so that they may name more invocations. */
-  readonly allRecordsRead: boolean;
 }
 
 export interface MeasuredLoss {

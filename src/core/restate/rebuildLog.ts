@@ -1,4 +1,5 @@
 import { ascending } from '../compare.ts';
+import { decideVerdict } from '../evidence.ts';
 import type { Interval } from '../ids.ts';
 import type { NodeIncarnation } from './evidence.ts';
 import { logletName, makeLogletId, splitLogletId } from './loglets.ts';
@@ -10,7 +11,7 @@ import {
   type RebuiltSegment,
   silentCouldHold,
 } from './rebuiltLog.ts';
-import { decideVerdict, isReplicated, type Loglet, type Problem, type Segment } from './values.ts';
+import { isReplicated, type Loglet, type Problem, type Segment } from './values.ts';
 
 /**
  * Rebuilds the chain of one log from a copy of the register and the contents of the log-servers.

@@ -1,3 +1,4 @@
+import { decideVerdict, type Verdict } from '../evidence.ts';
 import { showsExistence } from './loglets.ts';
 import { type ClusterIdentity, generationsAfter, identify, makeNodeTable } from './nodeTable.ts';
 import { chooseFeatures, findContradictedFlags, formatFeatures } from './provisioning.ts';
@@ -17,7 +18,6 @@ import { newestCopy } from './sets.ts';
 import {
   type ClusterNode,
   contradiction,
-  decideVerdict,
   EPOCH_PREFIX,
   NODES,
   type NodesConfiguration,
@@ -25,7 +25,6 @@ import {
   type Problem,
   RULES,
   SCHEMA,
-  type Verdict,
 } from './values.ts';
 
 export interface RebuiltSet {

@@ -1,18 +1,11 @@
 import { ascending, largest, smallest } from '../compare.ts';
-import { isWithin } from '../evidence.ts';
+import { isWithin, type Verdict } from '../evidence.ts';
 import type { Interval, Position, ServerId } from '../ids.ts';
 import { containsCommitQuorum, isSealQuorum, type QuorumSystem, setsThatWouldSeal } from '../quorum.ts';
+import type { ApplicationLoss } from './application.ts';
 import type { NodeIncarnation, ScatteredCopy } from './evidence.ts';
 import { membersOf, sealSystem, showsExistence, writeSystem } from './loglets.ts';
-import type { ApplicationLoss } from './lossScan.ts';
-import {
-  type ClusterNode,
-  type Loglet,
-  type Problem,
-  type Segment,
-  toServerId,
-  type Verdict,
-} from './values.ts';
+import { type ClusterNode, type Loglet, type Problem, type Segment, toServerId } from './values.ts';
 
 /** A chain from a copy of the register. */
 interface KnownChain {

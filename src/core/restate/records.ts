@@ -1,3 +1,5 @@
+import { z } from 'zod';
+import type { Frozen } from '../codec/common.ts';
 import type { RegisterValue } from '../registerSet.ts';
 
 /** A record as a log-server holds it. */
@@ -17,15 +19,15 @@ export interface NewRecord {
   readonly body: Uint8Array;
 }
 
-/** An invocation, with as much about it as a record states. Arguments and results are never extracted. */
-export interface NamedInvocation {
-  readonly id: string;
-  readonly service?: string;
+export const namedInvocationSchema = z.strictObject({
+  id: z.string(),
+  service: z.string().exactOptional(),
   /** The key of a virtual object or a workflow. */
-  readonly key?: string;
-  readonly handler?: string;
-  readonly idempotencyKey?: string;
-}
+  key: z.string().exactOptional(),
+  handler: z.string().exactOptional(),
+  idempotencyKey: z.string().exactOptional(),
+});
+export type NamedInvocation = Frozen<z.infer<typeof namedInvocationSchema>>;
 
 /** The parts of a record that decide whether a cut is consistent, and which deployments it has. */
 export interface RecordFacts {

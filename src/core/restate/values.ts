@@ -190,13 +190,6 @@ export function contradiction(message: string): Problem {
   return { weighs: 'contradiction', message };
 }
 
-export type Verdict = 'proven' | 'unproven' | 'contradiction';
-
-export function decideVerdict(problems: readonly Problem[]): Verdict {
-  if (problems.some((problem) => problem.weighs === 'contradiction')) return 'contradiction';
-  return problems.length === 0 ? 'proven' : 'unproven';
-}
-
 export function formatReplication(replication: Replication): string {
   const parts = SCOPES.flatMap((scope) => {
     const copies = replication[scope];
@@ -211,4 +204,13 @@ export interface ExtendRequest {
   readonly replication: Replication;
   readonly nodeset: readonly number[];
   readonly sequencer: number;
+}
+
+/** Operators know a node by its name. A node that the configuration does not list is shown by its id. */
+export function nodeName(nodes: readonly ClusterNode[], id: number): string {
+  return nodes.find((node) => node.id === id)?.name ?? toServerId(id);
+}
+
+export function listLogletIds(chains: Chains | undefined): bigint[] {
+  return listLoglets(chains).map(({ logletId }) => logletId);
 }

@@ -4,7 +4,7 @@ import { canWrite, membersOf } from './loglets.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import type { SetEvidence } from './setEvidence.ts';
 import { showsParticipation } from './signsOfLife.ts';
-import type { ClusterNode, Segment } from './values.ts';
+import type { Chains, ClusterNode, Segment } from './values.ts';
 
 /**
  * Whether a log takes appends, as far as its log-servers show. The answer is `not examined` in two cases: the
@@ -109,4 +109,23 @@ export function lastTrimmedLsn({
       observed !== undefined && observed.trimPoint > 0n ? segment.base + observed.trimPoint - 1n : [],
     )
     .reduce(largest, (segments[0]?.segment.base ?? 1n) - 1n);
+}
+
+/** The last trimmed LSN of each log, according to its chain and to these copies of its loglets. */
+export function findLastTrimmed(
+  { logs }: Chains,
+  copies: readonly { readonly logletId: bigint; readonly trimPoint: bigint }[],
+): Map<number, bigint> {
+  const trimmed = copies.filter(({ trimPoint }) => trimPoint > 0n);
+  return new Map(
+    [...logs].map(([logId, chain]) => {
+      const segments = chain.flatMap((segment) => [
+        { segment },
+        ...trimmed
+          .filter(({ logletId }) => segment.kind === 'replicated' && segment.logletId === logletId)
+          .map((observed) => ({ segment, observed })),
+      ]);
+      return [logId, lastTrimmedLsn({ segments })];
+    }),
+  );
 }

@@ -15,7 +15,7 @@ import {
 import { isLost } from '../../core/findings/native/checks/segments.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import { buildReport, type DataStanding } from '../../core/findings/native/report.ts';
-import type { LogId, Position } from '../../core/ids.ts';
+import { type LogId, MAX_POSITION, type Position } from '../../core/ids.ts';
 import { listStoredSegments } from '../../repository/checks/dataCheck.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Repository } from '../../repository/repository.ts';
@@ -178,8 +178,6 @@ async function readRestoredLogs(
   }
   return logs;
 }
-
-const MAX_POSITION = (1n << 63n) - 1n;
 
 /**
  * Covers the logs that have entries in the repository. It only lists names: the manifests, and one loglet's

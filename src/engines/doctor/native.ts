@@ -3,15 +3,13 @@ import { asFailure, attempt, isPortError, reasonOf } from '../../core/errors.ts'
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
-import { logsText } from '../../core/logNames.ts';
-import { plural } from '../../core/text.ts';
+import { logsText, plural } from '../../core/text.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import type { ClockReading } from '../../system/ports.ts';
 import { assessNative } from '../assess/native.ts';
 import type { Cluster } from '../native/cluster.ts';
 import { clockChecks } from './clocks.ts';
-import type { DoctorCheck } from './result.ts';
-import { failed, passed, warned } from './result.ts';
+import { type DoctorCheck, failed, passed, warned } from './result.ts';
 
 /**
  * Checks whether a recovery could be run from this machine. It queries every component and makes no lasting

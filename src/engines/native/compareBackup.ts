@@ -1,4 +1,4 @@
-import { coverageOf, type DataObject, type Span } from '../../core/archive.ts';
+import { coverageOf, type DataObject, type DisplacedEntries, type Span } from '../../core/archive.ts';
 import { type Chain, type Entry, endOfSegment, type Segment } from '../../core/chain.ts';
 import { largest, smallest } from '../../core/compare.ts';
 import { ignorePortError } from '../../core/errors.ts';
@@ -6,8 +6,7 @@ import type { Observation } from '../../core/evidence.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { isEnsemble, LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
-import { type DisplacedEntries, findRolledBackTail } from '../../core/rollback.ts';
-import { tailAnswers } from '../../core/tail.ts';
+import { findRolledBackTail, tailAnswers } from '../../core/tail.ts';
 import { openLoglet, storesOf } from '../../log/loglets/kinds.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { TaskPool } from '../../system/concurrency.ts';

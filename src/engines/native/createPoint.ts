@@ -3,8 +3,8 @@ import { type Chain, endOfSegment, lastSegment, type Segment } from '../../core/
 import { attempt, DrError, isPortError, NotOffered } from '../../core/errors.ts';
 import { listLoglets, type Observation } from '../../core/evidence.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
-import { logsText } from '../../core/logNames.ts';
 import { findCut, listSuccessors, type StateAfter } from '../../core/restorePoint.ts';
+import { logsText } from '../../core/text.ts';
 import { askAll } from '../../log/askAll.ts';
 import { metaStoreFailed } from '../../log/client/chainView.ts';
 import { probeServers } from '../../log/client/reconfigure/provision.ts';

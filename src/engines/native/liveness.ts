@@ -2,7 +2,7 @@ import { EnsembleSplit } from '../../core/ensemble.ts';
 import { DrError, isPortError, refusal } from '../../core/errors.ts';
 import type { Observation, Sighting } from '../../core/evidence.ts';
 import type { ServerId, StoreId } from '../../core/ids.ts';
-import { listed } from '../../core/logNames.ts';
+import { listed } from '../../core/text.ts';
 import { askEach, askStatus } from '../../log/askAll.ts';
 import type { Cluster } from './cluster.ts';
 

@@ -1,7 +1,7 @@
 import { DrError, isPortError, messageOf, refusal } from '../../core/errors.ts';
 import { describeGeneration } from '../../core/generation.ts';
-import { logsText } from '../../core/logNames.ts';
 import type { LogPlan, Rebuild } from '../../core/reconstruct/rebuild.ts';
+import { logsText } from '../../core/text.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { limitRequests } from '../../repository/limited.ts';

@@ -5,10 +5,9 @@ import type { Position, ServerId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
 import { isSealQuorum, quorumSystem } from '../../core/quorum.ts';
 import { type Holding, listSides } from '../../core/reconstruct/holdings.ts';
-import type { LogPlan, Rebuild, WrittenFile } from '../../core/reconstruct/rebuild.ts';
-import { readConsent } from '../../core/reconstruct/rebuild.ts';
+import { type LogPlan, type Rebuild, readConsent, type WrittenFile } from '../../core/reconstruct/rebuild.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
-import { contradictionText, inferTail, tailAnswer } from '../../core/tail.ts';
+import { contradictionText, inferTail, tailAnswers } from '../../core/tail.ts';
 import { describeReplies, type Reply } from '../../log/askAll.ts';
 import { openLoglet, storesOf } from '../../log/loglets/kinds.ts';
 import { sealOn } from '../../log/loglets/stores.ts';
@@ -16,8 +15,7 @@ import type { MetaStore } from '../../log/metaStore.ts';
 import type { Cluster } from './cluster.ts';
 import { isWritable } from './finish.ts';
 import { heldLines, type Written } from './heldEntries.ts';
-import type { ExtraEvidence } from './observe.ts';
-import { observe } from './observe.ts';
+import { type ExtraEvidence, observe } from './observe.ts';
 
 export interface RebuildInput {
   readonly cluster: Cluster;
@@ -136,7 +134,7 @@ export async function sealTip(
     await stores.repair(plan.generation, copies, segment.loss.from);
     return { tail: segment.loss.from, sealedOn };
   }
-  const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
+  const answers = tailAnswers(copies);
   const inferred = inferTail(segment, answers);
   if (inferred.kind === 'unsealable')
     throw new DrError('E_PLAN_OUT_OF_DATE', {

@@ -1,22 +1,23 @@
-import type { Chain, Segment } from '../../core/chain.ts';
-import { lastSegment } from '../../core/chain.ts';
+import { type Chain, lastSegment, type Segment } from '../../core/chain.ts';
 import { largest } from '../../core/compare.ts';
-import type { Consents } from '../../core/consent.ts';
-import { hasConsent } from '../../core/consent.ts';
+import { type Consents, hasConsent } from '../../core/consent.ts';
 import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import { compareGenerations } from '../../core/generation.ts';
 import type { Position, ServerId } from '../../core/ids.ts';
-import { findRolledBackTail } from '../../core/rollback.ts';
-import type { LogletSeal, SealState, SealStep } from '../../core/seal.ts';
-import { findGaps, placeText } from '../../core/seal.ts';
-import { endAfterLoss, inferTail, tailAcceptingLoss, tailAnswer } from '../../core/tail.ts';
+import { findGaps, type LogletSeal, placeText, type SealState, type SealStep } from '../../core/seal.ts';
+import {
+  endAfterLoss,
+  findRolledBackTail,
+  inferTail,
+  tailAcceptingLoss,
+  tailAnswers,
+} from '../../core/tail.ts';
 import { anyOfText, names } from '../../core/text.ts';
 import { metaStoreFailed } from '../../log/client/chainView.ts';
 import { sealLast } from '../../log/client/reconfigure/seal.ts';
 import { openLoglet } from '../../log/loglets/kinds.ts';
 import { partialTails } from '../../log/loglets/stores.ts';
-import type { Cluster } from './cluster.ts';
-import { logContext } from './cluster.ts';
+import { type Cluster, logContext } from './cluster.ts';
 import { changeChain } from './currentRegister.ts';
 import { assertNotAlive } from './liveness.ts';
 import { observeSeal } from './observeSeal.ts';
@@ -55,7 +56,7 @@ export async function sealLoglet(input: SealInput): Promise<SealStep> {
     await assertNotAlive(cluster, segment.nodeset);
   const responses = await openLoglet(segment, cluster.logServers).seal(chain.generation);
   const partial = partialTails(responses);
-  const answers = responses.copies.map(({ serverId, state }) => tailAnswer(serverId, state));
+  const answers = tailAnswers(responses.copies);
   const whole = answers.map((answer) => answer.serverId);
   const inferred = inferTail(segment, answers);
   const base = { committed: segment.start, whole, underReplicated: false };

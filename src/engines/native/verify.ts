@@ -1,5 +1,4 @@
-import type { Span } from '../../core/archive.ts';
-import { union } from '../../core/archive.ts';
+import { type Span, union } from '../../core/archive.ts';
 import type { Segment } from '../../core/chain.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { sumBy } from '../../core/compare.ts';
@@ -8,23 +7,19 @@ import { reportFinding } from '../../core/findings/causes.ts';
 import { isLost } from '../../core/findings/native/checks/segments.ts';
 import type { ClusterState, LogState } from '../../core/findings/native/clusterState.ts';
 import { isUsable, runChecks } from '../../core/findings/native/findings.ts';
-import type { Generation } from '../../core/generation.ts';
-import { describeGeneration } from '../../core/generation.ts';
+import { describeGeneration, type Generation } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { Verification, VerifyProblem } from '../../core/verification.ts';
-import { decideVerdict, heaviestFirst, problemsIn } from '../../core/verification.ts';
+import { heaviestFirst, problemsIn, weighProblems } from '../../core/verification.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Cluster } from './cluster.ts';
-import type { Judged } from './clusterState.ts';
-import { judge } from './clusterState.ts';
+import { type Judged, judge } from './clusterState.ts';
 import { changeChain } from './currentRegister.ts';
 import { releaseLog } from './finish.ts';
-import type { CompletedCopy } from './shortCopies.ts';
-import { listRefills, refillCopy } from './shortCopies.ts';
+import { type CompletedCopy, listRefills, refillCopy } from './shortCopies.ts';
 import { verifyBackups } from './verifyBackups.ts';
-import type { LogCheck } from './verifyLog.ts';
-import { verifyLog } from './verifyLog.ts';
+import { type LogCheck, verifyLog } from './verifyLog.ts';
 
 interface VerifyOptions {
   /**
@@ -77,7 +72,7 @@ export async function verify(cluster: Cluster, options: VerifyOptions = {}): Pro
         ...read.filter((one) => !isAccepted(one, changed.accepted)),
       ]
     : found;
-  const verdict = isUnreachable(state) ? 'unreachable' : decideVerdict(problems);
+  const verdict = isUnreachable(state) ? 'unreachable' : weighProblems(problems);
   return {
     ok: verdict === 'ok',
     verdict,

@@ -7,11 +7,10 @@ import { attempt, ignorePortError, isPortError, type PortError } from '../../cor
 import { type ClusterState, findVerdict, type LogState } from '../../core/findings/native/clusterState.ts';
 import { lowerBound } from '../../core/findings/native/lastLoglet.ts';
 import type { LogId, Position } from '../../core/ids.ts';
-import { listed } from '../../core/logNames.ts';
 import { liveCopies, liveMembers } from '../../core/reconstruct/candidates.ts';
 import type { LogletInfo } from '../../core/reconstruct/logletInfo.ts';
 import { givenTail } from '../../core/reconstruct/segments.ts';
-import { inflect, ranges } from '../../core/text.ts';
+import { inflect, listed, ranges } from '../../core/text.ts';
 import type { VerifyProblem } from '../../core/verification.ts';
 import { mapAhead } from '../../system/concurrency.ts';
 import type { Cluster } from './cluster.ts';

@@ -6,7 +6,7 @@ import { shellText } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
-import { logsText } from '../../core/logNames.ts';
+import { logsText } from '../../core/text.ts';
 import { openLog } from '../../engines/connection.ts';
 import type { App } from '../../verbs/app.ts';
 import { copyMetaStore, corruptEntries, restoreCopy, serveCopy, strandLog } from './disasters.ts';

@@ -2,7 +2,7 @@ import { type Chain, type Entry, endOfSegment, type Segment, segmentAt } from '.
 import { largest, least, omitUndefined } from '../../core/compare.ts';
 import { ERROR_CATALOGUE } from '../../core/errorCatalogue.ts';
 import { DrError, refusal } from '../../core/errors.ts';
-import type { Position } from '../../core/ids.ts';
+import { MAX_POSITION, type Position } from '../../core/ids.ts';
 import { describeReplies, type Reply } from '../askAll.ts';
 import type { ArchiveSource } from '../loglets/archive.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';
@@ -160,8 +160,6 @@ function trimPointOf({ trimPoint }: Chain, replies: readonly Reply<unknown>[]): 
 function sourceOf({ archive, logId }: LogContext): ArchiveSource | undefined {
   return archive && { archive, logId };
 }
-
-const MAX_POSITION = (1n << 63n) - 1n;
 
 /**
  * Returns the position below which any copy may be read: the final end, or the bound that this client sees on

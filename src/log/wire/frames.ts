@@ -4,7 +4,7 @@ import type { Descriptors } from '../../core/codec/descriptor.ts';
 import { compiled } from '../../core/codec/remembered.ts';
 import { logletStateSchema } from '../../core/codec/shapes.ts';
 import { PortError } from '../../core/errors.ts';
-import type { LogletId, Position } from '../../core/ids.ts';
+import { type LogletId, MAX_POSITION, type Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { LogletState } from '../../core/logletState.ts';
 import type { InventoryItem } from '../logServer.ts';
@@ -25,8 +25,6 @@ export const FRAME_TYPE = 'application/vnd.vlog-dr.entries';
 const MAGIC = 0x564c4631;
 const HEADER_BYTES = 20;
 const ENTRY_BYTES = 16;
-const POSITION_LIMIT = 1n << 63n;
-
 export const FRAME_BYTES_LIMIT = HEADER_BYTES + LIMITS.batchEntries * ENTRY_BYTES + LIMITS.batchBytes;
 
 export interface Frame {
@@ -88,7 +86,7 @@ function decodeEntry(frame: Buffer, view: DataView, at: number): Entry {
   const payload = frame.subarray(from, from + length);
   const crc = frame.readUInt32BE(at + 12);
   const position = view.getBigUint64(at);
-  if (position >= POSITION_LIMIT) throw broken(`position ${position} is beyond 2^63`);
+  if (position > MAX_POSITION) throw broken(`position ${position} is beyond 2^63`);
   if (crc32c(payload) !== crc) throw broken(`entry ${position} fails its checksum`);
   return { position, payload, crc };
 }

@@ -1,10 +1,18 @@
 import { grouped } from '../../core/compare.ts';
 import type { AssessedServer, Assessment } from '../../core/findings/assessment.ts';
 import { isEnsemble } from '../../core/logletKinds.ts';
-import { logsText } from '../../core/logNames.ts';
 import { describeRates } from '../../core/restate/restoreTime.ts';
 import { versionsText } from '../../core/restate/text.ts';
-import { durationText, folded, inflect, listOf, momentText, names, plural } from '../../core/text.ts';
+import {
+  durationText,
+  folded,
+  inflect,
+  listOf,
+  logsText,
+  momentText,
+  names,
+  plural,
+} from '../../core/text.ts';
 import { SEVERITY_WORD } from '../../plans/text.ts';
 import { bytesText } from '../../system/progress.ts';
 

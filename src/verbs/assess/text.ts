@@ -1,8 +1,7 @@
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { CUT_OFF } from '../../core/findings/native/lastLoglet.ts';
 import { describeService } from '../../core/findings/service.ts';
-import { capital, logsText } from '../../core/logNames.ts';
-import { folded, listOf } from '../../core/text.ts';
+import { capital, folded, listOf, logsText } from '../../core/text.ts';
 import { MOST_IN_FULL, SEVERITY_WORD } from '../../plans/text.ts';
 import { clusterText } from './clusterText.ts';
 import { logText } from './logText.ts';

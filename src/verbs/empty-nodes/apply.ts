@@ -2,20 +2,21 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, ignorePortError, refusal } from '../../core/errors.ts';
-import { listed } from '../../core/logNames.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
-import { listOf, momentText } from '../../core/text.ts';
-import { type RestateApplying, type RestatePlanKind } from '../../engines/planTarget.ts';
+import { listed, listOf, momentText } from '../../core/text.ts';
+import type { RestateApplying, RestatePlanKind } from '../../engines/planTarget.ts';
 import { setDataAsideStep, startNodeStep, stopNodeStep } from '../../engines/restate/nodes/steps.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
 import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
+import type { Procedure } from '../../plans/steps.ts';
+import { planner, runProcedure } from '../../plans/steps.ts';
 import { actionsText, titleOf } from '../../plans/text.ts';
 import { pollUntil } from '../../system/retry.ts';
 import { observeForEmptying } from './observe.ts';
-import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode } from './plan.ts';
+import type { EmptyNodesPlan, PlannedNode } from './plan.ts';
+import { draftEmptyNodes } from './plan.ts';
 
 type Emptying = RestateApplying<EmptyNodesPlan>;
 

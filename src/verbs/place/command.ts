@@ -1,10 +1,12 @@
 import type { Cli, Command } from '../../cli/app.ts';
-import { type Options } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
-import { byDomain, LEVELS, type Level, type Loss, type Placed } from '../../core/placement/losses.ts';
+import type { Level, Loss, Placed } from '../../core/placement/losses.ts';
+import { byDomain, LEVELS } from '../../core/placement/losses.ts';
 import { grownTo } from '../../core/placement/members.ts';
-import { type PlaceInput, placeReport } from '../../core/placement/report.ts';
+import type { PlaceInput } from '../../core/placement/report.ts';
+import { placeReport } from '../../core/placement/report.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { Clusters } from '../../engines/drivers.ts';
 import { findVoters, newLoglet, readChains } from '../../engines/native/observePlacement.ts';

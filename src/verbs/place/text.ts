@@ -1,9 +1,8 @@
-import { byName, capital } from '../../core/logNames.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import type { PlacedLogletReport, PlaceReport } from '../../core/placement/members.ts';
 import { type NotSurvived } from '../../core/placement/report.ts';
 import { fatalText } from '../../core/placement/text.ts';
-import { folded } from '../../core/text.ts';
+import { byName, capital, folded } from '../../core/text.ts';
 import { byLogs, MOST_IN_FULL } from '../../plans/text.ts';
 
 /**

@@ -9,11 +9,10 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { LIMITS } from '../../core/limits.ts';
 import { isHosted } from '../../core/logletKinds.ts';
-import { byName } from '../../core/logNames.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
 import { settleText } from '../../core/reconstruct/text.ts';
-import { listOf, names } from '../../core/text.ts';
+import { byName, listOf, names } from '../../core/text.ts';
 import {
   applyReconfigure,
   planReconfigure,

@@ -1,9 +1,9 @@
 import { sumBy } from '../../core/compare.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
-import { listed } from '../../core/logNames.ts';
 import { type ClusterNode, EPOCH_PREFIX } from '../../core/restate/values.ts';
+import { listed } from '../../core/text.ts';
 import type { Verification, VerifyProblem } from '../../core/verification.ts';
-import { decideVerdict, heaviestFirst, problemsIn } from '../../core/verification.ts';
+import { heaviestFirst, problemsIn, weighProblems } from '../../core/verification.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';
@@ -42,7 +42,7 @@ export async function verifyRestate(request: RestateVerifyRequest): Promise<Veri
     ...oldRegisters(assessment),
   ]);
   const checks = logs.flatMap(({ segments }) => segments);
-  const verdict = assessment.verdict === 'unreachable' ? 'unreachable' : decideVerdict(problems);
+  const verdict = assessment.verdict === 'unreachable' ? 'unreachable' : weighProblems(problems);
   const { id, name, engine } = assessment.cluster;
   return {
     ok: verdict === 'ok',

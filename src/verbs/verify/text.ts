@@ -1,7 +1,6 @@
 import { nextCommand } from '../../core/commandLine.ts';
 import { groupByCause } from '../../core/findings/causes.ts';
-import { capital, logsText } from '../../core/logNames.ts';
-import { type Advice, folded, intervals, listOf, plural } from '../../core/text.ts';
+import { type Advice, capital, folded, intervals, listOf, logsText, plural } from '../../core/text.ts';
 import type { Verification, VerifyProblem } from '../../core/verification.ts';
 import { SEVERITY_WORD } from '../../plans/text.ts';
 

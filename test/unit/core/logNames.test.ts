@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { commandOn, consentFlags, nextCommand } from '../../../src/core/commandLine.ts';
 import { logId } from '../../../src/core/ids.ts';
-import { byName, logsText } from '../../../src/core/logNames.ts';
 import { appendCommand } from '../../../src/core/reconstruct/holdings.ts';
+import { byName, logsText } from '../../../src/core/text.ts';
 
 it.each([
   [['7'], 'log 7'],

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { judge, longestSilence, toRanges, type Verdict } from '../../../src/lab/drill/truth.ts';
+import { type Verdict } from '../../../src/core/evidence.ts';
+import { judge, longestSilence, toRanges } from '../../../src/lab/drill/truth.ts';
 
 const acked = [
   { position: 0n, at: 100 },

@@ -1,3 +1,4 @@
+import type { DisplacedEntries } from '../../archive.ts';
 import type { Chain } from '../../chain.ts';
 import type { MetaStoreHealth } from '../../codec/chain.ts';
 import { grouped, omitUndefined } from '../../compare.ts';
@@ -11,7 +12,6 @@ import { newestSnapshot } from '../../reconstruct/end.ts';
 import { chainsOf, once, registerOf } from '../../reconstruct/order.ts';
 import { logsIn, type Reconstruction, reconstructLog } from '../../reconstruct/reconstruct.ts';
 import type { SegmentVerdict } from '../../reconstruct/segments.ts';
-import type { DisplacedEntries } from '../../rollback.ts';
 import { type LastLoglet, lastLoglet, withPaths } from './lastLoglet.ts';
 import type { PeerReport } from './paths.ts';
 import type { ShortCopy } from './shortCopies.ts';

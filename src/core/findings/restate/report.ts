@@ -1,15 +1,13 @@
 import { formatReplication } from '../../../core/restate/values.ts';
-import type { ServerId } from '../../ids.ts';
-import { logId } from '../../ids.ts';
+import { decideVerdict } from '../../evidence.ts';
+import { logId, type ServerId } from '../../ids.ts';
 import { effectiveNodeset, fMajority, logletName, membersOf, sealSystem } from '../../restate/loglets.ts';
-import { nodeName } from '../../restate/nodeName.ts';
 import type { RebuiltLog, RebuiltSegment } from '../../restate/rebuiltLog.ts';
 import type { ClusterNode, Loglet, Problem } from '../../restate/values.ts';
-import { decideVerdict, toNodeId, toServerId } from '../../restate/values.ts';
+import { nodeName, toNodeId, toServerId } from '../../restate/values.ts';
 import type { judgeAppends } from '../../restate/workingCopies.ts';
 import type { AssessedLog, Assessment } from '../assessment.ts';
-import type { Margin } from '../margin.ts';
-import { marginIn, NOT_EXAMINED } from '../margin.ts';
+import { type Margin, marginIn, NOT_EXAMINED } from '../margin.ts';
 
 interface LogContext {
   readonly nodes: readonly ClusterNode[];

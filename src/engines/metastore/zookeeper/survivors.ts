@@ -2,7 +2,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { shellText } from '../../../core/commandLine.ts';
 import { attempt, isPortError, PortError, reasonOf, refusal } from '../../../core/errors.ts';
-import { logsText } from '../../../core/logNames.ts';
+import { logsText } from '../../../core/text.ts';
 import { ROOT as STORE_ROOT } from '../../../log/loglets/zookeeper/znodes.ts';
 import { ZooKeeperRegisters } from '../../../log/metastore/zookeeper/registers.ts';
 import { dropUnconfirmedWrites } from '../../../log/metastore/zookeeper/unconfirmed.ts';

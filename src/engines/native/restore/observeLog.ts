@@ -5,7 +5,7 @@ import { largest, sumBy } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import { findLoglet, findVerdict, type LogState } from '../../../core/findings/native/clusterState.ts';
 import { endedSegments } from '../../../core/findings/native/redundancy.ts';
-import type { LogId, LogletId, Position } from '../../../core/ids.ts';
+import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { liveCopies } from '../../../core/reconstruct/candidates.ts';
 import { uncoveredInAnyStripe } from '../../../core/reconstruct/segments.ts';
 import type { RestoredSegment } from '../../../core/restoredSegment.ts';
@@ -103,8 +103,6 @@ function rolledBackTail({ rebuilt, last }: LogState, { loss }: Segment): Positio
 
 /** The number of objects that are read and checked concurrently. */
 const READS = 4;
-const MAX_POSITION = (1n << 63n) - 1n;
-
 /**
  * Finds the positions that intact objects hold. An object that does not match its digest is skipped, and
  * other objects with the same positions are used instead.

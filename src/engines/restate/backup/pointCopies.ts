@@ -3,8 +3,7 @@ import { type Frozen, intervalSchema, logIdSchema, positionSchema } from '../../
 import { type LogId, logId, type Position, type ServerId } from '../../../core/ids.ts';
 import { logsAtPoint } from '../../../core/restate/atPoint.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { listLogletIds } from '../../../core/restate/trimPoints.ts';
-import { toNodeId } from '../../../core/restate/values.ts';
+import { listLogletIds, toNodeId } from '../../../core/restate/values.ts';
 import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import type { RestateCluster } from '../cluster.ts';

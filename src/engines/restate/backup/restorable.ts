@@ -1,9 +1,8 @@
 import { DrError } from '../../../core/errors.ts';
 import { copiesIn } from '../../../core/restate/endLog.ts';
 import { listJoined, type NodeSettings } from '../../../core/restate/evidence.ts';
-import { nodeName } from '../../../core/restate/nodeName.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { toServerId } from '../../../core/restate/values.ts';
+import { nodeName, toServerId } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { askForCopies, lackingText, setOf, type UnwrittenPoint } from './pointCopies.ts';
 

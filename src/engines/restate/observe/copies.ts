@@ -10,9 +10,12 @@ import {
 import type { CopiesState } from '../../../core/restate/copies.ts';
 import { listJoined, type OfflineMarker } from '../../../core/restate/evidence.ts';
 import { showsParticipation } from '../../../core/restate/signsOfLife.ts';
-import { findLastTrimmed, listLogletIds } from '../../../core/restate/trimPoints.ts';
-import { NODES, toServerId } from '../../../core/restate/values.ts';
-import { awaitsMembership, type StalledReplica } from '../../../core/restate/workingCopies.ts';
+import { listLogletIds, NODES, toServerId } from '../../../core/restate/values.ts';
+import {
+  awaitsMembership,
+  findLastTrimmed,
+  type StalledReplica,
+} from '../../../core/restate/workingCopies.ts';
 import { listOf } from '../../../core/text.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type { NodeControl, RestateCluster } from '../cluster.ts';

@@ -5,7 +5,7 @@ import { listAnswered, type NodeEvidence } from '../../../core/restate/evidence.
 import { nextToAsk } from '../../../core/restate/loglets.ts';
 import type { StoredLoglet } from '../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { listLogletIds } from '../../../core/restate/trimPoints.ts';
+import { listLogletIds } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { RestateCluster } from '../cluster.ts';
 

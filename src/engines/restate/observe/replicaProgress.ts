@@ -1,8 +1,11 @@
 import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
 import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
-import { findLastTrimmed, listLogletIds } from '../../../core/restate/trimPoints.ts';
-import type { Chains } from '../../../core/restate/values.ts';
-import { findStalledReplicas, type StalledReplica } from '../../../core/restate/workingCopies.ts';
+import { type Chains, listLogletIds } from '../../../core/restate/values.ts';
+import {
+  findLastTrimmed,
+  findStalledReplicas,
+  type StalledReplica,
+} from '../../../core/restate/workingCopies.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
 import { loadSaved, type SavedSet } from '../registers/fill.ts';

@@ -3,12 +3,12 @@ import { chainSchema } from '../../../core/codec/shapes.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, messageOf, NOTHING_CHANGED } from '../../../core/errors.ts';
 import { describeGeneration, greatestGeneration } from '../../../core/generation.ts';
-import { type LogId, recoveryId } from '../../../core/ids.ts';
-import { logsText } from '../../../core/logNames.ts';
+import type { LogId } from '../../../core/ids.ts';
+import { recoveryId } from '../../../core/ids.ts';
 import { encodeLogStep } from '../../../core/logSteps.ts';
 import type { LogPlan, LogResult, RestoredLog, WrittenFile } from '../../../core/reconstruct/rebuild.ts';
 import { readConsent, writtenFileSchema } from '../../../core/reconstruct/rebuild.ts';
-import { plural } from '../../../core/text.ts';
+import { logsText, plural } from '../../../core/text.ts';
 import { awaitsSnapshot, extendLog, releaseLog, snapshotChain } from '../../../engines/native/finish.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import { observe } from '../../../engines/native/observe.ts';
@@ -35,16 +35,8 @@ import type { Applying, NativePlanKind } from '../../../engines/planTarget.ts';
 import type { Applied } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { recapRebuild } from '../../../plans/recap.ts';
-import type { Step, Steps } from '../../../plans/steps.ts';
-import {
-  checkStep,
-  forLog,
-  type Procedure,
-  planner,
-  runProcedure,
-  StepResult,
-  stepResult,
-} from '../../../plans/steps.ts';
+import type { Procedure, Step, Steps } from '../../../plans/steps.ts';
+import { checkStep, forLog, planner, runProcedure, StepResult, stepResult } from '../../../plans/steps.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { PlanInput } from './plan.ts';
 import { draftRebuild, fingerprintOf } from './plan.ts';

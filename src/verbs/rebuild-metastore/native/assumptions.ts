@@ -2,13 +2,12 @@ import { hasConsent } from '../../../core/consent.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import { compareMoments } from '../../../core/generation.ts';
 import type { ServerId } from '../../../core/ids.ts';
-import { listed } from '../../../core/logNames.ts';
 import type { MissingLogs } from '../../../core/missingLogs.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
 import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
 import { joined } from '../../../core/reconstruct/segments.ts';
-import { listOf, ranges } from '../../../core/text.ts';
+import { listed, listOf, ranges } from '../../../core/text.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 
 /** The plan of one log, and the parts of its reconstruction that no evidence can confirm. */

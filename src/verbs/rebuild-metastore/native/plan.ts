@@ -7,8 +7,8 @@ import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../
 import type { LogId, RecoveryId } from '../../../core/ids.ts';
 import { findMissingLogs, listLogsWithEvidence, type MissingLogs } from '../../../core/missingLogs.ts';
 import { recordedLocations } from '../../../core/pastLocations.ts';
+import { isDeadOnArrival, liveMembers } from '../../../core/reconstruct/candidates.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
-import { isDeadOnArrival, liveMembers } from '../../../core/reconstruct/end.ts';
 import { listSides } from '../../../core/reconstruct/holdings.ts';
 import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
 import { registerOf } from '../../../core/reconstruct/order.ts';

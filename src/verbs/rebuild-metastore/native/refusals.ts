@@ -1,10 +1,11 @@
 import { consentFlags } from '../../../core/commandLine.ts';
 import type { ExitCode } from '../../../core/errorCatalogue.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
-import { DrError, type Effect, refusal } from '../../../core/errors.ts';
-import { capital, logsText } from '../../../core/logNames.ts';
+import type { Effect } from '../../../core/errors.ts';
+import { DrError, refusal } from '../../../core/errors.ts';
 import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
 import { settleText } from '../../../core/reconstruct/text.ts';
+import { capital, logsText } from '../../../core/text.ts';
 import type { RebuildPlan } from './schema.ts';
 
 /**

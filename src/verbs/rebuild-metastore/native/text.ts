@@ -9,7 +9,6 @@ import { grouped } from '../../../core/compare.ts';
 import { toArguments } from '../../../core/consent.ts';
 import { describeGeneration } from '../../../core/generation.ts';
 import type { Interval, LogId } from '../../../core/ids.ts';
-import { logsText } from '../../../core/logNames.ts';
 import { appendCommand } from '../../../core/reconstruct/holdings.ts';
 import type { LogPlan, LogResult, WrittenFile } from '../../../core/reconstruct/rebuild.ts';
 import { holdingText, nodesetText } from '../../../core/reconstruct/text.ts';
@@ -20,6 +19,7 @@ import {
   interval,
   intervals,
   listOf,
+  logsText,
   names,
   plural,
   truncateLines,

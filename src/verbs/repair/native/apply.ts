@@ -1,13 +1,13 @@
 import { positionsIn } from '../../../core/archive.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { grouped, sumBy } from '../../../core/compare.ts';
-import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
+import type { ExitCode } from '../../../core/errorCatalogue.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf } from '../../../core/errors.ts';
-import { capital, logsText } from '../../../core/logNames.ts';
 import { encodeLogStep } from '../../../core/logSteps.ts';
 import type { CopyRepair, LogRepair, RepairCounts, SegmentRepair } from '../../../core/repair.ts';
 import { listDeliveries, repairStepSchema } from '../../../core/repair.ts';
-import { inflect, listOf, names, plural, truncateLines } from '../../../core/text.ts';
+import { capital, inflect, listOf, logsText, names, plural, truncateLines } from '../../../core/text.ts';
 import { observeCluster } from '../../../engines/native/clusterState.ts';
 import type { LogRepairInput } from '../../../engines/native/repairCopies.ts';
 import {
@@ -18,18 +18,11 @@ import {
   recordCopies,
   repairCopy,
 } from '../../../engines/native/repairCopies.ts';
-import { type Applying, type NativePlanKind } from '../../../engines/planTarget.ts';
+import type { Applying, NativePlanKind } from '../../../engines/planTarget.ts';
 import { refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import {
-  applier,
-  type Procedure,
-  planner,
-  runSteps,
-  type Step,
-  type StepResult,
-  stepResult,
-} from '../../../plans/steps.ts';
+import type { Procedure, Step, StepResult } from '../../../plans/steps.ts';
+import { applier, planner, runSteps, stepResult } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
 import { Pace } from '../../../system/pace.ts';
 import { draftRepair } from './plan.ts';

@@ -18,13 +18,13 @@ import {
   quorumSystem,
   setsThatWouldSeal,
 } from '../../../core/quorum.ts';
-import { findRolledBackTail } from '../../../core/rollback.ts';
 import type { SealState } from '../../../core/seal.ts';
 import { findGaps, type Gap, gapSchema, logletSealSchema, peerTail } from '../../../core/seal.ts';
 import {
   committedLowerBound,
   contradictionText,
   endAfterLoss,
+  findRolledBackTail,
   foreseenAtSeal,
   inferTail,
   type TailAnswer,

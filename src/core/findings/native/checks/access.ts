@@ -1,6 +1,6 @@
 import { nextCommand } from '../../../commandLine.ts';
 import type { AccessFailure, ObservedServer } from '../../../evidence.ts';
-import { listed } from '../../../logNames.ts';
+import { listed } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { ClusterState } from '../clusterState.ts';
 import { eachServer } from './each.ts';

@@ -1,9 +1,8 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { isRunningUnseen, listLoglets } from '../../../evidence.ts';
 import type { LogId, ServerId } from '../../../ids.ts';
-import { listed, logsText } from '../../../logNames.ts';
 import { isRestoredFrom } from '../../../restorePoint.ts';
-import { inflect, listOf, momentText } from '../../../text.ts';
+import { inflect, listed, listOf, logsText, momentText } from '../../../text.ts';
 import type { Assessment } from '../../assessment.ts';
 import type { Finding, FindingCode } from '../../finding.ts';
 import type { ClusterState } from '../clusterState.ts';

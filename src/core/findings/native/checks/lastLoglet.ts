@@ -5,9 +5,9 @@ import { allowsEnsemble, canContinue, isOnEnsemble, logServerRules } from '../..
 import type { ObservedServer } from '../../../evidence.ts';
 import type { LogId } from '../../../ids.ts';
 import { isEnsemble, isHosted } from '../../../logletKinds.ts';
-import { listed } from '../../../logNames.ts';
 import { quorumSystem, setsThatWouldSeal } from '../../../quorum.ts';
 import { replicaGroups } from '../../../stripes.ts';
+import { listed } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import { NOT_EXAMINED } from '../../margin.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';

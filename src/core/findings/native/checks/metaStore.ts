@@ -1,8 +1,7 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { listed } from '../../../logNames.ts';
 import { metaStoreTraits } from '../../../metaStoreKinds.ts';
 import { describeWaysForward, measureRegister } from '../../../registerSize.ts';
-import { inflect, plural } from '../../../text.ts';
+import { inflect, listed, plural } from '../../../text.ts';
 import { describeNonVoters, listVoters } from '../../../voters.ts';
 import type { Check } from '../../finding.ts';
 import { findFilling, findSplit } from '../../metaStore.ts';

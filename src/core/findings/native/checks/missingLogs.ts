@@ -1,9 +1,8 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { sameGeneration } from '../../../generation.ts';
 import type { ServerId, StoreId } from '../../../ids.ts';
-import { listed } from '../../../logNames.ts';
 import { findMissingLogs, type MissingLog, type MissingLogs } from '../../../missingLogs.ts';
-import { inflect, listOf } from '../../../text.ts';
+import { inflect, listed, listOf } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { ClusterState } from '../clusterState.ts';
 

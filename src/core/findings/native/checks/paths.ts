@@ -1,7 +1,6 @@
 import { grouped } from '../../../compare.ts';
 import type { ServerId } from '../../../ids.ts';
-import { capital, listed, logsText } from '../../../logNames.ts';
-import { inflect } from '../../../text.ts';
+import { capital, inflect, listed, logsText } from '../../../text.ts';
 import type { Check } from '../../finding.ts';
 import { NOT_EXAMINED } from '../../margin.ts';
 import type { ClusterState } from '../clusterState.ts';

@@ -1,6 +1,5 @@
 import type { Chain } from '../../../chain.ts';
 import type { LogId } from '../../../ids.ts';
-import { listed } from '../../../logNames.ts';
 import { liveMembers } from '../../../reconstruct/candidates.ts';
 import {
   exportCommand,
@@ -11,6 +10,7 @@ import {
   positionsText,
 } from '../../../reconstruct/holdings.ts';
 import type { LogletInfo } from '../../../reconstruct/logletInfo.ts';
+import { listed } from '../../../text.ts';
 import type { Check } from '../../finding.ts';
 import type { ClusterState } from '../clusterState.ts';
 import { endedSegments } from '../redundancy.ts';

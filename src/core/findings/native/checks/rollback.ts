@@ -1,14 +1,14 @@
+import type { DisplacedEntries } from '../../../archive.ts';
 import { type Chain, endOfSegment, lastSegment } from '../../../chain.ts';
 import { nextCommand } from '../../../commandLine.ts';
 import { largest } from '../../../compare.ts';
 import type { BackedUpLoglet } from '../../../evidence.ts';
 import type { LogId, LogletId, Position } from '../../../ids.ts';
-import { listed } from '../../../logNames.ts';
 import { backedUpOf } from '../../../reconstruct/backedUp.ts';
 import { exportCommand } from '../../../reconstruct/holdings.ts';
 import { findTrimmedOverruns } from '../../../reconstruct/overrun.ts';
-import { type DisplacedEntries, findRolledBackTail } from '../../../rollback.ts';
-import { tailAnswers } from '../../../tail.ts';
+import { findRolledBackTail, tailAnswers } from '../../../tail.ts';
+import { listed } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import { eachLog } from './each.ts';

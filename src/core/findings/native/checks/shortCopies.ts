@@ -1,8 +1,7 @@
 import { type NextCommand, nextCommand } from '../../../commandLine.ts';
 import type { ServerId } from '../../../ids.ts';
-import { listed } from '../../../logNames.ts';
 import { inferTail, tailAnswers } from '../../../tail.ts';
-import { inflect } from '../../../text.ts';
+import { inflect, listed } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import { type LastLoglet, mayTakeAppends } from '../lastLoglet.ts';

@@ -1,9 +1,8 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { listed } from '../../../logNames.ts';
 import { describeGaps, describeRollback, type LogRange, MAX_LAG_MS } from '../../../restate/archiveReport.ts';
 import { describeMissedObjective } from '../../../restate/restoreTime.ts';
 import { EPOCH_PREFIX, SCHEMA } from '../../../restate/values.ts';
-import { durationText, momentText } from '../../../text.ts';
+import { durationText, listed, momentText } from '../../../text.ts';
 import type { Assessment } from '../../assessment.ts';
 import { findUnrestorable, findUnsigned, reportUnreadableRepository } from '../../backups.ts';
 import type { Check, Finding } from '../../finding.ts';

@@ -1,9 +1,7 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { listed, logsText } from '../../../logNames.ts';
 import { holdsData, judgeRemains, type LossKind, type Remains } from '../../../restate/remains.ts';
-import { listOf, momentText } from '../../../text.ts';
-import type { FindingCode } from '../../finding.ts';
-import { type Finding, severityOf } from '../../finding.ts';
+import { listed, listOf, logsText, momentText } from '../../../text.ts';
+import { type Finding, type FindingCode, severityOf } from '../../finding.ts';
 
 const PLAYBOOK = 'restate-all-disks-lost';
 

@@ -1,9 +1,8 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { logId } from '../../../ids.ts';
-import { listed } from '../../../logNames.ts';
 import { copiesIn } from '../../../restate/endLog.ts';
 import { formatReplication } from '../../../restate/values.ts';
-import { inflect, plural } from '../../../text.ts';
+import { inflect, listed, plural } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { PartitionCopies, RestateState } from '../clusterState.ts';
 import { isDown, LOST_SERVERS } from './nodes.ts';

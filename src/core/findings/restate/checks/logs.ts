@@ -1,5 +1,5 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { listed } from '../../../logNames.ts';
+import { listed } from '../../../text.ts';
 import type { AssessedLog } from '../../assessment.ts';
 import type { Check, Finding } from '../../finding.ts';
 import { NOT_EXAMINED } from '../../margin.ts';

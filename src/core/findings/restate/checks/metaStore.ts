@@ -1,8 +1,7 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { listed } from '../../../logNames.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../restate/rebuildSet.ts';
 import { SCHEMA } from '../../../restate/values.ts';
-import { inflect } from '../../../text.ts';
+import { inflect, listed } from '../../../text.ts';
 import { describeNonVoters } from '../../../voters.ts';
 import type { Check } from '../../finding.ts';
 import { findFilling, findSplit } from '../../metaStore.ts';

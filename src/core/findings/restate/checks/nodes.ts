@@ -1,6 +1,5 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { listed } from '../../../logNames.ts';
-import { listOf } from '../../../text.ts';
+import { listed, listOf } from '../../../text.ts';
 import type { AssessedServer } from '../../assessment.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { RestateState } from '../clusterState.ts';
