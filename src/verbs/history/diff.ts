@@ -1,5 +1,4 @@
 import type { Command } from '../../cli/app.ts';
-import { assertServiceExists, selectObjects } from '../../cli/objectOptions.ts';
 import { encodeDifference, formatDifferences } from '../../cli/valueText.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { ignorePortError, usageError } from '../../core/errors.ts';
@@ -16,6 +15,7 @@ import { readServiceState } from '../../engines/restate/history/serviceState.ts'
 import { requireRestate } from '../../engines/restate/moments/lineage.ts';
 import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
 import type { App } from '../app.ts';
+import { assertServiceExists, selectObjects } from '../objectOptions.ts';
 
 export const diffCommand: Command<App, 'history diff'> = async (app, _, options) => {
   const selected = await selectObjects(app, options);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { parseKeyFile } from '../../../../src/cli/objectOptions.ts';
 import { escapeText, formatCsvLine, formatValues } from '../../../../src/cli/valueText.ts';
 import { hashState, NO_STATE } from '../../../../src/core/restate/objectState.ts';
+import { parseKeyFile } from '../../../../src/verbs/objectOptions.ts';
 import {
   type Candidate,
   chooseCandidates,

@@ -1,4 +1,3 @@
-import { assertServiceExists, selectObjects } from '../../../../cli/objectOptions.ts';
 import type { Options } from '../../../../cli/options.ts';
 import { replaceValue } from '../../../../cli/typed.ts';
 import { encodeDifference } from '../../../../cli/valueText.ts';
@@ -16,6 +15,7 @@ import { listKeyedServices, readServiceState } from '../../../../engines/restate
 import { resolveMomentFlag, resolveTimeFlag } from '../../../../engines/restate/moments/relativeTime.ts';
 import { finishPlan } from '../../../../plans/flow.ts';
 import type { App } from '../../../app.ts';
+import { assertServiceExists, selectObjects } from '../../../objectOptions.ts';
 import type { StateJob } from '../../job.ts';
 import { createRestoreStateKind, planRestoreState } from './apply.ts';
 import { type Candidates, chooseCandidates, type StateRequest } from './plan.ts';

@@ -1,4 +1,7 @@
 import { z } from 'zod';
+import type { Files } from '../cli/app.ts';
+import type { Options } from '../cli/options.ts';
+import { escapeText } from '../cli/valueText.ts';
 import { usageError } from '../core/errors.ts';
 import { labelObject, type ObjectId, toObjectId } from '../core/restate/objectState.ts';
 import type { AdminClient } from '../engines/restate/history/adminClient.ts';
@@ -7,9 +10,6 @@ import {
   listServicesWithState,
   type ObjectSelection,
 } from '../engines/restate/history/serviceState.ts';
-import type { Files } from './app.ts';
-import type { Options } from './options.ts';
-import { escapeText } from './valueText.ts';
 
 /** Reads the options with which `restore --service` and `history diff` select objects. */
 export async function selectObjects(
