@@ -1,31 +1,12 @@
-import type { Position } from '../ids.ts';
 import { capital, inflect, logsText } from '../text.ts';
+import type { AssessedLog, Assessment } from './assessment.ts';
 import { NOT_EXAMINED } from './margin.ts';
-
-/** The fields of an assessed log that show what its users can do now. */
-interface ServedLog {
-  readonly logId: string;
-  readonly writable: boolean;
-  readonly taking?: string;
-  readonly trimPoint: Position;
-  readonly tail: Position | null;
-  readonly tailKind: 'acknowledged' | 'lowerBound' | 'unknown';
-  readonly segments: readonly {
-    readonly missing: readonly { readonly from: Position; readonly to?: Position }[];
-  }[];
-  readonly loss: { readonly possiblyLost: readonly { readonly from: Position }[] };
-}
 
 /** Positions are reported only if the cluster has at most this many logs. */
 const MOST_WITH_POSITIONS = 2;
 
 /** The fields of an assessment that `describeService` reads. */
-export interface Served {
-  readonly cluster: { readonly engine: 'native' | 'restate' };
-  readonly verdict: 'ok' | 'attention' | 'unreachable';
-  readonly logs: readonly ServedLog[];
-  readonly findings: readonly { readonly code: string; readonly logId?: string }[];
-}
+export type Served = Pick<Assessment, 'cluster' | 'verdict' | 'logs' | 'findings'>;
 
 /**
  * Describes which positions can be read and written now, and by which clients. An assessment starts with this
@@ -58,7 +39,7 @@ function forWhom(findings: Served['findings']): string[] {
   return [];
 }
 
-function ofOne(log: ServedLog, findings: Served['findings']): string {
+function ofOne(log: AssessedLog, findings: Served['findings']): string {
   const { logId, trimPoint, tail, writable, segments } = log;
   if (segments.length === 0) return `Log ${logId} is missing.`;
   const takes = `Log ${logId} takes ${writable ? 'appends' : 'no appends'}`;
@@ -79,7 +60,7 @@ function ofOne(log: ServedLog, findings: Served['findings']): string {
   );
 }
 
-function describeAppends(logs: readonly ServedLog[]): string {
+function describeAppends(logs: readonly AssessedLog[]): string {
   const unknown = logs.filter(({ taking }) => taking === NOT_EXAMINED).map(({ logId }) => logId);
   if (unknown.length > 0) {
     const stopped = logs.filter(({ writable, taking }) => !writable && taking !== NOT_EXAMINED);
@@ -103,7 +84,7 @@ function describeAppends(logs: readonly ServedLog[]): string {
   );
 }
 
-function ofMany(logs: readonly ServedLog[]): string[] {
+function ofMany(logs: readonly AssessedLog[]): string[] {
   const partial = logs.filter((log) => !isWhole(log)).map((log) => log.logId);
   const reads =
     partial.length === 0
@@ -113,12 +94,12 @@ function ofMany(logs: readonly ServedLog[]): string[] {
   return [describeAppends(logs), reads];
 }
 
-function isReadable({ trimPoint, tail }: ServedLog): boolean {
+function isReadable({ trimPoint, tail }: AssessedLog): boolean {
   return tail !== null && tail > trimPoint;
 }
 
 /** Reports whether every acknowledged entry is reachable. */
-export function isWhole(log: ServedLog): boolean {
+export function isWhole(log: AssessedLog): boolean {
   const { segments } = log;
   return segments.length > 0 && segments.every(({ missing }) => missing.length === 0) && !hasUnknownEnd(log);
 }
@@ -126,7 +107,7 @@ export function isWhole(log: ServedLog): boolean {
 /**
  * Entries may exist only on unreachable servers, unless the sequencer reports that the log ends before them.
  */
-function hasUnknownEnd({ loss, tail, tailKind }: ServedLog): boolean {
+function hasUnknownEnd({ loss, tail, tailKind }: AssessedLog): boolean {
   const end = tailKind === 'acknowledged' && tail !== null ? tail : undefined;
   return loss.possiblyLost.some(({ from }) => end === undefined || from < end);
 }

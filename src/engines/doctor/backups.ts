@@ -8,7 +8,7 @@ import { checkPoint } from '../../repository/checks/points.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
-import type { RestatePoint, RestorePoint } from '../../repository/restorePoint.ts';
+import type { RestorePoint } from '../../repository/restorePoint.ts';
 import type { AnyConnection } from '../connection.ts';
 import { heldLog, mapLimit } from '../native/observePoint.ts';
 import { describeArchive } from '../restate/archive/summary.ts';
@@ -67,16 +67,6 @@ async function checkTestRestore(repository: Repository, cluster: CheckedCluster)
     : [failed(check, `failed at ${at}. ${last.problems.join(' ')}`)];
 }
 
-/** Returns the objects of a Restate point that the repository has lost. */
-async function findStoredProblems(connection: AnyConnection, point: RestatePoint): Promise<string[]> {
-  const points = openPoints(connection);
-  const { fingerprint } = point.cluster;
-  const ref = (await points.list(fingerprint)).find(({ id }) => id === point.id);
-  const problems =
-    ref && (await checkPoint(await KnownDamage.read(points.repository, BigInt(fingerprint)), ref));
-  return (problems ?? []).map(describeProblem);
-}
-
 /** An account that may not read the rules is a sensible setup, so unknown rules are no warning. */
 export async function checkLifecycle(options: BackendOptions): Promise<DoctorCheck[]> {
   if (repositoryScheme(options.url) === 'file') return [];
@@ -121,13 +111,16 @@ async function checkRestorePoint(connection: AnyConnection, now: number): Promis
 async function findNewestPoint(
   connection: AnyConnection,
 ): Promise<{ readonly point: RestorePoint; readonly problems: readonly string[] }> {
+  const points = openPoints(connection);
   if (connection.engine === 'restate') {
     const found = await restatePoint(connection, 'latest');
-    const stored = await findStoredProblems(connection, found.point);
+    const { id, cluster } = found.point;
+    const ref = (await points.list(cluster.fingerprint)).find((one) => one.id === id);
+    const lost =
+      ref && (await checkPoint(await KnownDamage.read(points.repository, BigInt(cluster.fingerprint)), ref));
     const { problems } = await verifyRestatePoint(connection, found);
-    return { point: found.point, problems: [...stored, ...problems] };
+    return { point: found.point, problems: [...(lost ?? []).map(describeProblem), ...problems] };
   }
-  const points = openPoints(connection);
   const point = requireNative(await points.find('latest', connection.cluster.clusterId));
   const archive = new LogArchive({
     repository: await withoutKnownDamage(points.repository, point.cluster.id),

@@ -1,6 +1,7 @@
 import { isPortError } from '../../core/errors.ts';
 import { findFilling } from '../../core/findings/metaStore.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
+import { listAnswered } from '../../core/restate/evidence.ts';
 import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts';
 import { SCHEMA } from '../../core/restate/values.ts';
@@ -22,7 +23,7 @@ import { type DoctorCheck, failed, passed, warned } from './result.ts';
 export async function examineRestate(context: RestateContext): Promise<DoctorCheck[]> {
   const nodes = await context.cluster.observe();
   const signs = await context.cluster.signsOfLife(nodes);
-  const answering = nodes.flatMap(({ address, answer }) => (answer.kind === 'answered' ? [address] : []));
+  const answering = listAnswered(nodes).map(({ address }) => address);
   return [
     ...nodes.map((node) => ({
       ...(node.answer.kind === 'silent'

@@ -11,7 +11,7 @@ import { ownRepository, readRequirements } from '../native/ownRepository.ts';
 import { BASE_EVERY_MS } from '../restate/backup/backupRecords.ts';
 import { BackupsWithConfig } from '../restate/backup/savedConfig.ts';
 import { BaseKeeper } from '../restate/follow/baseKeeper.ts';
-import { DataFollower } from '../restate/follow/dataFollower.ts';
+import { DataFollower, type DataTasks } from '../restate/follow/dataFollower.ts';
 import { RecordFollower } from '../restate/follow/recordFollower.ts';
 import { RestateInspector } from '../restate/follow/restateInspector.ts';
 import { SetFollower } from '../restate/follow/setFollower.ts';
@@ -20,12 +20,10 @@ import { CountedRepository } from './checks/countedRepository.ts';
 import type { Inspector } from './checks/inspection.ts';
 import type { CheckSchedule } from './checks/repositoryChecker.ts';
 import type { TestSchedule } from './checks/testRestorer.ts';
-import type { BackupFollower, FollowStatus } from './follow.ts';
-import { Follower } from './follow.ts';
+import { type BackupFollower, Follower, type FollowStatus } from './follow.ts';
 import { retryPauseMs } from './loop.ts';
 import type { PointKeeper, PointMaker } from './points.ts';
-import type { FollowEvent } from './status.ts';
-import { FOLLOW_DEFAULTS, type FollowOptions } from './status.ts';
+import { FOLLOW_DEFAULTS, type FollowEvent, type FollowOptions } from './status.ts';
 
 /** The options of `backup --follow`. An absent interval means that the task does not run. */
 export interface FollowRequest {
@@ -109,7 +107,7 @@ export async function startRestate(
   const { checkMs = FOLLOW_DEFAULTS.checkMs } = options;
   // An explicit --check-every applies to every register.
   const cachedVersions = (): string | undefined =>
-    options.checkMs === undefined ? data?.records.cachedVersions : undefined;
+    options.checkMs === undefined ? data?.records.archiver.cachedVersions : undefined;
   const registers = new SetFollower({ ...context, backups, checkMs, cachedVersions }, guarantees);
   const startData = (): DataTasks => {
     const { alarms } = registers;
@@ -129,11 +127,6 @@ export async function startRestate(
   const createInspector = (keeper: PointKeeper | undefined): Inspector =>
     new RestateInspector({ ...context, config, damage, registers, data, keeper });
   return { follower, guarantees, repositoryId: null, counted, createInspector };
-}
-
-interface DataTasks {
-  readonly records: RecordFollower;
-  readonly bases: BaseKeeper;
 }
 
 const PATIENCE_MS = 30_000;

@@ -1,4 +1,4 @@
-import type { Cli, Command, Files } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { openWebhook } from '../../cli/webhook.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
@@ -8,14 +8,12 @@ import type { Assessment } from '../../core/findings/assessment.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
-import type { Clusters, Endpoints } from '../../engines/drivers.ts';
 import { limitProbes } from '../../repository/limited.ts';
+import type { App } from '../app.ts';
 import { assess } from './native.ts';
 import { assessLine, assessTexts, nextAfterAssess } from './text.ts';
 import type { Watched } from './watch.ts';
 import { seenSince, watchTexts } from './watch.ts';
-
-type AssessApp = Cli & Files & Clusters & Endpoints;
 
 const DEFAULT_INTERVAL_S = 5;
 
@@ -23,7 +21,7 @@ const DEFAULT_INTERVAL_S = 5;
  * `assess`: a read-only check of the whole cluster. Exits with 0 if all is well, 3 if not, and 5 if nothing
  * is reachable.
  */
-export const assessCommand: Command<AssessApp, 'assess'> = async (app, _, options) => {
+export const assessCommand: Command<App, 'assess'> = async (app, _, options) => {
   const isWatch = options.flag('watch');
   const page = options.text('html');
   if (!isWatch) options.refuse(['webhookFile'], 'requires --watch');
@@ -54,7 +52,7 @@ export function assessAny(connection: AnyConnection): Promise<Assessment> {
  * be redrawn.
  */
 async function watch(
-  app: AssessApp,
+  app: App,
   connection: AnyConnection,
   { intervalMs, options }: { readonly intervalMs: number; readonly options: Options<'assess'> },
 ): Promise<never> {

@@ -1,8 +1,7 @@
 import type { Options } from '../../cli/options.ts';
 import { openWebhook } from '../../cli/webhook.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { MIB, SECOND_MS } from '../../core/quantities.ts';
 import type { AnyConnection } from '../../engines/connection.ts';

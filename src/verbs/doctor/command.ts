@@ -1,16 +1,13 @@
 import type { Command } from '../../cli/app.ts';
-import type { AnyConfig } from '../../config/config.ts';
-import { clusterIdIn } from '../../config/config.ts';
-import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
+import { type AnyConfig, clusterIdIn } from '../../config/config.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { asFailure, DrError } from '../../core/errors.ts';
 import { folded, inflect, plural } from '../../core/text.ts';
 import { checkStoredBackups } from '../../engines/doctor/backups.ts';
 import { checkMemberHosts } from '../../engines/doctor/members.ts';
 import { examineNative } from '../../engines/doctor/native.ts';
 import { examineRestate } from '../../engines/doctor/restate.ts';
-import type { DoctorCheck } from '../../engines/doctor/result.ts';
-import { failed, passed, warned } from '../../engines/doctor/result.ts';
+import { type DoctorCheck, failed, passed, warned } from '../../engines/doctor/result.ts';
 import type { RunSummary } from '../../plans/runs/journal.ts';
 import type { App } from '../app.ts';
 

@@ -9,8 +9,8 @@ import {
   NODES,
   type Segment,
 } from '../../../src/core/restate/values.ts';
-import type { ArchiverDeps } from '../../../src/engines/restate/archive/archiver.ts';
 import type { RecordAccess } from '../../../src/engines/restate/cluster.ts';
+import type { BackedUpRestate } from '../../../src/engines/restate/context.ts';
 import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { type Clock, silentReporter } from '../../../src/system/ports.ts';
@@ -55,13 +55,13 @@ export class SimulatedLogs {
     for (let logId = 0; logId < logs; logId += 1) this.setChain(logId, [segment(logId, 0, 1n)]);
   }
 
-  deps(repository: Repository): ArchiverDeps {
+  deps(repository: Repository): BackedUpRestate {
     const ulid = (): string => {
       this.#counter += 1;
       return `${encodeTime(this.now, 10)}${String(this.#counter).padStart(16, '0')}`;
     };
     const records = { read: this.#read, askSequencer: this.#askSequencer } as RecordAccess;
-    const cluster: ArchiverDeps['cluster'] = {
+    const cluster: BackedUpRestate['cluster'] = {
       records,
       observe: () => Promise.all([1, 2, 3].map((id) => this.#observe(node(id).address))),
       observeNode: (address) => this.#observe(address),

@@ -5,12 +5,10 @@ import type { Interval, LogId, LogletId, Position } from '../../ids.ts';
 import { secondsSince } from '../../quantities.ts';
 import type { Loss } from '../../reconstruct/loss.ts';
 import { chainsOf } from '../../reconstruct/order.ts';
-import type { SegmentVerdict } from '../../reconstruct/segments.ts';
-import { joined } from '../../reconstruct/segments.ts';
+import { joined, type SegmentVerdict } from '../../reconstruct/segments.ts';
 import type { AssessedLog, Assessment } from '../assessment.ts';
 import { groupByCause, reportFinding } from '../causes.ts';
-import type { Finding } from '../finding.ts';
-import { hasProblem } from '../finding.ts';
+import { type Finding, hasProblem } from '../finding.ts';
 import {
   type ClusterState,
   findLaterCopies,

@@ -1,8 +1,10 @@
 import type { AccessFailure } from '../../evidence.ts';
 import type { MovedNode } from '../../restate/movedNodes.ts';
-import type { Replication } from '../../restate/values.ts';
+import type { RebuiltSet } from '../../restate/rebuildSet.ts';
+import type { SetEvidence } from '../../restate/setEvidence.ts';
+import type { Chains, Replication } from '../../restate/values.ts';
 import type { StalledReplica } from '../../restate/workingCopies.ts';
-import type { AssessedLog, AssessedServer, Assessment } from '../assessment.ts';
+import type { AssessedServer, Assessment } from '../assessment.ts';
 
 /** Everything that the checks of a Restate cluster read. */
 export interface RestateState
@@ -18,25 +20,11 @@ export interface RestateState
   /** Contradictions in the evidence. */
   readonly problems: readonly string[];
   readonly snapshotRepository: 'configured' | 'none' | 'unknown';
-  /** The newest version of the services that a partition works with. */
-  readonly appliedSchema: number;
-  /**
-   * True if the settings block new segments for all logs, because a restore point is being created or was
-   * interrupted.
-   */
-  readonly isWithheld: boolean;
-  /** The number of copies of new records, and of records that were written before nodes were given up. */
-  readonly copies: { readonly now: number; readonly before: number };
-  /** The nodes that were given up, and that the nodes configuration or a chain still names. */
-  readonly givenUp: readonly string[];
-  /** Replicas that still have to read records whose last copy may have been on a lost node. */
-  readonly waiting: readonly { readonly partitionId: number; readonly node: string }[];
-  /** Logs whose last loglet is not replicated, such as a `local` one. */
-  readonly otherLoglets: readonly { readonly logId: AssessedLog['logId']; readonly kind: string }[];
-  /** Partitions whose replicas have applied a later leader epoch than the store or the other nodes know. */
-  readonly staleEpochs: readonly number[];
-  /** Partitions that were not called, because no node leads them. */
-  readonly leaderless: readonly number[];
+  readonly evidence: SetEvidence;
+  /** The cluster as a rebuild would derive it from that evidence. */
+  readonly rebuilt: RebuiltSet;
+  /** The newest chains in that evidence. */
+  readonly chains: Chains | undefined;
 }
 
 export interface NodeInfo {
@@ -51,15 +39,11 @@ export interface NodeInfo {
     readonly movedTo?: string;
   }[];
   readonly moved: readonly MovedNode[];
-  /** For each node whose directory could be read: whether it holds the log-store of that node's id. */
-  readonly hasLogStore: ReadonlyMap<string, boolean>;
   /**
    * Nodes that belong to another cluster, and whose `node-name` differs from the one configured for their
    * address.
    */
   readonly renamed: readonly { readonly name: string; readonly newName: string; readonly dataDir?: string }[];
-  /** Nodes that should be members of the built-in metadata store, and are not. */
-  readonly outsideStore: readonly string[];
   /** Addresses in the nodes' own settings at which another cluster of the same name answers. */
   readonly foreignAddresses: readonly string[];
 }

@@ -1,13 +1,19 @@
 import { formatReplication } from '../../../core/restate/values.ts';
+import { largest } from '../../compare.ts';
 import { decideVerdict } from '../../evidence.ts';
-import { logId, type ServerId } from '../../ids.ts';
+import type { ServerId } from '../../ids.ts';
+import { logId } from '../../ids.ts';
 import { effectiveNodeset, fMajority, logletName, membersOf, sealSystem } from '../../restate/loglets.ts';
+import type { RebuiltSet } from '../../restate/rebuildSet.ts';
 import type { RebuiltLog, RebuiltSegment } from '../../restate/rebuiltLog.ts';
+import type { SetEvidence } from '../../restate/setEvidence.ts';
 import type { ClusterNode, Loglet, Problem } from '../../restate/values.ts';
 import { nodeName, toNodeId, toServerId } from '../../restate/values.ts';
 import type { judgeAppends } from '../../restate/workingCopies.ts';
 import type { AssessedLog, Assessment } from '../assessment.ts';
-import { type Margin, marginIn, NOT_EXAMINED } from '../margin.ts';
+import type { Margin } from '../margin.ts';
+import { marginIn, NOT_EXAMINED } from '../margin.ts';
+import type { CopyInfo } from './clusterState.ts';
 
 interface LogContext {
   readonly nodes: readonly ClusterNode[];
@@ -133,4 +139,29 @@ function computeMargin(
 
 function isUp({ alive, running }: LogContext, id: number): boolean {
   return alive.has(id) || running.has(id);
+}
+
+export function assessPartitions(
+  evidence: SetEvidence,
+  rebuilt: RebuiltSet,
+  { partitionCopies }: CopyInfo,
+): NonNullable<Assessment['partitions']> {
+  return (evidence.partitions ?? []).map(({ partitionId, leader, currentReplicaSet }) => {
+    const own = (evidence.replicas ?? []).filter((one) => one.partitionId === partitionId);
+    const answer = evidence.answers?.get(partitionId);
+    const archived = own.flatMap(({ archivedLsn }) => (archivedLsn === undefined ? [] : [archivedLsn]));
+    const copies = partitionCopies.find((one) => one.partitionId === partitionId);
+    return {
+      id: partitionId,
+      leader: leader === undefined ? null : nodeName(rebuilt.nodes, leader.id),
+      replicas: currentReplicaSet.map((id) => nodeName(rebuilt.nodes, id)),
+      broken: own.flatMap(({ node, broken }) =>
+        broken === undefined ? [] : [`${nodeName(rebuilt.nodes, node.id)}: ${broken}`],
+      ),
+      ...(copies && { working: { replicas: copies.working, wanted: copies.wanted } }),
+      ...(answer !== undefined && { answers: answer.state }),
+      ...(answer?.detail !== undefined && { detail: answer.detail }),
+      archivedLsn: archived.length === 0 ? null : archived.reduce(largest).toString(),
+    };
+  });
 }

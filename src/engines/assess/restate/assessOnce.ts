@@ -1,21 +1,21 @@
-import { largest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { Assessment } from '../../../core/findings/assessment.ts';
 import { isFull } from '../../../core/findings/metaStore.ts';
-import type { CopyInfo } from '../../../core/findings/restate/clusterState.ts';
 import { judgeCluster, reportFindings, runRestateChecks } from '../../../core/findings/restate/findings.ts';
-import { assessLog } from '../../../core/findings/restate/report.ts';
-import { logId as asLogId } from '../../../core/ids.ts';
-import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
-import { copiesIn, listGivenUp, mostCopies } from '../../../core/restate/endLog.ts';
-import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
-import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuildSet.ts';
+import { assessLog, assessPartitions } from '../../../core/findings/restate/report.ts';
+import type { RegisterSet } from '../../../core/registerSet.ts';
+import { listVersions } from '../../../core/registerSet.ts';
+import { listAnswered } from '../../../core/restate/evidence.ts';
+import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
+import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
 import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, type Chains, EPOCH_PREFIX, nodeName, type Problem } from '../../../core/restate/values.ts';
+import type { Problem } from '../../../core/restate/values.ts';
+import { CHAINS, EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { judgeAppends, listRunning } from '../../../core/restate/workingCopies.ts';
 import type { RestateContext } from '../../restate/context.ts';
-import { observeRestate, type RestateObservation } from '../../restate/observe/observe.ts';
+import type { RestateObservation } from '../../restate/observe/observe.ts';
+import { observeRestate } from '../../restate/observe/observe.ts';
 import { outdatedStore } from '../../restate/registers/cached.ts';
 import { lastTestRestore, newestPoint } from '../backups.ts';
 import { withRepository } from './clusterLost.ts';
@@ -27,32 +27,27 @@ import { describeStandby, findStandby } from './standby.ts';
 export async function assessOnce(
   context: RestateContext,
 ): Promise<{ assessment: Assessment; observation: RestateObservation }> {
-  const { clock } = context;
+  const { cluster, clock } = context;
+  const { repository } = context.backups ?? {};
   const [observation, snapshotRepository, settings] = await Promise.all([
     observeForAssessment(context),
-    context.cluster.snapshotRepository(),
-    context.cluster.settings(),
+    cluster.snapshotRepository(),
+    cluster.settings(),
   ]);
   const { evidence, store } = observation;
   const standby = await findStandby(context, observation.nodes);
   if (standby !== undefined)
     return { observation, assessment: describeStandby(context, observation, standby) };
-  const answering = observation.nodes.flatMap(({ address, answer }) =>
-    answer.kind === 'answered' ? [address] : [],
-  );
+  const answering = listAnswered(observation.nodes).map(({ address }) => address);
   const rebuilt = rebuildSet(evidence);
   const fingerprint = rebuilt.identity?.fingerprint;
   const saved = await assessBackup(context, fingerprint, store.registers);
   const { lastVersion, behind, ageSeconds, last = null } = saved;
   const backup = { lastVersion, behind, ageSeconds, last };
-  const point = await newestPoint(context.backups?.repository, fingerprint, clock.now());
-  const tested = await lastTestRestore(
-    context.backups?.repository,
-    fingerprint ?? context.fingerprint,
-    clock.now(),
-  );
-  const logs = await assessLogs(context.cluster, observation, rebuilt, backup);
-  const nodeInfo = await assessNodes(context.cluster, observation, rebuilt, settings);
+  const point = await newestPoint(repository, fingerprint, clock.now());
+  const tested = await lastTestRestore(repository, fingerprint ?? context.fingerprint, clock.now());
+  const logs = await assessLogs(cluster, observation, rebuilt, backup);
+  const nodeInfo = await assessNodes(cluster, observation, rebuilt, settings);
   const copyInfo = await assessCopies(context, { observation, rebuilt, logs, settings });
   const state = {
     metaStore: {
@@ -64,11 +59,10 @@ export async function assessOnce(
     },
     logServers: nodeInfo.logServers,
     logs,
-    partitions: assessPartitions(observation, rebuilt, copyInfo),
+    partitions: assessPartitions(evidence, rebuilt, copyInfo),
     // The archive is read after the logs, so that a trim during the assessment does not look like a gap.
     ...(await assessArchive(context, fingerprint ?? context.fingerprint, answering)),
   };
-  const chains = newestCopy(CHAINS, evidence.sets)?.set.chains;
   const checked = runRestateChecks({
     ...state,
     ...point,
@@ -77,25 +71,12 @@ export async function assessOnce(
     ...copyInfo,
     saved,
     storeAccessFailure: store.accessFailure,
-    givenUp: [...listGivenUp(rebuilt.nodes, chains)].map((id) => nodeName(rebuilt.nodes, id)),
-    otherLoglets: rebuilt.logs.flatMap((log) => {
-      const last = log.segments.at(-1)?.segment;
-      return last?.kind === 'other' ? { logId: asLogId(String(log.logId)), kind: last.name } : [];
-    }),
-    staleEpochs: findStaleEpochs(evidence),
-    leaderless: [...(evidence.answers ?? [])].flatMap(([id, { reason }]) =>
-      reason === 'noLeader' ? id : [],
-    ),
+    evidence,
+    rebuilt,
+    chains: newestCopy(CHAINS, evidence.sets)?.set.chains,
     snapshotRepository,
-    outdated: await outdatedIn(context.cluster, observation),
+    outdated: await outdatedIn(cluster, observation),
     problems: [...rebuilt.problems.map(({ message }) => message), ...observation.damaged],
-    appliedSchema: Math.max(0, ...(evidence.replicas ?? []).map(({ schemaVersion = 0 }) => schemaVersion)),
-    isWithheld: chains?.isWithheld === true,
-    waiting: waitingCopies(observation, rebuilt, chains),
-    copies: {
-      now: copiesIn(chains?.defaultReplication ?? {}),
-      before: chains === undefined ? 0 : copiesIn(mostCopies(chains)),
-    },
   });
   const findings = await withRepository(context, { observation, findings: checked });
   const assessment: Assessment = {
@@ -169,10 +150,9 @@ async function assessLogs(
   rebuilt: RebuiltSet,
   backup: Assessment['backup'],
 ): Promise<Assessment['logs']> {
-  const answering = nodes.flatMap(({ address, answer }) => {
-    const id = nodeIdAt(evidence, rebuilt.nodes, address);
-    return answer.kind === 'answered' && id !== undefined ? [id] : [];
-  });
+  const answering = listAnswered(nodes).flatMap(
+    ({ address }) => nodeIdAt(evidence, rebuilt.nodes, address) ?? [],
+  );
   const version = store.registers.get(CHAINS)?.version;
   const blind = rebuildSet({ ...evidence, sets: evidence.sets.filter(({ source }) => source !== 'store') });
   const context = {
@@ -206,54 +186,4 @@ async function assessLogs(
  */
 async function isTailOpen(cluster: RestateContext['cluster'], logId: number): Promise<boolean> {
   return (await ignorePortError(() => cluster.findTail(logId)))?.state === 'open';
-}
-
-function findStaleEpochs(evidence: RestateObservation['evidence']): number[] {
-  const stored = evidence.sets.find(({ source }) => source === 'store')?.epochs ?? [];
-  const isStale = ({ partitionId, epoch }: (typeof stored)[number]): boolean => {
-    const replicas = (evidence.replicas ?? []).filter((one) => one.partitionId === partitionId);
-    const isLeaderUnknown = replicas.some(({ leads }) => leads) && !isLeaderKnown(partitionId, evidence);
-    return isLeaderUnknown || replicas.some(({ leaderEpoch = 0n }) => leaderEpoch > epoch);
-  };
-  return stored.filter(isStale).map(({ partitionId }) => partitionId);
-}
-
-function assessPartitions(
-  { evidence }: RestateObservation,
-  rebuilt: RebuiltSet,
-  { partitionCopies }: CopyInfo,
-): NonNullable<Assessment['partitions']> {
-  return (evidence.partitions ?? []).map(({ partitionId, leader, currentReplicaSet }) => {
-    const own = (evidence.replicas ?? []).filter((one) => one.partitionId === partitionId);
-    const answer = evidence.answers?.get(partitionId);
-    const archived = own.flatMap(({ archivedLsn }) => (archivedLsn === undefined ? [] : [archivedLsn]));
-    const copies = partitionCopies.find((one) => one.partitionId === partitionId);
-    return {
-      id: partitionId,
-      leader: leader === undefined ? null : nodeName(rebuilt.nodes, leader.id),
-      replicas: currentReplicaSet.map((id) => nodeName(rebuilt.nodes, id)),
-      broken: own.flatMap(({ node, broken }) =>
-        broken === undefined ? [] : [`${nodeName(rebuilt.nodes, node.id)}: ${broken}`],
-      ),
-      ...(copies && { working: { replicas: copies.working, wanted: copies.wanted } }),
-      ...(answer !== undefined && { answers: answer.state }),
-      ...(answer?.detail !== undefined && { detail: answer.detail }),
-      archivedLsn: archived.length === 0 ? null : archived.reduce(largest).toString(),
-    };
-  });
-}
-
-/**
- * Lists the replicas whose next record is in a segment of a lost node, or in a segment that has left the
- * chain.
- */
-function waitingCopies({ evidence }: RestateObservation, { nodes }: RebuiltSet, chains: Chains | undefined) {
-  const givenUp = listGivenUp(nodes, chains);
-  const isLost = (id: number) => givenUp.has(id);
-  return (evidence.replicas ?? []).flatMap(({ partitionId, node, replay, appliedLsn }) => {
-    const next = chains?.logs.get(partitionId)?.findLast(({ base }) => base <= appliedLsn + 1n);
-    const mayBeGone = next === undefined || (next.kind === 'replicated' && next.nodeset.some(isLost));
-    if (replay !== 'catching_up' || !mayBeGone) return [];
-    return { partitionId, node: nodeName(nodes, node.id) };
-  });
 }

@@ -5,13 +5,11 @@ import type { NodeInfo } from '../../../core/findings/restate/clusterState.ts';
 import { listVersions } from '../../../core/registerSet.ts';
 import { listJoined, type NodeEvidence, type NodeSettings } from '../../../core/restate/evidence.ts';
 import { findMovedNodes } from '../../../core/restate/movedNodes.ts';
-import { isLogStoreOf } from '../../../core/restate/readmission.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
 import { nodeIdAt, sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { describeSign, showsParticipation } from '../../../core/restate/signsOfLife.ts';
 import { NODES, toServerId } from '../../../core/restate/values.ts';
-import { awaitsMembership } from '../../../core/restate/workingCopies.ts';
 import type { RestateCluster } from '../../restate/cluster.ts';
 import { formatIncarnation } from '../../restate/format/flexbuffers.ts';
 import { cachedNodes, checkMetadataAddresses } from '../../restate/observe/identity.ts';
@@ -44,21 +42,6 @@ export async function assessNodes(
       ...node,
       from: normalAddress(node.from),
     })),
-    hasLogStore: new Map(
-      rebuilt.nodes.flatMap(({ id, name }) => {
-        const marker = observation.evidence.observed.find((one) => one.name === name)?.marker;
-        return marker === undefined
-          ? []
-          : [[name, isLogStoreOf(marker, id, rebuilt.identity?.fingerprint)] as const];
-      }),
-    ),
-    outsideStore: rebuilt.nodes
-      .filter((node) =>
-        observation.evidence.observed.some(
-          ({ ident }) => ident && observation.store.kind === 'builtin' && awaitsMembership(ident, [node]),
-        ),
-      )
-      .map(({ name }) => name),
     renamed: current
       .filter((observed) => isForeign(observed, rebuilt))
       .flatMap((observed) => findRename(observed, observation) ?? []),

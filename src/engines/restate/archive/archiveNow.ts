@@ -1,7 +1,8 @@
 import { PortError } from '../../../core/errors.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { steadyClock } from '../../../system/ports.ts';
-import { Archiver, type ArchiverDeps, type Round } from './archiver.ts';
+import type { BackedUpRestate } from '../context.ts';
+import { Archiver, type Round } from './archiver.ts';
 
 /** The totals of all rounds of one call. */
 export interface ArchivedNow extends Pick<Round, 'history' | 'isNewHistory' | 'records' | 'storedBytes'> {
@@ -18,12 +19,12 @@ const RETRY_MS = 200;
  * were archived until then remain.
  */
 export async function archiveNow(
-  deps: ArchiverDeps & { readonly signal?: AbortSignal | undefined; readonly notBefore?: number },
+  context: BackedUpRestate & { readonly notBefore?: number },
   onProgress: (records: number) => void = () => {},
 ): Promise<ArchivedNow> {
-  const { signal } = deps;
-  const clock = steadyClock(deps.clock);
-  const archiver = new Archiver(deps, { isFollower: false });
+  const { signal } = context;
+  const clock = steadyClock(context.clock);
+  const archiver = new Archiver(context, { isFollower: false });
   const total = { isNewHistory: false, records: 0, storedBytes: 0 };
   let progressedAt = clock.now();
   let calledAt: number | undefined;
@@ -33,7 +34,7 @@ export async function archiveNow(
       const round = await archiver.runRound();
       const { history, isNewHistory, records, storedBytes, hasMore, obstacles } = round;
       // The history must also claim this time, so that a restore to the moment of this call is accepted.
-      calledAt ??= Math.max(archiver.clock.now(), deps.notBefore ?? 0);
+      calledAt ??= Math.max(archiver.clock.now(), context.notBefore ?? 0);
       total.isNewHistory ||= isNewHistory;
       total.records += records;
       total.storedBytes += storedBytes;

@@ -7,28 +7,19 @@ import {
   type LogGap,
 } from '../../../core/restate/history.ts';
 import { lastReplicated } from '../../../core/restate/values.ts';
-import type { Repository } from '../../../repository/repository.ts';
 import type { HistoryWriter } from '../../../repository/restate/records/historyWriter.ts';
 import { findEndByRecords } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { collectBuffersPromptly } from '../../../system/garbage.ts';
-import type { Random, Reporter } from '../../../system/ports.ts';
-import type { RestateCluster } from '../cluster.ts';
+import type { BackedUpRestate } from '../context.ts';
 import { ArchiveClock } from './archiveClock.ts';
-import { type ClusterView, ClusterWatch, type WatchDeps } from './clusterWatch.ts';
+import { type ClusterView, ClusterWatch } from './clusterWatch.ts';
 import { Compactor } from './compactor.ts';
 import { LargeRecordLane } from './largeRecordLane.ts';
 import { emptyExtent, LogTailer } from './logTailer.ts';
 import { ReadAhead } from './readAhead.ts';
 import { LOGS_AT_A_TIME, type Outcome, type Read, RoundReader } from './roundReader.ts';
-
-export interface ArchiverDeps extends WatchDeps {
-  readonly cluster: WatchDeps['cluster'] & Pick<RestateCluster, 'readTime' | 'records' | 'copies'>;
-  readonly repository: Repository;
-  readonly random: Pick<Random, 'ulid'>;
-  readonly reporter: Pick<Reporter, 'warn'>;
-}
 
 /** What one round achieved. */
 export interface Round {
@@ -85,16 +76,16 @@ const SET_BACK_MS = 30_000;
 export class Archiver {
   /** The time of the nodes, once a round has read it. */
   readonly clock: ArchiveClock;
-  readonly #deps: ArchiverDeps;
+  readonly #context: BackedUpRestate;
   readonly #isFollower: boolean;
   readonly #watch: ClusterWatch;
   #session: Session | undefined;
 
-  constructor(deps: ArchiverDeps, { isFollower }: { readonly isFollower: boolean }) {
-    this.clock = new ArchiveClock(deps);
-    this.#deps = deps;
+  constructor(context: BackedUpRestate, { isFollower }: { readonly isFollower: boolean }) {
+    this.clock = new ArchiveClock(context);
+    this.#context = context;
     this.#isFollower = isFollower;
-    this.#watch = new ClusterWatch(deps);
+    this.#watch = new ClusterWatch(context);
   }
 
   /** The archive that the last round wrote to. */
@@ -223,9 +214,9 @@ export class Archiver {
    */
   async #attach(view: ClusterView): Promise<Round> {
     await this.close();
-    const archive = new RecordArchive(this.#deps.repository, view.nodes.fingerprint);
+    const archive = new RecordArchive(this.#context.repository, view.nodes.fingerprint);
     const newest = (await archive.listNumbers()).at(-1) ?? 0;
-    const writer = newest === 0 ? undefined : await archive.resume(newest, this.#deps.random.ulid());
+    const writer = newest === 0 ? undefined : await archive.resume(newest, this.#context.random.ulid());
     if (writer !== undefined) return this.#use(archive, writer, view, false);
     const logs = await this.#findOldest(view);
     return await this.#begin(archive, view, { number: newest + 1, reason: 'first', gaps: [], logs });
@@ -239,7 +230,7 @@ export class Archiver {
     const { number, start, completeUntil } = writer.history;
     // Another archiver may have got further in this history, or may have begun the next one already.
     const numbers = await archive.listNumbers();
-    const stored = await archive.resume(number, this.#deps.random.ulid());
+    const stored = await archive.resume(number, this.#context.random.ulid());
     const isOvertaken = outcomes.some(
       ({ kind, before }) =>
         kind === 'gap' &&
@@ -270,7 +261,7 @@ export class Archiver {
     const diverged = outcomes.flatMap(({ kind, before }) => (kind === 'diverged' ? [before] : []));
     const lane = new LargeRecordLane();
     const found = await TaskPool.each(diverged, LOGS_AT_A_TIME, async ({ logId, next, last }) => {
-      const record = await new LogTailer(this.#deps, logId).readOne(view, next - 1n, lane);
+      const record = await new LogTailer(this.#context, logId).readOne(view, next - 1n, lane);
       return typeof record === 'object' && record.createdAt === last?.createdAt ? [] : [logId];
     });
     return found.flat();
@@ -280,7 +271,7 @@ export class Archiver {
   async #findOldest(view: ClusterView): Promise<LogExtent[]> {
     const lane = new LargeRecordLane();
     return await TaskPool.each([...view.logs], LOGS_AT_A_TIME, async ([logId, segments]) => {
-      const tailer = new LogTailer(this.#deps, logId);
+      const tailer = new LogTailer(this.#context, logId);
       let extent = emptyExtent(logId, segments, segments[0]?.base ?? 1n);
       for (;;) {
         const step = await tailer.readOn(view, extent, 1, lane);
@@ -296,7 +287,7 @@ export class Archiver {
     { number, logs, ...why }: Omit<HistoryStart, 'at'> & Pick<History, 'number' | 'logs'>,
   ): Promise<Round> {
     const start = { ...why, at: this.clock.now() };
-    const writer = await archive.begin({ number, start, clockEpoch: 1, logs }, this.#deps.random.ulid());
+    const writer = await archive.begin({ number, start, clockEpoch: 1, logs }, this.#context.random.ulid());
     if (writer === undefined) return await this.#attach(view);
     await this.close();
     return this.#use(archive, writer, view, true);
@@ -308,12 +299,12 @@ export class Archiver {
     { revision }: ClusterView,
     isNewHistory: boolean,
   ): Round {
-    const compactor = new Compactor({ ...this.#deps, clock: this.clock }, writer);
+    const compactor = new Compactor({ ...this.#context, clock: this.clock }, writer);
     this.#session = {
       archive,
       writer,
       compactor,
-      reader: new RoundReader(this.#deps),
+      reader: new RoundReader(this.#context),
       appendedAt: 0,
       revision,
     };

@@ -10,9 +10,8 @@ import {
   type Segment,
 } from '../../../core/restate/values.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
-import { type Clock, steadyClock } from '../../../system/ports.ts';
-import type { RestateCluster } from '../cluster.ts';
-import type { ExpectedOwner } from '../context.ts';
+import { steadyClock } from '../../../system/ports.ts';
+import type { BackedUpRestate } from '../context.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 
 /** The chains and the nodes of a cluster at one moment. */
@@ -36,11 +35,8 @@ interface NodeCache {
   readonly chains: Chains;
 }
 
-export interface WatchDeps {
-  readonly cluster: Pick<RestateCluster, 'observe' | 'observeNode' | 'identify'>;
-  readonly expected: ExpectedOwner;
-  readonly clock: Clock;
-}
+/** The part of a context that reading the logs needs. A standby has no more than that. */
+export type WatchedCluster = Pick<BackedUpRestate, 'cluster' | 'clock' | 'expected'>;
 
 /** A slower node is left out until it answers, so that a frozen node does not delay the archive. */
 const SLOW_MS = 500;
@@ -53,7 +49,7 @@ const RECENT_MS = 1_000;
  * records while it is down, and because a node reveals with one cheap call whether its cache has changed.
  */
 export class ClusterWatch {
-  readonly #deps: WatchDeps;
+  readonly #context: WatchedCluster;
   readonly #addresses = new Set<string>();
   readonly #caches = new Map<string, NodeCache>();
   readonly #probes = new Map<string, Promise<void>>();
@@ -63,8 +59,8 @@ export class ClusterWatch {
   #failure = 'no node has joined the cluster';
   #bug: { readonly error: unknown } | undefined;
 
-  constructor(deps: WatchDeps) {
-    this.#deps = { ...deps, clock: steadyClock(deps.clock) };
+  constructor(context: WatchedCluster) {
+    this.#context = { ...context, clock: steadyClock(context.clock) };
   }
 
   /**
@@ -72,7 +68,7 @@ export class ClusterWatch {
    * answering. It is `undefined` if the nodes have not been polled recently.
    */
   get cachedVersions(): string | undefined {
-    const isRecent = this.#deps.clock.now() - this.#polledAt <= RECENT_MS;
+    const isRecent = this.#context.clock.now() - this.#polledAt <= RECENT_MS;
     return isRecent
       ? [...this.#addresses].map((address) => this.#versions.get(address)).join(' ')
       : undefined;
@@ -83,7 +79,7 @@ export class ClusterWatch {
    * does.
    */
   async poll(): Promise<ClusterView> {
-    const { cluster, clock } = this.#deps;
+    const { cluster, clock } = this.#context;
     if (this.#caches.size === 0)
       for (const evidence of await cluster.observe()) {
         this.#addresses.add(evidence.address);
@@ -110,7 +106,7 @@ export class ClusterWatch {
   }
 
   async #probe(address: string): Promise<void> {
-    const { cluster } = this.#deps;
+    const { cluster } = this.#context;
     const ident = await attempt(() => cluster.identify(address));
     this.#versions.set(address, isPortError(ident) ? 'unreachable' : [...ident.versions.values()].join());
     if (isPortError(ident)) this.#failure = ident.message;
@@ -136,7 +132,7 @@ export class ClusterWatch {
   }
 
   #buildView(): ClusterView {
-    const { name, fingerprint } = this.#deps.expected;
+    const { name, fingerprint } = this.#context.expected;
     const answering = this.#listAnswering();
     const named = answering.filter(({ nodes }) => nodes.clusterName === name);
     const wanted = fingerprint ?? named[0]?.nodes.fingerprint;

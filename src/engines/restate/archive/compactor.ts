@@ -1,6 +1,6 @@
 import { attempt, isPortError, type PortError } from '../../../core/errors.ts';
 import type { HistoryWriter } from '../../../repository/restate/records/historyWriter.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Runtime } from '../../../system/ports.ts';
 import { decodeFacts } from '../format/envelope.ts';
 
 /**
@@ -13,14 +13,9 @@ const CHECK_EVERY_MS = 5_000;
 /** A writer that keeps up reaches the tails of all logs within this time. */
 const BEHIND_MS = 10_000;
 
-interface CompactorDeps {
-  readonly clock: Clock;
-  readonly reporter: Pick<Reporter, 'warn'>;
-}
-
 /** Compacts a history in the background when enough time has passed or enough records are pending. */
 export class Compactor {
-  readonly #deps: CompactorDeps;
+  readonly #context: Runtime;
   readonly #writer: HistoryWriter;
   #compacting: Promise<void> | undefined;
   #cleaning: Promise<void> | undefined;
@@ -31,8 +26,8 @@ export class Compactor {
   #failure: PortError | undefined;
   #bug: { readonly error: unknown } | undefined;
 
-  constructor(deps: CompactorDeps, writer: HistoryWriter) {
-    this.#deps = deps;
+  constructor(context: Runtime, writer: HistoryWriter) {
+    this.#context = context;
     this.#writer = writer;
   }
 
@@ -40,7 +35,7 @@ export class Compactor {
   async makeRoom(): Promise<void> {
     if (this.#bug !== undefined) throw this.#bug.error;
     const isFull = this.#writer.pendingBytes >= COMPACT_BYTES;
-    if (isFull || Math.abs(this.#deps.clock.now() - this.#checkedAt) >= CHECK_EVERY_MS) this.#start();
+    if (isFull || Math.abs(this.#context.clock.now() - this.#checkedAt) >= CHECK_EVERY_MS) this.#start();
     if (this.#writer.pendingBytes < MAX_PENDING_BYTES) return;
     await this.#compacting;
     if (this.#failure !== undefined) throw this.#failure;
@@ -77,7 +72,7 @@ export class Compactor {
   #start(): void {
     this.#compacting ??= this.#inBackground(() => this.#compactIfDue()).then((failure) => {
       if (failure !== undefined && this.#failure === undefined)
-        this.#deps.reporter.warn(`Cannot compact the record archive: ${failure.message}`);
+        this.#context.reporter.warn(`Cannot compact the record archive: ${failure.message}`);
       this.#failure = failure;
       this.#compacting = undefined;
     });
@@ -85,7 +80,7 @@ export class Compactor {
 
   async #compactIfDue(): Promise<void> {
     const writer = this.#writer;
-    const now = this.#deps.clock.now();
+    const now = this.#context.clock.now();
     this.#checkedAt = now;
     if (await writer.adoptCheckpoints()) this.#isRequested = true;
     const isOld = [writer.compactedUntil, this.#compactedAt].every(
@@ -103,7 +98,7 @@ export class Compactor {
     this.#cleaning = undefined;
     if (!isPortError(failure, 'denied')) return;
     this.#mayDelete = false;
-    this.#deps.reporter.warn(
+    this.#context.reporter.warn(
       `Compacted batches of the record archive cannot be deleted (${failure.message}). ` +
         'They stay until a prune can delete them. ' +
         'If this account may not delete, run `vlog-dr backups prune` regularly with one that may.',

@@ -4,15 +4,9 @@ import type { ArchivedRecord, LogExtent } from '../../../core/restate/history.ts
 import type { StoredRecord } from '../../../core/restate/records.ts';
 import type { Loglet, Segment } from '../../../core/restate/values.ts';
 import { hedge, waitAtMost } from '../../../system/hedge.ts';
-import type { Clock } from '../../../system/ports.ts';
-import type { RestateCluster } from '../cluster.ts';
+import type { RestateContext } from '../context.ts';
 import type { ClusterView } from './clusterWatch.ts';
 import type { LargeRecordLane, ReadLimits } from './largeRecordLane.ts';
-
-export interface TailerDeps {
-  readonly cluster: Pick<RestateCluster, 'records' | 'copies'>;
-  readonly clock: Clock;
-}
 
 /** The outcome of one attempt to read the next records of a log. */
 export type LogStep =
@@ -56,7 +50,7 @@ const MAX_RECORDS = 20_000n;
 
 /** Reads the committed records of one log from its log-servers. It changes nothing in the cluster. */
 export class LogTailer {
-  readonly #deps: TailerDeps;
+  readonly #context: Pick<RestateContext, 'cluster' | 'clock'>;
   readonly #logId: number;
   /** The node that delivered last. It is asked first. */
   #preferred: number | undefined;
@@ -68,8 +62,8 @@ export class LogTailer {
   #mayBeLarge = false;
   #isBehind = false;
 
-  constructor(deps: TailerDeps, logId: number) {
-    this.#deps = deps;
+  constructor(context: Pick<RestateContext, 'cluster' | 'clock'>, logId: number) {
+    this.#context = context;
     this.#logId = logId;
   }
 
@@ -154,7 +148,7 @@ export class LogTailer {
     { reachable }: ClusterView,
     segments: readonly Segment[],
   ): Promise<{ readonly committed: bigint; readonly isExact: boolean }> {
-    const { cluster, clock } = this.#deps;
+    const { cluster, clock } = this.#context;
     const last = segments.at(-1);
     if (last === undefined || last.kind === 'sealed') return { committed: last?.base ?? 1n, isExact: true };
     const { base, logletId, sequencer, nodeset } = requireLoglet(last);
@@ -221,7 +215,9 @@ export class LogTailer {
     let isFull = false;
     let isOversized = false;
     const askNode = async (id: number, address: string): Promise<boolean> => {
-      const batch = await attempt(() => this.#deps.cluster.records.read(address, { ...range, from: next }));
+      const batch = await attempt(() =>
+        this.#context.cluster.records.read(address, { ...range, from: next }),
+      );
       if (isPortError(batch)) {
         failure = batch;
         return false;
@@ -242,7 +238,11 @@ export class LogTailer {
       const address = reachable.get(id);
       return address === undefined ? [] : [() => askNode(id, address)];
     });
-    await hedge(this.#deps.clock, wanted.hedgeMs ?? (this.#isBehind ? BACKLOG_HEDGE_MS : HEDGE_MS), attempts);
+    await hedge(
+      this.#context.clock,
+      wanted.hedgeMs ?? (this.#isBehind ? BACKLOG_HEDGE_MS : HEDGE_MS),
+      attempts,
+    );
     const records: StoredRecord[] = [];
     for (let record = found.get(from); record !== undefined; record = found.get(record.offset + 1n))
       records.push(record);

@@ -1,19 +1,14 @@
 import { findExtent, type History } from '../../../core/restate/history.ts';
-import type { Repository } from '../../../repository/repository.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import type { CheckedArchive } from '../../../repository/restate/records/check.ts';
 import { encodeRecordObject } from '../../../repository/restate/records/format.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { Hole } from '../../../repository/restate/records/restorable.ts';
 import { encodeRun } from '../../../repository/restate/records/runs.ts';
-import type { ArchiverDeps } from './archiver.ts';
+import type { BackedUpRestate } from '../context.ts';
 import { type ClusterView, ClusterWatch } from './clusterWatch.ts';
 import { emptyExtent, LogTailer } from './logTailer.ts';
 import { recopyChunks } from './recopyChunks.ts';
-
-type RefillDeps = Pick<ArchiverDeps, 'cluster' | 'clock' | 'expected'> & {
-  readonly signal?: AbortSignal | undefined;
-};
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
@@ -22,39 +17,39 @@ const CHUNK_BYTES = 4 * 1024 * 1024;
  * keys of the problems that are solved.
  */
 export async function repairArchive(
-  deps: RefillDeps & { readonly partitionSnapshots?: Repository | undefined },
+  context: BackedUpRestate,
   archive: RecordArchive,
   { histories, holes, incompleteBases }: CheckedArchive,
 ): Promise<Set<string>> {
-  const { partitionSnapshots: source, signal } = deps;
+  const { partitionSnapshots: source, signal } = context;
   const bases = new Bases(archive.repository, archive.fingerprint);
   const solved = new Set(source && (await recopyChunks({ source, signal }, bases, incompleteBases)));
   // Only the records of the newest history can still be in the cluster.
   const history = histories.at(-1);
   const own = (history && holes.get(history.number)) ?? [];
   if (history === undefined || own.length === 0) return solved;
-  const view = await new ClusterWatch(deps).poll();
+  const view = await new ClusterWatch(context).poll();
   if (view.nodes.fingerprint !== archive.fingerprint) return solved;
   for (const hole of own)
-    if (await refill(deps, view, { archive, history, hole })) solved.add(hole.problem.key);
+    if (await refill(context, view, { archive, history, hole })) solved.add(hole.problem.key);
   return solved;
 }
 
 /** Archives the records of a hole that the cluster has not trimmed, and returns whether those were all. */
 async function refill(
-  deps: RefillDeps,
+  context: BackedUpRestate,
   view: ClusterView,
   { archive, history, hole }: { archive: RecordArchive; history: History; hole: Hole },
 ): Promise<boolean> {
   const { logId, to } = hole;
-  const tailer = new LogTailer(deps, logId);
+  const tailer = new LogTailer(context, logId);
   const archived = findExtent(history, logId);
   // After a recovery, the log may have other records at the same LSNs.
   const continued = archived && (await tailer.readOn(view, archived, 1));
   if (continued?.kind !== 'read' || continued.obstacle !== undefined) return false;
   let isWhole = true;
   for (let next = hole.from; next < to; ) {
-    deps.signal?.throwIfAborted();
+    context.signal?.throwIfAborted();
     const step = await tailer.readOn(view, emptyExtent(logId, view.logs.get(logId) ?? [], next), CHUNK_BYTES);
     if (step.kind === 'gap' && step.resumesAt > next) {
       isWhole = false;

@@ -7,9 +7,9 @@ import type { RecordArchive } from '../../../repository/restate/records/recordAr
 import { TaskPool } from '../../../system/concurrency.ts';
 import { steadyClock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
-import { type ClusterView, ClusterWatch, type WatchDeps } from './clusterWatch.ts';
+import { type ClusterView, ClusterWatch, type WatchedCluster } from './clusterWatch.ts';
 import { LargeRecordLane } from './largeRecordLane.ts';
-import { LogTailer, type TailerDeps } from './logTailer.ts';
+import { LogTailer } from './logTailer.ts';
 
 /** The node that stamped a record and the node that took a snapshot may disagree by this much. */
 const TOLERANCE_MS = 1_000;
@@ -21,15 +21,15 @@ const LOGS_AT_A_TIME = 4;
 
 /** Keeps the effects of records that a log has lost out of a base. */
 export class RollbackGuard {
-  readonly #deps: WatchDeps & TailerDeps;
+  readonly #context: WatchedCluster;
   readonly #watch: ClusterWatch;
   readonly #lane = new LargeRecordLane();
   #view: Promise<ClusterView> | undefined;
   #history: Promise<HistoryReader | undefined> | undefined;
 
-  constructor(deps: WatchDeps & TailerDeps) {
-    this.#deps = deps;
-    this.#watch = new ClusterWatch(deps);
+  constructor(context: WatchedCluster) {
+    this.#context = context;
+    this.#watch = new ClusterWatch(context);
   }
 
   /**
@@ -61,7 +61,7 @@ export class RollbackGuard {
   async keepsEnds(logs: readonly BaseLog[], work: () => Promise<void>, at = Infinity): Promise<boolean> {
     const readAll = () =>
       TaskPool.each(logs, LOGS_AT_A_TIME, ({ logId, end }) => this.#readCreationTime(logId, end - 1n));
-    const clock = steadyClock(this.#deps.clock);
+    const clock = steadyClock(this.#context.clock);
     const began = clock.now();
     const before = await readAll();
     // If the first reading had to wait, the rollback may have come before it. Its records are then later than
@@ -85,12 +85,12 @@ export class RollbackGuard {
   }
 
   #readCreationTime(logId: number, lsn: bigint): Promise<bigint | 'none' | 'trimmed'> {
-    return retry(this.#deps.clock, RETRYING, async () => {
+    return retry(this.#context.clock, RETRYING, async () => {
       // The logs are read concurrently, and share one poll.
       this.#view ??= this.#watch.poll().finally(() => {
         this.#view = undefined;
       });
-      const record = await new LogTailer(this.#deps, logId).readOne(await this.#view, lsn, this.#lane);
+      const record = await new LogTailer(this.#context, logId).readOne(await this.#view, lsn, this.#lane);
       if (record !== 'unreachable') return typeof record === 'string' ? record : record.createdAt;
       throw new PortError('unavailable', {
         subject: `restate log ${logId}`,

@@ -1,9 +1,9 @@
 import type { LogExtent } from '../../../core/restate/history.ts';
 import { encodeRun, type Run } from '../../../repository/restate/records/runs.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import type { ClusterView } from './clusterWatch.ts';
+import type { ClusterView, WatchedCluster } from './clusterWatch.ts';
 import { LargeRecordLane } from './largeRecordLane.ts';
-import { emptyExtent, type LogStep, LogTailer, type TailerDeps } from './logTailer.ts';
+import { emptyExtent, type LogStep, LogTailer } from './logTailer.ts';
 
 export type Read = Omit<Extract<LogStep, { kind: 'read' }>, 'records'> & { readonly run?: Run };
 export type Outcome = { readonly before: LogExtent } & (Read | Exclude<LogStep, { kind: 'read' }>);
@@ -20,13 +20,13 @@ const BACKLOG = { bytes: 8 * 1024 * 1024, records: 8_000 } as const;
 
 /** Reads the next records of all logs, and divides the memory of a round between them. */
 export class RoundReader {
-  readonly #deps: TailerDeps;
+  readonly #context: WatchedCluster;
   readonly #tailers = new Map<number, LogTailer>();
   /** The average size of a record in each log that the last round did not read to its tail. */
   readonly #behind = new Map<number, number>();
 
-  constructor(deps: TailerDeps) {
-    this.#deps = deps;
+  constructor(context: WatchedCluster) {
+    this.#context = context;
   }
 
   /** Reads the records that follow the extents. For `admit`, see `LargeRecordLane`. */
@@ -37,7 +37,7 @@ export class RoundReader {
     const lane = new LargeRecordLane(admit);
     this.#behind.clear();
     return TaskPool.each(shares, LOGS_AT_A_TIME, async ({ logId, maxBytes }): Promise<Outcome> => {
-      const tailer = this.#tailers.get(logId) ?? new LogTailer(this.#deps, logId);
+      const tailer = this.#tailers.get(logId) ?? new LogTailer(this.#context, logId);
       this.#tailers.set(logId, tailer);
       const before = known.get(logId) ?? emptyExtent(logId, [], 1n);
       const step = await tailer.readOn(view, before, maxBytes, lane);

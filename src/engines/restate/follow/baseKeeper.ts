@@ -5,25 +5,20 @@ import { findUsableBase } from '../../../repository/restate/records/check.ts';
 import { SETS_KEPT } from '../../../repository/restate/records/expiredSets.ts';
 import { applyBranchesPrune, planBranchesPrune } from '../../../repository/restate/records/pruneBranches.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import type { SetBackups } from '../../../repository/restate/registerSets.ts';
-import type { Random, Reporter } from '../../../system/ports.ts';
 import { backOffMs, pollUntil } from '../../../system/retry.ts';
 import { runTask, type TaskDeps } from '../../follow/loop.ts';
-import type { BaseDeps } from '../backup/base.ts';
 import { takeContinuedBase } from '../backup/continuedBase.ts';
+import type { BackedUpRestate } from '../context.ts';
 import type { RecordFollower } from './recordFollower.ts';
 import { type ContinuedBase, RestoreForecast } from './restoreForecast.ts';
 
-interface PrunerDeps extends Pick<TaskDeps, 'clock' | 'reporter'> {
+interface PrunerDeps extends Pick<BackedUpRestate, 'clock' | 'reporter' | 'backups'> {
   /** The days of `repository.retention`. */
   readonly lockedDays: number | undefined;
-  readonly backups: SetBackups;
 }
 
-interface BaseKeeperDeps extends Omit<BaseDeps, 'signal'>, PrunerDeps, TaskDeps {
-  readonly records: Pick<RecordFollower, 'archive' | 'clock' | 'status' | 'requestHeartbeat'>;
-  readonly random: Pick<Random, 'ulid'>;
-  readonly reporter: Pick<Reporter, 'stage' | 'warn'>;
+interface BaseKeeperDeps extends BackedUpRestate, PrunerDeps, Pick<TaskDeps, 'alarms' | 'emit'> {
+  readonly records: RecordFollower;
 }
 
 export interface BaseSchedule {
@@ -56,7 +51,7 @@ export class BaseKeeper {
 
   constructor(deps: BaseKeeperDeps, schedule: BaseSchedule) {
     // Bases are due, and expire, by the nodes' clocks.
-    this.#deps = { ...deps, clock: deps.records.clock };
+    this.#deps = { ...deps, clock: deps.records.archiver.clock };
     this.#schedule = schedule;
     this.#pruner = new Pruner(this.#deps);
     this.forecast = new RestoreForecast(deps, schedule.objectiveMs);
@@ -90,7 +85,7 @@ export class BaseKeeper {
 
   async #takeIfDue(signal: AbortSignal): Promise<void> {
     const { records, random, alarms, emit } = this.#deps;
-    const { archive } = records;
+    const { archive } = records.archiver;
     const { history } = records.status;
     // A resumed history has not been compared with the cluster until this follower has added to it.
     const isCurrent = records.status.storedBytes > 0 && history?.completeUntil !== undefined;
@@ -140,7 +135,7 @@ export class BaseKeeper {
     const isReached = (history: History | undefined): boolean => (history?.completeUntil ?? 0) >= at;
     const read = (): History | undefined => {
       const { history } = records.status;
-      if (!isReached(history)) records.requestHeartbeat();
+      if (!isReached(history)) records.archiver.requestHeartbeat();
       return history;
     };
     return await pollUntil(clock, { ...REACH, signal }, read, isReached);

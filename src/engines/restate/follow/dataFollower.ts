@@ -3,61 +3,57 @@ import type { BackupFollower, FollowStatus } from '../../follow/follow.ts';
 import type { BaseKeeper } from './baseKeeper.ts';
 import type { RecordFollower } from './recordFollower.ts';
 
+/** The tasks that `--data` adds to the follower of a Restate cluster. */
+export interface DataTasks {
+  readonly records: RecordFollower;
+  readonly bases: BaseKeeper;
+}
+
 /** `backup --follow --data` on Restate: follows the registers and the records, and takes bases. */
 export class DataFollower implements BackupFollower {
   readonly alarms: Alarms;
-  readonly #registers: BackupFollower;
-  readonly #records: RecordFollower;
-  readonly #bases: BaseKeeper;
+  readonly #tasks: DataTasks & { readonly registers: BackupFollower };
 
-  constructor(parts: {
-    readonly registers: BackupFollower;
-    readonly records: RecordFollower;
-    readonly bases: BaseKeeper;
-  }) {
-    this.alarms = parts.registers.alarms;
-    this.#registers = parts.registers;
-    this.#records = parts.records;
-    this.#bases = parts.bases;
+  constructor(tasks: DataTasks & { readonly registers: BackupFollower }) {
+    this.alarms = tasks.registers.alarms;
+    this.#tasks = tasks;
   }
 
   status(): FollowStatus {
-    this.#records.checkLag();
-    this.#bases.forecast.checkObjective();
-    const restore = this.#bases.forecast.status;
-    const status = this.#registers.status();
-    const baseAt = this.#bases.newest?.at;
+    const { registers, records, bases } = this.#tasks;
+    this.#updateAlarms();
+    const restore = bases.forecast.status;
+    const status = registers.status();
+    const baseAt = bases.newest?.at;
     return {
       ...status,
       isBackedUp: status.isBackedUp && baseAt !== undefined,
-      records: { ...this.#records.status, ...(baseAt !== undefined && { baseAt }) },
+      records: { ...records.status, ...(baseAt !== undefined && { baseAt }) },
       ...(restore && { restore }),
     };
   }
 
-  async run(signal: AbortSignal, checked: () => Promise<void> = async () => {}): Promise<void> {
+  async run(stop: AbortSignal, checked: () => Promise<void> = async () => {}): Promise<void> {
+    const { registers, records, bases } = this.#tasks;
     // If one task fails, the others must end too, so that the process exits instead of backing up only in
     // part.
     const failed = new AbortController();
-    const stop = (): void => failed.abort(signal.reason);
-    signal.addEventListener('abort', stop);
-    if (signal.aborted) stop();
+    const signal = AbortSignal.any([stop, failed.signal]);
     const check = async (): Promise<void> => {
-      this.#records.checkLag();
-      this.#bases.forecast.checkObjective();
+      this.#updateAlarms();
       await checked();
     };
-    const tasks = [
-      this.#registers.run(failed.signal, check),
-      this.#records.run(failed.signal),
-      this.#bases.run(failed.signal),
-    ];
+    const tasks = [registers.run(signal, check), records.run(signal), bases.run(signal)];
     try {
       await Promise.all(tasks);
     } finally {
-      stop();
-      signal.removeEventListener('abort', stop);
+      failed.abort();
       await Promise.allSettled(tasks);
     }
+  }
+
+  #updateAlarms(): void {
+    this.#tasks.records.checkLag();
+    this.#tasks.bases.forecast.checkObjective();
   }
 }

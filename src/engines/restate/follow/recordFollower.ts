@@ -7,10 +7,10 @@ import {
 } from '../../../core/restate/archiveReport.ts';
 import type { History } from '../../../core/restate/history.ts';
 import { durationText } from '../../../core/text.ts';
-import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import { type Clock, MAX_SKEW_MS, steadyClock } from '../../../system/ports.ts';
+import { MAX_SKEW_MS, steadyClock } from '../../../system/ports.ts';
 import { runTask, type TaskDeps } from '../../follow/loop.ts';
-import { Archiver, type ArchiverDeps, type Round } from '../archive/archiver.ts';
+import { Archiver, type Round } from '../archive/archiver.ts';
+import type { BackedUpRestate } from '../context.ts';
 import { RoundPacer } from './roundPacer.ts';
 
 /** The state of the record archive, for the metrics and the final event. */
@@ -27,7 +27,7 @@ export interface RecordsStatus {
   readonly skewMs: number;
 }
 
-type RecordFollowerDeps = ArchiverDeps & TaskDeps;
+type RecordFollowerDeps = BackedUpRestate & TaskDeps;
 
 const RETRY_MS = 1_000;
 /** A shorter failure, such as the restart of a single node, raises no alarm. */
@@ -37,8 +37,8 @@ const ROLLBACK_ALARM_MS = 15 * 60_000;
 
 /** Archives the committed records of all logs until it is told to stop. */
 export class RecordFollower {
+  readonly archiver: Archiver;
   readonly #deps: RecordFollowerDeps;
-  readonly #archiver: Archiver;
   readonly #startedAt: number;
   #status: Omit<RecordsStatus, 'completeUntil' | 'skewMs'> & { readonly completeUntil?: number | undefined };
   #rolledBackAt = -Infinity;
@@ -47,39 +47,15 @@ export class RecordFollower {
 
   constructor(deps: RecordFollowerDeps) {
     this.#deps = { ...deps, clock: steadyClock(deps.clock) };
-    this.#archiver = new Archiver(deps, { isFollower: true });
+    this.archiver = new Archiver(deps, { isFollower: true });
     this.#startedAt = this.#deps.clock.now();
     this.#status = { records: 0, storedBytes: 0, gaps: 0, failures: 0 };
   }
 
   get status(): RecordsStatus {
-    const { clock } = this.#archiver;
+    const { clock } = this.archiver;
     const { completeUntil = clock.now() - (clock.monotonic() - this.#startedAt) } = this.#status;
     return { ...this.#status, completeUntil, skewMs: clock.skewMs };
-  }
-
-  /** The time by the nodes' clocks. */
-  get clock(): Clock {
-    return this.#archiver.clock;
-  }
-
-  get archive(): RecordArchive | undefined {
-    return this.#archiver.archive;
-  }
-
-  /** See `ClusterWatch.cachedVersions`. */
-  get cachedVersions(): string | undefined {
-    return this.#archiver.cachedVersions;
-  }
-
-  /** Makes the next round record the time up to which the archive is complete, even if the logs are idle. */
-  requestHeartbeat(): void {
-    this.#archiver.requestHeartbeat();
-  }
-
-  /** Stores the records that are still in memory again. */
-  requestCompaction(): void {
-    this.#archiver.requestCompaction();
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -96,10 +72,10 @@ export class RecordFollower {
     // A last round archives what was committed before the stop. During a backlog it takes two, because the
     // first one was read ahead. The rest of a longer backlog is left to the next follower.
     for (let left = 2; left > 0 && this.#failingSince === undefined; left -= 1) {
-      this.requestHeartbeat();
+      this.archiver.requestHeartbeat();
       if (!(await this.#runRound())?.hasMore) break;
     }
-    await this.#archiver.close();
+    await this.archiver.close();
   }
 
   /**
@@ -109,7 +85,7 @@ export class RecordFollower {
   checkLag(): void {
     const { alarms, clock } = this.#deps;
     const { completeUntil, skewMs } = this.status;
-    const lagMs = this.clock.now() - completeUntil;
+    const lagMs = this.archiver.clock.now() - completeUntil;
     const message = [`The record archive is ${durationText(lagMs)} behind the cluster.`, ...this.#obstacles];
     if (lagMs > MAX_LAG_MS) alarms.raise('archiveBehind', null, message.join(' '));
     else alarms.clear(null, 'archiveBehind');
@@ -121,7 +97,7 @@ export class RecordFollower {
   async #runRound(): Promise<Round | undefined> {
     const { alarms, clock } = this.#deps;
     try {
-      const round = await this.#archiver.runRound();
+      const round = await this.archiver.runRound();
       this.#failingSince = undefined;
       alarms.clear(null, 'archiveFailing');
       this.#account(round);
@@ -169,7 +145,7 @@ export class RecordFollower {
     });
     if (gaps.length > 0) alarms.raise('archiveGap', null, describeGaps(gaps.map(toLogRange)));
     // Another writer may have noticed the rollback just before this follower started.
-    const isRecent = this.clock.now() - start.at < ROLLBACK_ALARM_MS;
+    const isRecent = this.archiver.clock.now() - start.at < ROLLBACK_ALARM_MS;
     if (start.rolledBack === undefined || !(isNews || isRecent)) return;
     this.#rolledBackAt = this.#deps.clock.now();
     const advice = 'Run `vlog-dr assess` to see which moment still has those records.';

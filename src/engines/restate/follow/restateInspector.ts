@@ -1,7 +1,7 @@
 import { findExtent, type History } from '../../../core/restate/history.ts';
 import { momentText } from '../../../core/text.ts';
 import type { KnownDamage, ObjectProblem } from '../../../repository/checks/knownDamage.ts';
-import { listed, type Repository } from '../../../repository/repository.ts';
+import { listed } from '../../../repository/repository.ts';
 import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
 import { ArchiveCheck, type CheckedArchive } from '../../../repository/restate/records/check.ts';
 import { encodeCheckpoint } from '../../../repository/restate/records/format.ts';
@@ -12,26 +12,19 @@ import { ConfigWatch } from '../../follow/checks/configWatch.ts';
 import type { Inspection, Inspector } from '../../follow/checks/inspection.ts';
 import { PointList } from '../../follow/checks/pointList.ts';
 import type { PointKeeper } from '../../follow/points.ts';
-import type { ArchiverDeps } from '../archive/archiver.ts';
 import { repairArchive } from '../archive/repairArchive.ts';
 import { configPrefix, loadRestateConfig, saveRestateConfig } from '../backup/savedConfig.ts';
-import type { BaseKeeper } from './baseKeeper.ts';
-import type { RecordFollower } from './recordFollower.ts';
+import type { BackedUpRestate } from '../context.ts';
+import type { DataTasks } from './dataFollower.ts';
 import type { SetFollower } from './setFollower.ts';
 
-interface RestateInspectorDeps extends Pick<ArchiverDeps, 'cluster' | 'clock' | 'expected'> {
+interface RestateInspectorDeps extends BackedUpRestate {
   readonly damage: KnownDamage;
   /** The text of the configuration, which the follower saves with its first backup. */
   readonly config: string | undefined;
-  readonly partitionSnapshots?: Repository | undefined;
   readonly registers: Pick<SetFollower, 'saved' | 'saveAgain'>;
   /** Absent without `--data`. */
-  readonly data:
-    | {
-        readonly records: Pick<RecordFollower, 'status' | 'requestCompaction'>;
-        readonly bases: Pick<BaseKeeper, 'newest' | 'keepFrom' | 'replace'>;
-      }
-    | undefined;
+  readonly data: DataTasks | undefined;
   /** Absent if the follower creates no restore points. */
   readonly keeper: Pick<PointKeeper, 'newest' | 'request'> | undefined;
 }
@@ -134,7 +127,7 @@ class ClusterInspector {
         if (ofSet.length > 0) registers.saveAgain();
         // A compaction also deletes the damaged batches and checkpoints that it has made unnecessary.
         const isState = ({ key }: ObjectProblem): boolean => this.#isBatchOrCheckpoint(key, written.history);
-        if ([...ofBatches, ...checked.problems].some(isState)) data?.records.requestCompaction();
+        if ([...ofBatches, ...checked.problems].some(isState)) data?.records.archiver.requestCompaction();
         if (written.history && ofStart.length > 0) await this.#rewriteStart(written.history);
         if (ofConfig.length > 0) await this.#config?.repair();
         let solved = new Set<string>();

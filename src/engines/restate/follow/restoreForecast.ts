@@ -11,12 +11,10 @@ import type { Base } from '../../../repository/restate/bases/format.ts';
 import { measureRestoreSize, readMeasurements } from '../../../repository/restate/bases/measurements.ts';
 import { steadyClock } from '../../../system/ports.ts';
 import type { TaskDeps } from '../../follow/loop.ts';
-import type { BaseDeps } from '../backup/base.ts';
+import type { BackedUpRestate } from '../context.ts';
 import type { RecordFollower } from './recordFollower.ts';
 
-interface ForecastDeps
-  extends Pick<BaseDeps, 'repository' | 'partitionSnapshots'>,
-    Pick<TaskDeps, 'clock' | 'alarms'> {
+interface ForecastDeps extends BackedUpRestate, Pick<TaskDeps, 'alarms'> {
   readonly records: Pick<RecordFollower, 'status'>;
 }
 

@@ -6,8 +6,7 @@ import { type LogFloor, MessageLedger } from '../../../core/restate/messageLedge
 import type { RecordContent } from '../../../core/restate/records.ts';
 import { SEED_AGAIN, type StandbyCut, type StandbyLoss } from '../../../core/restate/standby.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
-import type { Base } from '../../../repository/restate/bases/format.ts';
-import { listRegisters } from '../../../repository/restate/bases/format.ts';
+import { type Base, listRegisters } from '../../../repository/restate/bases/format.ts';
 import type { HistoryTail } from '../../../repository/restate/records/historyTail.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { decodeRecord } from '../format/envelope.ts';

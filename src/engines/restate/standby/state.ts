@@ -1,5 +1,4 @@
-import type { Decoded } from '../../../core/codec/chain.ts';
-import { decodeJson } from '../../../core/codec/chain.ts';
+import { type Decoded, decodeJson } from '../../../core/codec/chain.ts';
 import { toJson } from '../../../core/codec/common.ts';
 import { PortError, refusal, UnknownVersion } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';

@@ -130,8 +130,7 @@ async function awaitArchived(
     return [...ends].every(([logId, end]) => findExtent(tail.history, logId)?.next === end);
   };
   if (!(await pollUntil(standby.clock, { ...ARRIVING, forMs: FOLLOWER_MS }, hasArrived))) {
-    const { backups, expected } = requireBackups(production);
-    const { history } = await archiveNow({ ...production, expected, repository: backups.repository });
+    const { history } = await archiveNow(requireBackups(production));
     if (history.number !== source.history || !(await pollUntil(standby.clock, ARRIVING, hasArrived)))
       throw new DrError('E_STANDBY', {
         message: 'The history that the standby follows does not reach the ends of production’s logs.',

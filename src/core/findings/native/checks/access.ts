@@ -14,7 +14,7 @@ const ADVICE: Readonly<Record<AccessFailure, string>> = {
  * Reports a server that is running but that this machine cannot use. It is not reported as down, because the
  * remedies differ.
  */
-export function findAccessProblem({ serverId, answer }: ObservedServer): Finding | undefined {
+function findAccessProblem({ serverId, answer }: ObservedServer): Finding | undefined {
   if (answer.kind !== 'silent') return undefined;
   const { accessFailure, sighting, detail } = answer;
   const serverIds = [serverId];

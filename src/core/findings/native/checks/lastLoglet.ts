@@ -73,12 +73,14 @@ function inTheWay(
           `The last loglet of log ${logId} is sealed and has no successor: ` +
           'the log takes no appends until a reconfiguration is finished. No entries are lost.',
       };
-    case 'nothing: members missing':
-      return {
-        code: 'LOG_NOT_WRITABLE',
-        serverIds: missing,
-        message: `Log ${logId} takes no appends: without ${listed(missing)} its last loglet has no commit quorum. ${!margin.sealable ? 'It cannot be sealed either.' : canGoOn ? 'It can be sealed, and the log can continue in a new loglet.' : 'It can be sealed, but too few servers are left for a new loglet.'}`,
-      };
+    case 'nothing: members missing': {
+      const outlook = canGoOn
+        ? 'It can be sealed, and the log can continue in a new loglet.'
+        : 'It can be sealed, but too few servers are left for a new loglet.';
+      const problem = `Log ${logId} takes no appends: without ${listed(missing)} its last loglet has no commit quorum.`;
+      const remedy = margin.sealable ? outlook : 'It cannot be sealed either.';
+      return { code: 'LOG_NOT_WRITABLE', serverIds: missing, message: `${problem} ${remedy}` };
+    }
     // A sequencer never outlives its process, and may stop earlier. Only a client would notice that it has
     // stopped, so an idle log needs this finding.
     case 'appends after a new sequencer': {

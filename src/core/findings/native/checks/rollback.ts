@@ -14,13 +14,13 @@ import type { ClusterState, LogState } from '../clusterState.ts';
 import { eachLog } from './each.ts';
 
 /** A last loglet whose stores end at `tail`, although every position below `committed` was committed. */
-export interface Rollback {
+interface Rollback {
   readonly tail: Position;
   readonly committed: Position;
   readonly isBackedUp: boolean;
 }
 
-export function findRollback({ observation }: ClusterState, log: LogState): Rollback | undefined {
+function findRollback({ observation }: ClusterState, log: LogState): Rollback | undefined {
   const { logId, register, last } = log;
   if (register === undefined || last === undefined) return undefined;
   const segment = lastSegment(register);

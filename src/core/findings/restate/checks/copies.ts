@@ -1,7 +1,10 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { logId } from '../../../ids.ts';
-import { copiesIn } from '../../../restate/endLog.ts';
-import { formatReplication } from '../../../restate/values.ts';
+import { copiesIn, listGivenUp, mostCopies } from '../../../restate/endLog.ts';
+import { isLeaderKnown } from '../../../restate/rebuildPartitions.ts';
+import type { SetEvidence } from '../../../restate/setEvidence.ts';
+import type { Chains } from '../../../restate/values.ts';
+import { formatReplication, nodeName } from '../../../restate/values.ts';
 import { inflect, listed, plural } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { PartitionCopies, RestateState } from '../clusterState.ts';
@@ -23,20 +26,13 @@ const partitionBroken: Check<RestateState> = ({ partitions, partitionCopies }) =
       };
     });
 
-const partitionUnusable: Check<RestateState> = ({
-  partitions,
-  leaderless,
-  partitionCopies,
-  logs,
-  outdated,
-  staleEpochs,
-}) =>
+const partitionUnusable: Check<RestateState> = ({ partitions, partitionCopies, logs, outdated, evidence }) =>
   partitions.flatMap(({ id, leader, replicas, answers, broken, detail }) => {
     // A log that accepts no records blocks its partition, and is reported as a separate finding.
     const log = logs.find(({ logId, writable }) => logId === String(id) && writable);
     if (answers !== 'no' || broken.length > 0 || log === undefined) return [];
     const head = { code: 'PARTITION_UNUSABLE', logId: log.logId } as const;
-    if (leaderless.includes(id) && outdated === undefined)
+    if (evidence.answers?.get(id)?.reason === 'noLeader' && outdated === undefined)
       return {
         ...head,
         message:
@@ -46,7 +42,7 @@ const partitionUnusable: Check<RestateState> = ({
           'and read the logs of the others.',
       };
     const symptom = `Partition ${id} does not answer calls (${detail}), although its log takes records.`;
-    if (outdated !== undefined || staleEpochs.includes(id))
+    if (outdated !== undefined || hasStaleEpoch(evidence, id))
       return {
         ...head,
         message:
@@ -65,6 +61,16 @@ const partitionUnusable: Check<RestateState> = ({
       next: REBUILD,
     };
   });
+
+/** Whether the partition's replicas have applied a later leader epoch than the store or the other nodes know. */
+function hasStaleEpoch(evidence: SetEvidence, id: number): boolean {
+  const { epochs = [] } = evidence.sets.find(({ source }) => source === 'store') ?? {};
+  const stored = epochs.find(({ partitionId }) => partitionId === id);
+  if (stored === undefined) return false;
+  const replicas = (evidence.replicas ?? []).filter(({ partitionId }) => partitionId === id);
+  const isLeaderUnknown = replicas.some(({ leads }) => leads) && !isLeaderKnown(id, evidence);
+  return isLeaderUnknown || replicas.some(({ leaderEpoch = 0n }) => leaderEpoch > stored.epoch);
+}
 
 const partitionUnderReplicated: Check<RestateState> = (state) =>
   state.partitionCopies
@@ -124,10 +130,11 @@ const partitionSnapshotsUnchecked: Check<RestateState> = ({
   };
 };
 
-const replicationTooLow: Check<RestateState> = (state) => {
-  const { actual, configured, nodes } = state.replication;
-  const isAfterLoss = state.givenUp.length > 0 && state.copies.now < state.copies.before;
-  if (actual === undefined || state.isWithheld || isAfterLoss) return [];
+const replicationTooLow: Check<RestateState> = ({ replication, rebuilt, chains }) => {
+  const { actual, configured, nodes } = replication;
+  const { now, before } = countCopies(chains);
+  const isAfterLoss = listGivenUp(rebuilt.nodes, chains).size > 0 && now < before;
+  if (actual === undefined || chains?.isWithheld || isAfterLoss) return [];
   if (configured !== undefined && copiesIn(configured) > actual)
     return {
       code: 'REPLICATION_TOO_LOW',
@@ -149,25 +156,33 @@ const replicationTooLow: Check<RestateState> = (state) => {
   };
 };
 
-const segmentUnderReplicated: Check<RestateState> = ({
-  copies: { now, before },
-  logServers,
-  isWithheld,
-  waiting,
-  givenUp: lost,
-}) => {
-  if (isWithheld || lost.length === 0) return [];
-  const advice = { playbook: 'restate-fewer-copies', next: nextCommand('repair') };
+/** The number of copies of new records, and of records that were written before nodes were given up. */
+function countCopies(chains: Chains | undefined): { readonly now: number; readonly before: number } {
+  return {
+    now: copiesIn(chains?.defaultReplication ?? {}),
+    before: chains ? copiesIn(mostCopies(chains)) : 0,
+  };
+}
+
+const segmentUnderReplicated: Check<RestateState> = ({ logServers, evidence, rebuilt, chains }) => {
+  const givenUp = listGivenUp(rebuilt.nodes, chains);
+  if (chains?.isWithheld || givenUp.size === 0) return [];
+  const lost = [...givenUp].map((id) => nodeName(rebuilt.nodes, id));
+  const { now, before } = countCopies(chains);
+  const head = { code: 'SEGMENT_UNDER_REPLICATED', playbook: 'restate-fewer-copies', next: REPAIR } as const;
   if (now >= before)
-    return waiting.map(({ partitionId, node }) => ({
-      code: 'SEGMENT_UNDER_REPLICATED',
-      ...advice,
-      serverIds: [node],
-      message:
-        `The copy of partition ${partitionId} on ${node} has not caught up: ` +
+    return (evidence.replicas ?? []).flatMap(({ partitionId, node, replay, appliedLsn }) => {
+      // The next record may be in a segment of a lost node, or in a segment that has left the chain.
+      const next = chains?.logs.get(partitionId)?.findLast(({ base }) => base <= appliedLsn + 1n);
+      const isOnLostNode = next?.kind === 'replicated' && next.nodeset.some((id) => givenUp.has(id));
+      if (replay !== 'catching_up' || (next !== undefined && !isOnLostNode)) return [];
+      const name = nodeName(rebuilt.nodes, node.id);
+      const message =
+        `The copy of partition ${partitionId} on ${name} has not caught up: ` +
         `it needs records that may have been lost with ${listed(lost)}. ` +
-        `The command starts it from a snapshot. Before Restate 1.7.3, restart ${node} afterwards.`,
-    }));
+        `The command starts it from a snapshot. Before Restate 1.7.3, restart ${name} afterwards.`;
+      return { ...head, serverIds: [name], message };
+    });
   const taking = logServers.filter(({ state, node }) => state === 'ok' && node?.storage === 'read-write');
   const then =
     taking.length < before
@@ -175,8 +190,7 @@ const segmentUnderReplicated: Check<RestateState> = ({
         'To reuse a name, give it to the `--rejoin` option of `repair` instead.'
       : 'There are enough nodes, and the command restores the missing copies.';
   return {
-    code: 'SEGMENT_UNDER_REPLICATED',
-    ...advice,
+    ...head,
     message:
       `Since ${listed(lost)} ${inflect(lost.length, 'was', 'were')} given up, ` +
       `new records have ${plural(now, 'copy')} instead of ${before}. ${then}`,

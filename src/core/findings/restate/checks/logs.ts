@@ -1,4 +1,5 @@
 import { nextCommand } from '../../../commandLine.ts';
+import { logId as toLogId } from '../../../ids.ts';
 import { listed } from '../../../text.ts';
 import type { AssessedLog } from '../../assessment.ts';
 import type { Check, Finding } from '../../finding.ts';
@@ -24,8 +25,8 @@ const logletUnsealable: Check<RestateState> = (state) =>
       next: nextCommand('rebuild-metastore', '--without-silent'),
     }));
 
-const segmentsWithheld: Check<RestateState> = ({ isWithheld }) =>
-  isWithheld
+const segmentsWithheld: Check<RestateState> = ({ chains }) =>
+  chains?.isWithheld
     ? {
         code: 'SEGMENTS_WITHHELD',
         message:
@@ -85,15 +86,20 @@ const logletOneLossFromUnsealable: Check<RestateState> = (state) =>
       message: `If one more log-server is lost, log ${logId} cannot be sealed without loss.`,
     }));
 
-const logNotExamined: Check<RestateState> = ({ otherLoglets }) =>
-  otherLoglets.map(({ logId, kind }) => ({
-    code: 'LOG_NOT_EXAMINED',
-    logId,
-    message:
-      `Log ${logId} uses the ${kind} loglet, whose records vlog-dr can neither examine nor recover. ` +
-      'To change that, run `restatectl config set --log-provider replicated --log-replication 1`.',
-    next: nextCommand('assess'),
-  }));
+const logNotExamined: Check<RestateState> = ({ rebuilt }) =>
+  rebuilt.logs.flatMap((log) => {
+    const last = log.segments.at(-1)?.segment;
+    if (last?.kind !== 'other') return [];
+    const message =
+      `Log ${log.logId} uses the ${last.name} loglet, whose records vlog-dr can neither examine nor recover. ` +
+      'To change that, run `restatectl config set --log-provider replicated --log-replication 1`.';
+    return {
+      code: 'LOG_NOT_EXAMINED',
+      logId: toLogId(String(log.logId)),
+      message,
+      next: nextCommand('assess'),
+    };
+  });
 
 /**
  * Lists the logs whose last loglet can be assessed. It cannot be if one of its nodes refuses our connection.
@@ -112,8 +118,8 @@ function withLast({ logs, logServers }: RestateState) {
  * Lists the logs whose `taking` has this value, except those that cannot be sealed. Returns none if the store
  * is lost or stale, or if segments are withheld, because that problem must be fixed first.
  */
-function stuckLogs({ logs, metaStore, outdated, isWithheld }: RestateState, taking: string): AssessedLog[] {
-  if (metaStore.health === 'lost' || outdated !== undefined || isWithheld) return [];
+function stuckLogs({ logs, metaStore, outdated, chains }: RestateState, taking: string): AssessedLog[] {
+  if (metaStore.health === 'lost' || outdated !== undefined || chains?.isWithheld) return [];
   return logs.filter((log) => log.taking === taking && log.segments.at(-1)?.sealable !== false);
 }
 

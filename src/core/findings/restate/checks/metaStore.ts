@@ -1,6 +1,8 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../restate/rebuildSet.ts';
+import type { ClusterNode } from '../../../restate/values.ts';
 import { SCHEMA } from '../../../restate/values.ts';
+import { awaitsMembership } from '../../../restate/workingCopies.ts';
 import { inflect, listed } from '../../../text.ts';
 import { describeNonVoters } from '../../../voters.ts';
 import type { Check } from '../../finding.ts';
@@ -65,9 +67,12 @@ const metaStoreUnreachable: Check<RestateState> = ({ metaStore, storeAccessFailu
   };
 };
 
-const metaStoreDegraded: Check<RestateState> = ({ metaStore, logServers, outsideStore }) => {
+const metaStoreDegraded: Check<RestateState> = ({ metaStore, logServers, evidence, rebuilt }) => {
+  const isOutside = (node: ClusterNode): boolean =>
+    metaStore.kind === 'restate' &&
+    evidence.observed.some(({ ident }) => ident && awaitsMembership(ident, [node]));
   if (metaStore.health === 'ok')
-    return outsideStore.map((name) => ({
+    return rebuilt.nodes.filter(isOutside).map(({ name }) => ({
       code: 'METASTORE_DEGRADED',
       serverIds: [name],
       message:
@@ -82,11 +87,12 @@ const metaStoreDegraded: Check<RestateState> = ({ metaStore, logServers, outside
     (member) => !serves(member) && hidden.every(({ node }) => node?.address !== member.endpoint),
   );
   if (down.length === 0 && hidden.length > 0) return [];
+  const nonVoters = describeNonVoters(metaStore)?.concat(' ') ?? '';
   return {
     code: 'METASTORE_DEGRADED',
     message:
       `The metadata store is working without ${listed(down.map(({ id }) => id))}. ` +
-      `${describeNonVoters(metaStore)?.concat(' ') ?? ''}Do not restart a node until every ` +
+      `${nonVoters}Do not restart a node until every ` +
       'address of the store serves, because the node may fail to start.',
   };
 };
@@ -115,7 +121,8 @@ const servicesNone: Check<RestateState> = ({ metaStore: { health, registers = {}
       }
     : [];
 
-const servicesMissing: Check<RestateState> = ({ metaStore, appliedSchema }) => {
+const servicesMissing: Check<RestateState> = ({ metaStore, evidence: { replicas = [] } }) => {
+  const appliedSchema = Math.max(0, ...replicas.map(({ schemaVersion = 0 }) => schemaVersion));
   const registered = metaStore.registers?.[SCHEMA];
   if (registered === undefined || registered >= appliedSchema) return [];
   return {

@@ -1,4 +1,5 @@
 import { nextCommand } from '../../../commandLine.ts';
+import { isLogStoreOf } from '../../../restate/readmission.ts';
 import { listed, listOf } from '../../../text.ts';
 import type { AssessedServer } from '../../assessment.ts';
 import type { Check, Finding } from '../../finding.ts';
@@ -85,13 +86,13 @@ const storageFailed: Check<RestateState> = ({ logServers }) =>
       next: nextCommand('repair', '--restart', id),
     }));
 
-const storageDataLoss: Check<RestateState> = ({ logServers, hasLogStore }) =>
-  logServers
+const storageDataLoss: Check<RestateState> = (state) =>
+  state.logServers
     .filter(({ node }) => node?.storage === 'data-loss')
     .map((server) => ({
       code: 'STORAGE_DATA_LOSS',
       serverIds: [server.id],
-      ...describeDataLoss(server, hasLogStore.get(server.id)),
+      ...describeDataLoss(server, hasLogStore(state, server.id)),
     }));
 
 const addressOutdated: Check<RestateState> = ({ outdatedAddresses }) =>
@@ -117,15 +118,23 @@ export function isStoreCutOffByMove({ metaStore, moved }: RestateState): boolean
   return metaStore.health === 'lost' && moved.some(({ isStoreMember }) => isStoreMember);
 }
 
+/** Whether the node's directory could be read, and holds the log-store of that node's id. */
+function hasLogStore({ evidence, rebuilt }: RestateState, name: string): boolean {
+  const node = rebuilt.nodes.findLast((one) => one.name === name);
+  const marker = evidence.observed.find((one) => one.name === name)?.marker;
+  if (node === undefined || marker === undefined) return false;
+  return isLogStoreOf(marker, node.id, rebuilt.identity?.fingerprint);
+}
+
 /**
  * Any process that starts under a node's name without its data gets that node marked, so the mark proves no
  * loss.
  */
-function describeDataLoss(server: AssessedServer, hasLogStore: boolean | undefined): Omit<Finding, 'code'> {
+function describeDataLoss(server: AssessedServer, isStoreThere: boolean): Omit<Finding, 'code'> {
   const { id } = server;
   const [readmit, rejoin] = [nextCommand('repair', '--readmit', id), nextCommand('repair', '--rejoin', id)];
   const marked = `${id} is marked as having lost its records, and Restate will not start it again under its old id.`;
-  if (hasLogStore === true)
+  if (isStoreThere)
     return {
       message:
         `${marked} However, its directory still holds its log-store, ` +
