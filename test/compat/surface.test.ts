@@ -54,9 +54,12 @@ afterAll(() => sandbox.down());
  */
 function listRestateMetrics(): string[] {
   const registers = { versions: new Map([['nodes_config', 1]]), snapshots: 1, failures: 0, savedAt: 0 };
-  return listMetrics({ logs: [], alarms: [], metaStore: 'ok', isBackedUp: true, registers }, 0).flatMap(
-    ({ type, name, samples }) =>
-      samples.map(({ labels }) => `${type} ${name}{${Object.keys(labels).sort()}}`),
+  const checks = { checkedAt: 0, checks: 1, everyMs: 1, problems: 0, problemsTotal: 0 };
+  return listMetrics(
+    { logs: [], alarms: [], metaStore: 'ok', isBackedUp: true, registers, checks },
+    0,
+  ).flatMap(({ type, name, samples }) =>
+    samples.map(({ labels }) => `${type} ${name}{${Object.keys(labels).sort()}}`),
   );
 }
 
