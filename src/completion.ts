@@ -1,5 +1,5 @@
 import type { Command, CommandSpec } from './cli/app.ts';
-import { type Options } from './cli/options.ts';
+import type { Options } from './cli/options.ts';
 import { describeCommand, exitCodesText, GLOBAL_OPTIONS } from './cli/program.ts';
 import { ENVIRONMENT } from './config/config.ts';
 import { EXIT } from './core/errorCatalogue.ts';

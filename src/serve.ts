@@ -21,7 +21,7 @@ import { systemClock, systemRandom } from './system/machine.ts';
 import type { Metric, Reporter } from './system/ports.ts';
 import type { App } from './verbs/app.ts';
 
-interface Context {
+interface ServerOutput {
   readonly reporter: Reporter;
   /** Writes machine-readable lines without formatting them. */
   readonly log: (line: string) => void;
@@ -33,7 +33,7 @@ interface Context {
  */
 export async function serveLogServer(
   launch: LogServerLaunch,
-  context: Context & { readonly version: string },
+  context: ServerOutput & { readonly version: string },
 ): ReturnType<App['serveLogServer']> {
   const [{ startLogServer }, { ownership }] = await Promise.all([
     import('./log/server/server.ts'),
@@ -67,7 +67,7 @@ export async function serveLogServer(
 /** `serve metastore`: serves a directory of registers over the network. */
 export async function serveMetaStore(
   launch: MetaStoreLaunch,
-  context: Context,
+  context: ServerOutput,
 ): ReturnType<App['serveMetaStore']> {
   const [{ openFileMetaStore }, { startMetaStoreServer }, { addWatchRoute }] = await Promise.all([
     import('./log/metastore/file.ts'),
@@ -106,7 +106,7 @@ function outlivingHangUps(server: Omit<RunningServer, 'stop'>, stop: () => Promi
 /** Certificates and tokens are reloaded whenever their files change. */
 function toServing(
   { host, port, socket, tokensFile, tls }: ServingLaunch,
-  { reporter, log }: Context,
+  { reporter, log }: ServerOutput,
 ): Serving {
   const report = (failure: unknown) =>
     reporter.warn(failure instanceof Error ? (failure.stack ?? failure.message) : String(failure));

@@ -5,7 +5,7 @@ import { refusal, usageError } from '../core/errors.ts';
 import type { Advice } from '../core/text.ts';
 import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
 import type { ListName, OptionSpec } from './declarations.ts';
-import { type Options } from './options.ts';
+import type { Options } from './options.ts';
 
 /** Flags that every command takes. */
 interface GlobalFlags {

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { type AnyConfig, type Config, type CredentialFiles, ENVIRONMENT } from '../config/config.ts';
-import type { Context } from '../config/normalize.ts';
+import type { ConfigPaths } from '../config/normalize.ts';
 import { nativeOnly, parseConfig } from '../config/parse.ts';
 import { describeValue, YAML_LIMIT } from '../config/problems.ts';
 import { hasScheme, PATH_FORM } from '../config/schemes.ts';
@@ -97,7 +97,7 @@ async function readConfig(file: string): Promise<string> {
   return text;
 }
 
-function createContext(file: string, env: Environment, cwd: string): Context {
+function createContext(file: string, env: Environment, cwd: string): ConfigPaths {
   const state = directoryIn(env, 'XDG_STATE_HOME') || join(findHome(env), '.local', 'state');
   return {
     file,

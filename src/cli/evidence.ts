@@ -4,7 +4,7 @@ import { usageError } from '../core/errors.ts';
 import type { EvidenceOptions } from '../core/evidence.ts';
 import { SECOND_MS } from '../core/quantities.ts';
 import type { Files } from './app.ts';
-import { type Options } from './options.ts';
+import type { Options } from './options.ts';
 
 /**
  * The evidence that the flags name. Local paths are made absolute, so that a run can be resumed from another

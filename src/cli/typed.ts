@@ -64,7 +64,7 @@ export function replaceValue(typed: Typed, flag: string, value: string): Typed {
   return { ...typed, command: new NextCommand(typed.command.verb, args) };
 }
 
-type Context = Omit<Typed, 'command'>;
+type TypedFlags = Omit<Typed, 'command'>;
 
 /**
  * The commands that do not address a configured cluster, and those that read playbooks. A word names a whole
@@ -74,7 +74,7 @@ const OF_NO_CLUSTER = ['serve', 'init', 'schema', 'completion', 'drill list', 'd
 const TAKES_PLAYBOOKS = ['guide', 'playbook list', 'playbook show', 'playbook run', 'playbook resume'];
 
 /** Returns the flags of this command line that a proposed command needs as well, and does not have yet. */
-function listMissingFlags(words: readonly string[], { cluster, playbooks, sandbox }: Context): string[] {
+function listMissingFlags(words: readonly string[], { cluster, playbooks, sandbox }: TypedFlags): string[] {
   const is = (path: string): boolean => path.split(' ').every((word, index) => words[index] === word);
   if (words[0]?.startsWith('--') || words.includes('--help') || OF_NO_CLUSTER.some(is)) return [];
   const ofSandbox = sandbox === undefined ? [] : [['--dir', sandbox] as const];
@@ -94,7 +94,7 @@ const MARKED_COMMAND = /(?<=`)vlog-dr [^`\n]+(?=`)|(?<=^\s*\$ )vlog-dr .+$/gm;
  * Adds the flags of this command line to each command in the text, so that the command can be pasted
  * unchanged.
  */
-export function pasteable(text: string, context: Context): string {
+export function pasteable(text: string, context: TypedFlags): string {
   if (context.cluster.length + context.playbooks.length === 0) return text;
   return text.replace(MARKED_COMMAND, (command) =>
     `${command} ${shellText(listMissingFlags(shellWords(command).slice(1), context))}`.trimEnd(),

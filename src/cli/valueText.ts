@@ -1,8 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { z } from 'zod';
 import type { objectValuesSchema } from '../core/restate/objectSchemas.ts';
-import type { ObjectDifference, ObjectId } from '../core/restate/objectState.ts';
-import { diffValues } from '../core/restate/objectState.ts';
+import { diffValues, type ObjectDifference, type ObjectId } from '../core/restate/objectState.ts';
 import type { Output } from './app.ts';
 
 /**

@@ -4,7 +4,7 @@ import { waitAtMost } from '../system/hedge.ts';
 import { withMethods } from '../system/ports.ts';
 import { backOffMs, rest, retry } from '../system/retry.ts';
 import type { Cli, Files } from './app.ts';
-import { type Options } from './options.ts';
+import type { Options } from './options.ts';
 
 /** The start or end of a problem, as `backup --follow` and `assess --watch` post it to a webhook. */
 export interface AlarmMessage {

@@ -11,7 +11,7 @@ const POLL_MS = 250;
 /** Clients time out if a stream is idle, so the server sends a line every two seconds. */
 const POLLS_PER_KEEP_ALIVE = 8;
 
-interface Deps {
+interface WatchedStore {
   readonly store: MetaStore;
   readonly clock: Clock;
 }
@@ -19,7 +19,7 @@ interface Deps {
 /**
  * `GET /v1/logs/:logId/watch` streams every new value of a register. The follower of dda11f9d depends on it.
  */
-export function addWatchRoute({ routes }: HttpServer, deps: Deps): void {
+export function addWatchRoute({ routes }: HttpServer, deps: WatchedStore): void {
   const stopping = new AbortController();
   routes.addHook('preClose', async () => stopping.abort());
   routes.get('/v1/logs/:logId/watch', { config: { role: 'monitor' } }, async (request, reply) => {
@@ -33,7 +33,7 @@ export function addWatchRoute({ routes }: HttpServer, deps: Deps): void {
 }
 
 async function* watch(
-  { store, clock }: Deps,
+  { store, clock }: WatchedStore,
   logId: LogId,
   after: ChainIdentity | undefined,
   isOver: () => boolean,

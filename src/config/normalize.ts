@@ -36,7 +36,7 @@ export interface ConfigOverrides extends CredentialFiles {
  * Information from outside the file. Paths in the file are relative to the file's directory, and paths in
  * flags to the working directory.
  */
-export interface Context {
+export interface ConfigPaths {
   readonly file: string;
   resolveFromFile(path: string): string;
   resolveFromHere(path: string): string;
@@ -52,7 +52,7 @@ const DEFAULTS = { requestMs: 5_000, appendMs: 15_000, suspectMs: 3_000, nodeset
 export function normalize(
   input: ClusterConfigInput,
   overrides: ConfigOverrides,
-  context: Context,
+  context: ConfigPaths,
   problems: ConfigProblem[],
 ): Config {
   const { cluster, logServers, tolerate, minZones = 0 } = input;
@@ -94,7 +94,7 @@ const CREDENTIALS = ['tokenFile', 'caFile', 'certFile', 'keyFile'] as const;
 function localPaths(
   { cluster, stateDir, playbooks }: ClusterConfigInput | RestateConfigInput,
   overrides: ConfigOverrides,
-  { resolveFromFile, resolveFromHere, defaultStateDir }: Context,
+  { resolveFromFile, resolveFromHere, defaultStateDir }: ConfigPaths,
 ): { readonly stateDir: string; readonly playbooksDir?: string } {
   return {
     stateDir: defaultStateDir(cluster.name),
@@ -116,7 +116,7 @@ function pathsIn<Key extends string>(
 
 function resolveEnsemble(
   { zookeeper, cluster }: ClusterConfigInput,
-  context: Context,
+  context: ConfigPaths,
 ): Pick<Config, 'zookeeper'> {
   if (zookeeper === undefined) return {};
   const url = bare(zookeeper.url).replace(/^\w+:\/\/[^/]+$/, `$&/vlog-dr/${cluster.id}`);
@@ -136,7 +136,7 @@ function bare(url: string): string {
 function resolveMetaStore(
   input: ClusterConfigInput,
   override: string | undefined,
-  context: Context,
+  context: ConfigPaths,
   problems: ConfigProblem[],
 ): MetaStoreConfig {
   if (override === undefined) return ownMetaStore(input, context, problems);
@@ -149,7 +149,7 @@ function resolveMetaStore(
 
 function ownMetaStore(
   { metaStore, cluster }: ClusterConfigInput,
-  context: Context,
+  context: ConfigPaths,
   problems: ConfigProblem[],
 ): MetaStoreConfig {
   if (metaStore.kind === 'etcd') return resolveEtcd(metaStore, cluster.id, context);
@@ -212,7 +212,7 @@ export function metaStoreAt(
 
 const ETCD_PATHS = ['caFile', 'certFile', 'keyFile', 'passwordFile', 'localRunDir'] as const;
 
-function resolveEtcd(etcd: EtcdConfigInput, clusterId: string, context: Context): EtcdConfig {
+function resolveEtcd(etcd: EtcdConfigInput, clusterId: string, context: ConfigPaths): EtcdConfig {
   const { members, processControl, ...rest } = etcd;
   // A member's path is resolved locally only if the members run on this machine.
   const there = (path: string) => (etcd.localRunDir === undefined ? path : context.resolveFromFile(path));
@@ -251,7 +251,7 @@ function mapValues<T extends object>(all: T, change: (value: string) => string):
 function resolveRepository(
   own: RepositoryConfigInput | undefined,
   override: string | undefined,
-  { resolveFromFile }: Context,
+  { resolveFromFile }: ConfigPaths,
 ): { readonly repository?: RepositoryConfig } {
   const url = override ?? own?.url;
   if (url === undefined) return {};
@@ -305,7 +305,7 @@ function parseEtcdAddress(text: string): EtcdAddress | undefined {
 export function normalizeRestate(
   input: RestateConfigInput,
   overrides: ConfigOverrides,
-  context: Context,
+  context: ConfigPaths,
   problems: ConfigProblem[],
 ): RestateConfig {
   const { cluster, driver, nodes = [], localRunDir } = input;
@@ -348,7 +348,7 @@ export function normalizeRestate(
 function resolveRestateStore(
   { metaStore = { kind: 'builtin' } }: RestateConfigInput,
   override: string | undefined,
-  context: Context,
+  context: ConfigPaths,
   problems: ConfigProblem[],
 ): RestateConfig['metaStore'] {
   const own = metaStore.kind === 'etcd' ? withoutPrefix(resolveEtcd(metaStore, '', context)) : metaStore;

@@ -1,7 +1,7 @@
 import type { z } from 'zod';
 import { DrError } from '../core/errors.ts';
 import { type AnyConfig, type Config, type ConfigProblem, ENVIRONMENT } from './config.ts';
-import { type ConfigOverrides, type Context, normalize, normalizeRestate } from './normalize.ts';
+import { type ConfigOverrides, type ConfigPaths, normalize, normalizeRestate } from './normalize.ts';
 import { configError, parseYaml, toProblems } from './problems.ts';
 import { ruleProblems } from './rules.ts';
 import { clusterConfigSchema } from './schema/native.ts';
@@ -11,7 +11,7 @@ import { findPathsWithScheme } from './schemes.ts';
 
 interface ParseRequest {
   readonly text: string;
-  readonly context: Context;
+  readonly context: ConfigPaths;
   readonly overrides: ConfigOverrides;
   /** The value of `--cluster`. It is needed only if the file describes several clusters. */
   readonly cluster?: string;

@@ -1,6 +1,7 @@
 /** Parses the durations and sizes that people type. */
 
 export const SECOND_MS = 1_000;
+export const HOUR_MS = 3_600_000;
 export const DAY_MS = 86_400_000;
 export const MIB = 2 ** 20;
 

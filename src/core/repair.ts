@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import { within } from './archive.ts';
 import type { Chain } from './chain.ts';
-import type { Frozen } from './codec/common.ts';
 import {
+  type Frozen,
   generationSchema,
   logIdSchema,
   logletIdSchema,

@@ -1,14 +1,13 @@
 import { logIdSchema } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
-import type { LogId } from '../core/ids.ts';
-import { recoveryId } from '../core/ids.ts';
+import { type LogId, recoveryId } from '../core/ids.ts';
 import { limitRequests } from '../repository/limited.ts';
 import type { SnapshotRef } from '../repository/native/snapshots/format.ts';
 import type { SnapshotItem } from '../repository/native/snapshots/read.ts';
 import { TaskPool } from '../system/concurrency.ts';
 import type { Connection, RestateConnection } from './connection.ts';
-import { type BackedUpCluster } from './native/cluster.ts';
-import { type BackedUpRestate } from './restate/context.ts';
+import type { BackedUpCluster } from './native/cluster.ts';
+import type { BackedUpRestate } from './restate/context.ts';
 
 /** Throws `E_CONFIG` if no repository is configured. */
 export function requireRepository({ cluster, config }: Connection): BackedUpCluster {

@@ -3,8 +3,7 @@ import type { LogId } from '../core/ids.ts';
 import { VirtualLog } from '../log/client/virtualLog.ts';
 import type { ChainCache } from '../log/metaStore.ts';
 import type { Prompter, Random, Reporter } from '../system/ports.ts';
-import type { Cluster } from './native/cluster.ts';
-import { clientPorts } from './native/cluster.ts';
+import { type Cluster, clientPorts } from './native/cluster.ts';
 import type { RestateContext } from './restate/context.ts';
 
 /** A configured cluster, with a driver for each component. No request has been sent yet. */

@@ -64,10 +64,10 @@ export function zooKeeperOptions(
   return { ...context, url, auth: readLogin(config), tls, maxBufferBytes };
 }
 
-type Context = Pick<EtcdMetaStoreOptions, 'clusterId' | 'requestTimeoutMs'>;
+type EtcdClientSettings = Pick<EtcdMetaStoreOptions, 'clusterId' | 'requestTimeoutMs'>;
 
 /** The driver's options. They also serve to reach other addresses of the same etcd, or a copy of it. */
-export function etcdOptions(etcd: EtcdConfig, context: Context): EtcdMetaStoreOptions {
+export function etcdOptions(etcd: EtcdConfig, context: EtcdClientSettings): EtcdMetaStoreOptions {
   const { endpoints, prefix, passwordFile, maxRequestBytes } = etcd;
   const tls = credentialsIn(etcd);
   const open = passwordFile === undefined ? undefined : endpoints.find(isOverheard);

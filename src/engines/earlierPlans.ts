@@ -1,8 +1,8 @@
 import { decodeLogStep } from '../core/logSteps.ts';
 import { upgradePositions } from '../log/wire/earlierReplies.ts';
-import { type SavedPlan, type UpgradedPlan } from '../plans/file.ts';
+import type { SavedPlan, UpgradedPlan } from '../plans/file.ts';
 import type { Journal } from '../plans/runs/journal.ts';
-import { type OpenRun, type RunStore } from '../plans/runs/store.ts';
+import type { OpenRun, RunStore } from '../plans/runs/store.ts';
 
 /** Converts the plans and journal results of dda11f9d to the current format. All values are plain JSON. */
 

@@ -1,3 +1,4 @@
+import { clusterIdIn } from '../config/config.ts';
 import { refusal } from '../core/errors.ts';
 import type { LogId, Position } from '../core/ids.ts';
 import type { LogArchive } from '../repository/native/data/logArchive.ts';
@@ -14,13 +15,6 @@ export function openPoints(connection: AnyConnection): RestorePoints {
       ? requireBackups(connection).backups
       : requireRepository(connection).archive;
   return new RestorePoints(repository);
-}
-
-/**
- * The `clusterKey` of this cluster's restore points; `undefined` if the configuration does not specify it.
- */
-export function ownClusterKey({ config: { cluster } }: AnyConnection): string | undefined {
-  return 'id' in cluster ? cluster.id : cluster.fingerprint?.toString();
 }
 
 /** A point of another engine is restored by that engine's own command. */
@@ -46,7 +40,7 @@ export interface FoundPoint {
 export async function restatePoint(connection: RestateConnection, wanted: string): Promise<FoundPoint> {
   const { partitionSnapshots } = connection;
   const points = openPoints(connection);
-  const point = await points.find(wanted, ownClusterKey(connection));
+  const point = await points.find(wanted, clusterIdIn(connection.config));
   if (point.engine === 'restate')
     return { point, repository: points.repository.url, ...(partitionSnapshots && { partitionSnapshots }) };
   throw refusal('E_WRONG_CLUSTER', {

@@ -1,16 +1,17 @@
 import { omitUndefined } from '../core/compare.ts';
 import { attempt, isPortError } from '../core/errors.ts';
+import { DAY_MS, HOUR_MS } from '../core/quantities.ts';
 import type { Repository } from '../repository/repository.ts';
 import { listAncestry } from '../repository/restate/bases/branches.ts';
 import { listRetainedBranches } from '../repository/restate/records/pruneBranches.ts';
 import { RecordArchive } from '../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../repository/restate/registerSets.ts';
 import { RestorePoints } from '../repository/restorePoints.ts';
-import type { StoredRetention } from '../repository/retentionPolicy.ts';
 import {
   isFingerprint,
   type RetentionPolicy,
   readRetention,
+  type StoredRetention,
   updateRetention,
 } from '../repository/retentionPolicy.ts';
 import { unlessSigned } from '../repository/signed/keyless.ts';
@@ -19,8 +20,6 @@ import type { Clock, Reporter } from '../system/ports.ts';
 import { describeArchive } from './restate/archive/summary.ts';
 import { publishOrigins } from './restate/moments/unlisted.ts';
 
-const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
 const DEFAULTS = { keepPoints: 100, keepPointsForMs: DAY_MS } as const;
 /**
  * How late a follower with the default retention may delete a backup: one interval between bases, and a
@@ -38,7 +37,7 @@ export interface Limits {
   readonly clusters: readonly string[];
 }
 
-interface RetentionDeps {
+interface FollowerRetentionOptions {
   readonly repository: Repository;
   /** Present for a Restate cluster. */
   readonly backups?: SetBackups | undefined;
@@ -57,14 +56,14 @@ interface RetentionDeps {
  * started without options continues with the retention of the one before it.
  */
 export class FollowerRetention {
-  readonly #deps: RetentionDeps;
+  readonly #deps: FollowerRetentionOptions;
   readonly #options: FollowerPolicy;
   /** The policy that this follower last used for each cluster. */
   readonly #known = new Map<string, FollowerPolicy>();
   readonly #turns = new Semaphore(1);
 
   /** `options` holds the values that the operator gave explicitly. */
-  constructor(deps: RetentionDeps, options: FollowerPolicy) {
+  constructor(deps: FollowerRetentionOptions, options: FollowerPolicy) {
     this.#deps = deps;
     this.#options = options;
   }

@@ -121,14 +121,14 @@ function ruleProblems(playbook: Playbook, commands: Commands): ConfigProblem[] {
   return problems;
 }
 
-interface StepContext {
+interface StepScope {
   /** Steps before this one, by their id. */
   readonly known: ReadonlyMap<string, Step>;
   readonly commands: Commands;
   readonly say: AddProblem;
 }
 
-function stepProblems(path: string, step: Step, before: Step | undefined, context: StepContext): void {
+function stepProblems(path: string, step: Step, before: Step | undefined, context: StepScope): void {
   const { known, say } = context;
   if (known.has(step.id)) say(`${path}.id`, 'an id that no other step has', `"${step.id}"`);
   if (before !== undefined && PHASES.indexOf(step.phase) < PHASES.indexOf(before.phase))
@@ -156,7 +156,7 @@ function stepProblems(path: string, step: Step, before: Step | undefined, contex
   }
 }
 
-function runProblems(path: string, step: RunStep, context: StepContext): void {
+function runProblems(path: string, step: RunStep, context: StepScope): void {
   const { known, commands, say } = context;
   const names = [...known.keys(), ...(step.each === undefined ? [] : [step.each.of])];
   placeholderProblems(`${path}.command`, step.command, names, say);
@@ -188,11 +188,7 @@ function placeholderProblems(path: string, text: string, names: readonly string[
     if (!names.includes(name)) add(path, 'the id of an earlier question, or the subject of `each`', whole);
 }
 
-function conditionProblems(
-  path: string,
-  condition: Condition | undefined,
-  { known, say }: StepContext,
-): void {
+function conditionProblems(path: string, condition: Condition | undefined, { known, say }: StepScope): void {
   codeProblems(path, codesIn(condition), say);
   placeholderProblems(path, JSON.stringify(condition ?? {}), [...known.keys()], say);
   for (const [id, value] of answersIn(condition)) {

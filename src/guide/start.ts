@@ -1,7 +1,6 @@
 import type { Declaring } from '../cli/declarations.ts';
 import type { Options } from '../cli/options.ts';
-import type { ExitCode } from '../core/errorCatalogue.ts';
-import { EXIT } from '../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { usageError } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import type { App } from '../verbs/app.ts';
@@ -11,11 +10,9 @@ import { holds } from './conditions.ts';
 import type { Context, Runner } from './context.ts';
 import type { Playbook, Step } from './format.ts';
 import { parseAnswers } from './parse.ts';
-import type { PlaybookEvent } from './progress.ts';
-import { stepEvents } from './progress.ts';
+import { type PlaybookEvent, stepEvents } from './progress.ts';
 import type { PlaybookRunResult } from './results.ts';
-import type { Ended } from './session.ts';
-import { beginPlaybook, loadRun, walkJournaled } from './session.ts';
+import { beginPlaybook, type Ended, loadRun, walkJournaled } from './session.ts';
 import { concludedText, introText } from './text.ts';
 
 type Given = Pick<Context, 'runner' | 'playbooks'>;

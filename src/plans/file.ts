@@ -5,7 +5,7 @@ import { firstProblem, toJson, toJsonPieces } from '../core/codec/common.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { refusal } from '../core/errors.ts';
 import { type EvidenceOptions, evidenceOptionsSchema } from '../core/evidence.ts';
-import { type Plan } from './plan.ts';
+import type { Plan } from './plan.ts';
 
 /**
  * A saved plan. Its file holds the plan's fields, the evidence to read again at apply time, the name of its

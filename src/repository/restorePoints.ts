@@ -4,8 +4,12 @@ import { encodeDocument, withDigest } from './native/snapshots/format.ts';
 import { lockPointData } from './native/snapshots/locks.ts';
 import { listed, type Repository, readObject } from './repository.ts';
 import { Bases } from './restate/bases/bases.ts';
-import type { NativePoint, RestatePoint } from './restorePoint.ts';
-import { decodeRestorePoint, type RestorePoint } from './restorePoint.ts';
+import {
+  decodeRestorePoint,
+  type NativePoint,
+  type RestatePoint,
+  type RestorePoint,
+} from './restorePoint.ts';
 
 /** The facts about a restore point that its key reveals without a read. */
 export interface PointRef {

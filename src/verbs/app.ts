@@ -1,8 +1,7 @@
 import type { CommandTable } from '../cli/app.ts';
 import type { AnyConfig } from '../config/config.ts';
 import type { AnyConnection, Connection } from '../engines/connection.ts';
-import type { Clusters, Endpoints, Stores } from '../engines/drivers.ts';
-import { type Servers } from '../engines/drivers.ts';
+import type { Clusters, Endpoints, Servers, Stores } from '../engines/drivers.ts';
 import type { PlanApp } from '../plans/flow.ts';
 import type { RunStore } from '../plans/runs/store.ts';
 

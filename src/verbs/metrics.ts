@@ -1,10 +1,10 @@
-import type { Cli } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
 import type { Servers } from '../engines/drivers.ts';
+import type { App } from './app.ts';
 
 /** Implements `--metrics-port` until the command ends. Returns the URL, or `null` without that option. */
 export async function openMetrics(
-  app: Cli & Servers,
+  app: App,
   options: Options<'backup' | 'standby follow'>,
   source: Pick<Parameters<Servers['serveMetrics']>[0], 'metrics' | 'isHealthy'>,
 ): Promise<string | null> {

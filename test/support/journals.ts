@@ -1,7 +1,8 @@
 import type { Cluster } from '../../src/engines/native/cluster.ts';
-import { type Journal, type JournalRecord, memoryJournal } from '../../src/plans/runs/journal.ts';
+import { type Journal, type JournalRecord } from '../../src/plans/runs/journal.ts';
 import { seenThrough, type TestCluster } from './cluster.ts';
 import { Killed, Life } from './faults.ts';
+import { memoryJournal } from './memoryJournal.ts';
 import { operationsOn } from './recovery.ts';
 
 /** Returns an in-memory journal for a new run. */

@@ -3,12 +3,12 @@ import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts'
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../src/engines/native/observe.ts';
 import type { MetaStore } from '../../src/log/metaStore.ts';
-import { memoryJournal } from '../../src/plans/runs/journal.ts';
 import { Snapshots } from '../../src/repository/native/snapshots/snapshots.ts';
 import { applyRebuild, planRebuild } from '../../src/verbs/rebuild-metastore/native/apply.ts';
 import type { RebuildPlan } from '../../src/verbs/rebuild-metastore/native/schema.ts';
 import { CLUSTER_ID, type TestCluster } from './cluster.ts';
 import { MemoryMetaStore } from './memory/metaStore.ts';
+import { memoryJournal } from './memoryJournal.ts';
 
 /** The test cluster as operations see it. */
 export function operationsOn(cluster: TestCluster, difference: Partial<Cluster> = {}): Cluster {

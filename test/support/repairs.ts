@@ -4,13 +4,13 @@ import { applyAdmit, observeAdmit, planAdmit } from '../../src/engines/native/ad
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { observeCluster } from '../../src/engines/native/clusterState.ts';
 import { encodePlanFile } from '../../src/plans/file.ts';
-import { memoryJournal } from '../../src/plans/runs/journal.ts';
 import type { LogArchive } from '../../src/repository/native/data/logArchive.ts';
 import { applyRepair, planRepair } from '../../src/verbs/repair/native/apply.ts';
 import type { RepairPlan } from '../../src/verbs/repair/native/schema.ts';
 import { applyRestore, observeAndPlan } from '../../src/verbs/restore/native/log/apply.ts';
 import { decodePlanFile } from '../../src/verbs/savedPlans.ts';
 import { LOG, type TestCluster } from './cluster.ts';
+import { memoryJournal } from './memoryJournal.ts';
 
 export const newJournal = ({ random, clock }: Cluster) => memoryJournal({ runId: random.ulid(), clock });
 

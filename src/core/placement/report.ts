@@ -1,6 +1,6 @@
 import { type Chain, lastSegment } from '../chain.ts';
 import { describeDurability } from '../durability.ts';
-import { type ServerId } from '../ids.ts';
+import type { ServerId } from '../ids.ts';
 import { isHosted } from '../logletKinds.ts';
 import { byName, inflect, listOf, logsText } from '../text.ts';
 import { isLost, type Loss, minimalFatalLosses } from './losses.ts';

@@ -1,7 +1,7 @@
 import { z } from 'zod';
-import type { Frozen } from '../codec/common.ts';
 import {
   durabilitySchema,
+  type Frozen,
   generationSchema,
   intervalSchema,
   logIdSchema,

@@ -52,7 +52,7 @@ export interface MissingInterval {
 }
 
 /** Facts about the cluster that are needed to judge a loglet. */
-interface Context {
+interface ServerCensus {
   readonly servers: ReadonlyMap<ServerId, ObservedServer>;
   readonly retired: ReadonlySet<StoreId>;
   /** How many servers are not retired, whether or not they answer now. */
@@ -89,7 +89,7 @@ export function splitByStripe(info: LogletInfo): StripeInfo[] {
  * A segment is as healthy as its worst stripe. A range counts as missing if one stripe lacks it, because a
  * reader cannot continue past that stripe's first position in it.
  */
-export function judgeSegment(info: LogletInfo, bounds: Bounds, context: Context): SegmentVerdict {
+export function judgeSegment(info: LogletInfo, bounds: Bounds, context: ServerCensus): SegmentVerdict {
   const stripes = splitByStripe(info).map((stripe, _, all) =>
     judgeStripe(stripe, bounds, all.length === 1 ? context : withoutOtherStripes(stripe, all, context)),
   );
@@ -117,7 +117,11 @@ export function judgeSegment(info: LogletInfo, bounds: Bounds, context: Context)
 }
 
 /** A store has one copy of a loglet, so a server that holds another stripe cannot take a copy of this one. */
-function withoutOtherStripes(stripe: StripeInfo, all: readonly StripeInfo[], context: Context): Context {
+function withoutOtherStripes(
+  stripe: StripeInfo,
+  all: readonly StripeInfo[],
+  context: ServerCensus,
+): ServerCensus {
   const holders = all
     .filter((other) => other !== stripe)
     .flatMap((other) => [...giving(other).map(({ serverId }) => serverId), ...silentMembers(other, context)]);
@@ -127,7 +131,7 @@ function withoutOtherStripes(stripe: StripeInfo, all: readonly StripeInfo[], con
 function judgeStripe(
   info: StripeInfo,
   { end, trimPoint, claimed, active }: Bounds,
-  context: Context,
+  context: ServerCensus,
 ): SegmentVerdict {
   const copies = giving(info);
   const from = largest(info.start, trimPoint);
@@ -212,7 +216,7 @@ export function copiesOffEnsemble({ descriptor }: LogletInfo): number {
 export function firstPossible(
   span: Span,
   path: readonly LogletInfo[],
-  context: Pick<Context, 'retired'> & { readonly servers: readonly ObservedServer[] },
+  context: Pick<ServerCensus, 'retired'> & { readonly servers: readonly ObservedServer[] },
 ): Position {
   const servers = new Map(context.servers.map((one) => [one.serverId, one]));
   for (const [index, info] of path.entries()) {
@@ -257,7 +261,7 @@ function giving(info: LogletInfo): Copy[] {
  */
 function silentMembers(
   info: LogletInfo,
-  { servers, retired }: Pick<Context, 'servers' | 'retired'>,
+  { servers, retired }: Pick<ServerCensus, 'servers' | 'retired'>,
 ): ServerId[] {
   const silent = [...info.nodeset, ...(info.laterCopies ?? [])]
     .filter((member) => !retired.has(member.storeId))

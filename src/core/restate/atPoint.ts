@@ -14,8 +14,7 @@ import {
   type SetEvidence,
   type StoredLoglet,
 } from './setEvidence.ts';
-import type { FoundSet } from './sets.ts';
-import { newestCopy } from './sets.ts';
+import { type FoundSet, newestCopy } from './sets.ts';
 import {
   CHAINS,
   type Chains,

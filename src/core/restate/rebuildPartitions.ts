@@ -36,7 +36,7 @@ export function rebuildTable(
   };
 }
 
-interface Context {
+interface RebuiltParts {
   readonly nodes: readonly ClusterNode[];
   readonly table: PartitionTable;
   readonly logs: readonly RebuiltLog[];
@@ -45,7 +45,7 @@ interface Context {
 /** The epochs of all partitions; see `rebuildEpoch`. */
 export function rebuildEpochs(
   evidence: SetEvidence,
-  { nodes, table, logs }: Context,
+  { nodes, table, logs }: RebuiltParts,
 ): { readonly epochs: readonly RebuiltEpoch[]; readonly registers: readonly RebuiltRegister[] } {
   const keys = evidence.sets.flatMap(({ source, registers }) =>
     source === 'store' ? [...registers.keys()] : [],
@@ -83,7 +83,7 @@ export function isLeaderKnown(
 
 function epochEvidence(
   { sets, partitions = [], replicas = [], answers, unverified, observed, stated }: SetEvidence,
-  { partitionId, nodes, table, logs }: Context & { partitionId: number },
+  { partitionId, nodes, table, logs }: RebuiltParts & { partitionId: number },
 ): Parameters<typeof rebuildEpoch>[0] {
   const key = `${EPOCH_PREFIX}${partitionId}`;
   const epochIn = (source: 'store' | 'backup') =>

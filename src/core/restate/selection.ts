@@ -1,8 +1,7 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema, pointIdSchema, positionSchema } from '../codec/common.ts';
 import { sumBy } from '../compare.ts';
-import type { Services } from './services.ts';
-import { recordRefSchema } from './services.ts';
+import { recordRefSchema, type Services } from './services.ts';
 import type { Replication } from './values.ts';
 
 const timeSchema = z.number().int().min(0);

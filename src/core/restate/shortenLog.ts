@@ -4,7 +4,7 @@ import { decideVerdict } from '../evidence.ts';
 import { makeLogletId, showsExistence, splitLogletId } from './loglets.ts';
 import type { RebuiltLog, RebuiltSegment } from './rebuiltLog.ts';
 import { heldSpans, type SetEvidence, type StoredLoglet } from './setEvidence.ts';
-import { type ClusterNode, type Loglet, type Problem, type Replication } from './values.ts';
+import type { ClusterNode, Loglet, Problem, Replication } from './values.ts';
 
 /** A cluster that continues without some of its nodes. */
 export interface Survivors {

@@ -1,10 +1,8 @@
 import type { AnyConfig } from '../../config/config.ts';
 import { asFailure } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
-import type { MemberHost, MetaStoreAdmin } from '../metastore/admin.ts';
-import { describeObstacles } from '../metastore/admin.ts';
-import type { DoctorCheck } from './result.ts';
-import { failed, passed, warned } from './result.ts';
+import { describeObstacles, type MemberHost, type MetaStoreAdmin } from '../metastore/admin.ts';
+import { type DoctorCheck, failed, passed, warned } from './result.ts';
 
 const CHECK = "Stopping and starting the MetaStore's members";
 

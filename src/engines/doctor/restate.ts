@@ -1,7 +1,6 @@
 import { isPortError } from '../../core/errors.ts';
 import { findFilling } from '../../core/findings/metaStore.ts';
-import type { NodeEvidence } from '../../core/restate/evidence.ts';
-import { listAnswered } from '../../core/restate/evidence.ts';
+import { listAnswered, type NodeEvidence } from '../../core/restate/evidence.ts';
 import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts';
 import { SCHEMA } from '../../core/restate/values.ts';

@@ -1,3 +1,4 @@
+import { clusterIdIn } from '../../config/config.ts';
 import { sumBy } from '../../core/compare.ts';
 import { messageOf } from '../../core/errors.ts';
 import { openTestRestores } from '../../repository/checks/documents.ts';
@@ -6,7 +7,7 @@ import { requireBackups } from '../backups.ts';
 import type { AnyConnection } from '../connection.ts';
 import { Pruner } from '../restate/follow/baseKeeper.ts';
 import { runUntilReplaced } from '../restate/follow/replacement.ts';
-import { openPoints, ownClusterKey } from '../restorePoints.ts';
+import { openPoints } from '../restorePoints.ts';
 import { FollowerRetention } from '../retention.ts';
 import type { Inspector } from './checks/inspection.ts';
 import { RepositoryChecker } from './checks/repositoryChecker.ts';
@@ -50,7 +51,14 @@ export async function runFollower(
     pointsEveryMs === undefined
       ? undefined
       : new PointKeeper(
-          { ...host, alarms, points, pruneData, cluster: ownClusterKey(connection), make: host.makePoint },
+          {
+            ...host,
+            alarms,
+            points,
+            pruneData,
+            cluster: clusterIdIn(connection.config),
+            make: host.makePoint,
+          },
           { everyMs: pointsEveryMs, limits: (cluster) => retention.read(cluster) },
         );
   const inspector = started.createInspector(keeper);

@@ -14,7 +14,7 @@ import { type Alarm, Alarms } from './alarms.ts';
 import type { CheckStatus } from './checks/repositoryChecker.ts';
 import type { TestRestoreStatus } from './checks/testRestorer.ts';
 import { retryPauseMs, runTask } from './loop.ts';
-import { type FollowDeps, type LogStatus, mayHeal, newLogStatus } from './status.ts';
+import { type FollowerSetup, type LogStatus, mayHeal, newLogStatus } from './status.ts';
 
 /** The current state of a follower, for the metrics and the final `ended` event. */
 export interface FollowStatus {
@@ -73,7 +73,7 @@ const POLL = { ms: 50, times: 4 } as const;
  */
 export class Follower implements BackupFollower {
   readonly alarms: Alarms;
-  readonly #deps: FollowDeps;
+  readonly #deps: FollowerSetup;
   readonly #guarantees: RepositoryGuarantees;
   readonly #followers = new Map<LogId, LogFollower>();
   /** The marks that were read just before the last check of the registers. */
@@ -83,7 +83,7 @@ export class Follower implements BackupFollower {
   #room: Room | 'enough' | undefined;
   #knowsRepository = false;
 
-  constructor(deps: FollowDeps, guarantees: RepositoryGuarantees) {
+  constructor(deps: FollowerSetup, guarantees: RepositoryGuarantees) {
     this.#deps = deps;
     this.alarms = new Alarms(deps.emit);
     this.#guarantees = guarantees;
@@ -224,7 +224,7 @@ export class Follower implements BackupFollower {
  * rebuild now.
  */
 async function assessLogs(
-  { cluster, snapshots }: FollowDeps,
+  { cluster, snapshots }: FollowerSetup,
   guarantees: RepositoryGuarantees,
   statusOf: (logId: LogId) => LogStatus | undefined,
 ): Promise<void> {

@@ -5,7 +5,7 @@ import type { Alarms } from './alarms.ts';
 import type { FollowEvent } from './status.ts';
 
 /** The means by which a task keeps its schedule and reports its results. */
-export interface TaskDeps {
+export interface TaskContext {
   readonly clock: Clock;
   readonly reporter: Pick<Reporter, 'warn'>;
   readonly alarms: Alarms;

@@ -3,7 +3,7 @@ import type { PointRef, RestorePoints } from '../../repository/restorePoints.ts'
 import { findRetentionClock } from '../../repository/retentionPolicy.ts';
 import { rest } from '../../system/retry.ts';
 import type { Limits } from '../retention.ts';
-import { runTask, type TaskDeps } from './loop.ts';
+import { runTask, type TaskContext } from './loop.ts';
 import type { FollowEvent } from './status.ts';
 
 export type PointMaker = () => Promise<
@@ -16,7 +16,7 @@ interface KeeperOptions {
   readonly limits: (cluster: string) => Promise<Limits>;
 }
 
-interface KeeperDeps extends TaskDeps {
+interface PointKeeperOptions extends TaskContext {
   readonly points: RestorePoints;
   /**
    * The `clusterKey` of the cluster. If it is not configured, it is taken from the first point that is
@@ -33,14 +33,14 @@ const RETRY_MS = 60_000;
 
 /** Makes restore points at intervals until it is told to stop, and deletes old ones. */
 export class PointKeeper {
-  readonly #deps: KeeperDeps;
+  readonly #deps: PointKeeperOptions;
   readonly #options: KeeperOptions;
   /** Whether the warning that old points cannot be deleted has been printed. */
   #saidThatTheyStay = false;
   #newest: Pick<PointRef, 'id' | 'at'> | undefined;
   #wake = new AbortController();
 
-  constructor(deps: KeeperDeps, options: KeeperOptions) {
+  constructor(deps: PointKeeperOptions, options: KeeperOptions) {
     this.#deps = deps;
     this.#options = options;
   }

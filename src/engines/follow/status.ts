@@ -188,7 +188,7 @@ export const followEventSchema = z.discriminatedUnion('event', [
 
 export type FollowEvent = Frozen<z.output<typeof followEventSchema>>;
 
-export interface FollowDeps {
+export interface FollowerSetup {
   readonly cluster: Cluster;
   readonly snapshots: Snapshots;
   readonly options: FollowOptions;

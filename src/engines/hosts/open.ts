@@ -1,5 +1,5 @@
 import type { KubernetesControl, MemberProcessControl, ProcessControl } from '../../config/config.ts';
-import type { Clock, Reporter } from '../../system/ports.ts';
+import type { Runtime } from '../../system/ports.ts';
 import { dockerDriver } from './docker.ts';
 import type { HostDriver, HostedServer, MemberDriver } from './driver.ts';
 import { hooksDriver } from './hooks.ts';
@@ -16,15 +16,10 @@ export interface Platform {
   close?(): Promise<void>;
 }
 
-interface PlatformContext {
-  readonly clock: Clock;
-  readonly reporter: Reporter;
-}
-
 /** Opens the driver for Restate's nodes. */
 export async function openPlatform(
   { processControl: control, nodes }: { processControl: ProcessControl; nodes: readonly HostedServer[] },
-  context: PlatformContext,
+  context: Runtime,
 ): Promise<Platform> {
   if (control.kind === 'hooks') return { driver: hooksDriver(control) };
   if (control.kind === 'kubernetes') return await openKubernetes(control, nodes, context);
@@ -37,7 +32,7 @@ export async function openPlatform(
 /** Opens the driver for the members of a MetaStore. */
 export async function openMemberDriver(
   control: MemberProcessControl,
-  context: PlatformContext,
+  context: Runtime,
 ): Promise<MemberDriver> {
   if (control.kind === 'hooks') return hooksDriver(control);
   if (control.kind === 'systemd')
@@ -53,7 +48,7 @@ export async function openMemberDriver(
 async function openKubernetes(
   control: KubernetesControl,
   nodes: readonly HostedServer[],
-  { clock, reporter }: PlatformContext,
+  { clock, reporter }: Runtime,
 ): Promise<Platform> {
   if (!control.automatic && !control.portForward) return {};
   // The Kubernetes client is large, so it is loaded only here.

@@ -8,20 +8,15 @@ import type { MetaStore } from '../../log/metaStore.ts';
 import { EtcdMetaStore } from '../../log/metastore/etcd/etcdMetaStore.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
 import { EtcdGateway, type GatewayOptions } from '../../log/metastore/etcd/gateway.ts';
-import type { Clock, Reporter } from '../../system/ports.ts';
+import type { Runtime } from '../../system/ports.ts';
 import { etcdOptions, zooKeeperOptions } from '../credentials.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin, SurvivorContents, SurvivorSet } from './admin.ts';
 import { ETCD_ON_HOST } from './etcd/onHost.ts';
 import { chainsIn, type Engine, registersIn } from './etcd/options.ts';
 import { openMemberHosts } from './hosts/open.ts';
 
-interface Context {
-  readonly clock: Clock;
-  readonly reporter: Reporter;
-}
-
 /** The members of the configured MetaStore, as processes with data directories. */
-export async function openMetaStoreAdmin(config: Config, context: Context): Promise<MetaStoreAdmin> {
+export async function openMetaStoreAdmin(config: Config, context: Runtime): Promise<MetaStoreAdmin> {
   const { metaStore, cluster, timeouts } = config;
   if (metaStore.kind === 'zookeeper') {
     const { ZooKeeperAdmin } = await import('./zookeeper/zooKeeperAdmin.ts');
@@ -68,7 +63,7 @@ export async function openMetaStoreAdmin(config: Config, context: Context): Prom
 export async function openRegisterStoreAdmin(
   config: RestateConfig,
   etcd: Omit<EtcdConfig, 'prefix'>,
-  context: Context,
+  context: Runtime,
 ): Promise<RegisterStoreAdmin> {
   const { requestMs } = config.timeouts;
   const reach = etcdOptions({ ...etcd, prefix: '' }, { requestTimeoutMs: requestMs });
@@ -93,7 +88,7 @@ async function optionsOf(
   { stateDir }: Pick<Config, 'stateDir'>,
   etcd: Omit<EtcdConfig, 'prefix'>,
   reach: GatewayOptions,
-  context: Context,
+  context: Runtime,
 ) {
   const { caFile, certFile, keyFile, maxRequestBytes, localRunDir } = etcd;
   const files = { ETCDCTL_CACERT: caFile, ETCDCTL_CERT: certFile, ETCDCTL_KEY: keyFile };

@@ -1,16 +1,16 @@
 import { ascending } from '../../core/compare.ts';
 import { DrError, isPortError, refusal } from '../../core/errors.ts';
-import type {
-  MemberHost,
-  MemberStatus,
-  MetaStoreAdmin,
-  RegisterStoreAdmin,
-  SurvivorContents,
-  SurvivorCopy,
-  SurvivorSet,
-  SurvivorSource,
+import {
+  describeObstacles,
+  type MemberHost,
+  type MemberStatus,
+  type MetaStoreAdmin,
+  type RegisterStoreAdmin,
+  type SurvivorContents,
+  type SurvivorCopy,
+  type SurvivorSet,
+  type SurvivorSource,
 } from './admin.ts';
-import { describeObstacles } from './admin.ts';
 
 /** A survivor that was found, with its contents or the reason why it cannot be read. */
 export interface FoundSurvivor<Contents = SurvivorContents> extends SurvivorSource {

@@ -1,4 +1,4 @@
-import { type Span } from '../../core/archive.ts';
+import type { Span } from '../../core/archive.ts';
 import { exportedPayload } from '../../core/codec/exportedEntry.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Position } from '../../core/ids.ts';

@@ -1,6 +1,5 @@
 import { z } from 'zod';
-import type { Chain, RegisterState } from '../../core/chain.ts';
-import { registerState } from '../../core/chain.ts';
+import { type Chain, type RegisterState, registerState } from '../../core/chain.ts';
 import { DrError, NOTHING_WRITTEN } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import { describeRef } from '../../repository/native/snapshots/read.ts';

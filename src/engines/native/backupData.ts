@@ -13,16 +13,9 @@ import { commitBound, endIsFinal, isKnownActive } from '../../log/client/finalit
 import { openLoglet, storesOf } from '../../log/loglets/kinds.ts';
 import type { Loglet } from '../../log/loglets/loglet.ts';
 import type { SegmentRef } from '../../repository/native/data/format.ts';
-import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { backupSegment, type SegmentDone } from './backupSegment.ts';
-import { type Cluster, logContext } from './cluster.ts';
-
-/** The archive may be another view than `cluster.archive`, such as one that hides damaged objects. */
-export interface DataBackup {
-  readonly cluster: Cluster;
-  readonly archive: LogArchive;
-}
+import { type DataBackup, logContext } from './cluster.ts';
 
 /** The number of concurrent uploads. A backup holds each of these objects in memory twice. */
 const UPLOADS = 4;

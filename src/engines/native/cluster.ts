@@ -147,3 +147,9 @@ export function requireArchive({ archive }: Cluster): LogArchive {
   if (archive === undefined) throw refusal('E_CONFIG', { message: 'No repository is configured.' });
   return archive;
 }
+
+/** The archive may be another view than `cluster.archive`, such as one that hides damaged objects. */
+export interface DataBackup {
+  readonly cluster: Cluster;
+  readonly archive: LogArchive;
+}

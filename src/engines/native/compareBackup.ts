@@ -8,15 +8,9 @@ import { isEnsemble, LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
 import { findRolledBackTail, tailAnswers } from '../../core/tail.ts';
 import { openLoglet, storesOf } from '../../log/loglets/kinds.ts';
-import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import type { Cluster } from './cluster.ts';
+import type { Cluster, DataBackup } from './cluster.ts';
 import { readSpan } from './readSpan.ts';
-
-interface CompareDeps {
-  readonly cluster: Pick<Cluster, 'logServers'>;
-  readonly archive: LogArchive;
-}
 
 /**
  * Which objects of a ZooKeeper loglet to compare: the one that reaches furthest, those that a backup counts
@@ -45,7 +39,7 @@ export interface Comparison {
 
 /** Compares a segment with its objects in the repository, which must have been listed before this call. */
 export async function compareWithBackup(
-  deps: CompareDeps,
+  deps: DataBackup,
   { logId, trimPoint }: Chain,
   { segment, objects, depth }: { segment: Segment; objects: readonly DataObject[]; depth: Depth },
 ): Promise<Comparison> {
@@ -91,7 +85,7 @@ function isPosition(result: ObjectResult | undefined): result is Position {
  * hold only a part of it.
  */
 async function compareObject(
-  { cluster, archive }: CompareDeps,
+  { cluster, archive }: DataBackup,
   { logId, segment, span }: { logId: LogId; segment: Segment; span: Span },
   object: DataObject,
 ): Promise<ObjectResult> {
@@ -120,7 +114,7 @@ const SEGMENTS_AT_A_TIME = 4;
  * its own finding.
  */
 export async function findDifferences(
-  cluster: Pick<Cluster, 'logServers' | 'archive'>,
+  cluster: Cluster,
   observation: Observation,
   depth: Exclude<Depth, 'held'>,
 ): Promise<Difference[]> {

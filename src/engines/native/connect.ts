@@ -20,16 +20,14 @@ import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
 import { from, openedFrom } from '../../system/origin.ts';
-import type { Clock, Prompter, Random, Reporter } from '../../system/ports.ts';
+import type { Prompter, Random, Reporter, Runtime } from '../../system/ports.ts';
 import type { Connection } from '../connection.ts';
 import { credentialsNow, etcdOptions, zooKeeperOptions } from '../credentials.ts';
 import type { Cluster } from './cluster.ts';
 import { readRequirements } from './ownRepository.ts';
 
-export interface Context {
-  readonly clock: Clock;
+export interface ConnectOptions extends Runtime {
   readonly random: Random;
-  readonly reporter: Reporter;
   readonly prompter: Prompter;
   readonly version: string;
   /** True if the command creates things. An unused repository is then given an identity. */
@@ -39,7 +37,7 @@ export interface Context {
 /** A driver for each part of the cluster. Only those that the configuration names are loaded. */
 export async function connect(
   config: Config,
-  context: Context,
+  context: ConnectOptions,
 ): Promise<{ connection: Connection; disconnect: () => Promise<void> }> {
   const credentials = credentialsNow(config.credentials, (failure) =>
     context.reporter.warn(causeOf(failure)),
@@ -107,7 +105,7 @@ export async function connect(
 async function openStores(
   config: Config,
   credentials: () => Credentials,
-  context: Context,
+  context: ConnectOptions,
 ): Promise<Pick<Cluster, 'logServers' | 'locations' | 'ensemble'>> {
   const { HttpLogServer } = await import('../../log/http/httpLogServer.ts');
   const { requestMs: requestTimeoutMs } = config.timeouts;

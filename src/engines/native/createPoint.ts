@@ -17,14 +17,12 @@ import type { NativePoint } from '../../repository/restorePoint.ts';
 import type { CreatedPoint, NewPoint, RestorePoints } from '../../repository/restorePoints.ts';
 import { backOffMs } from '../../system/retry.ts';
 import { backupData } from './backupData.ts';
-import { type Cluster, logContext, requireRegister } from './cluster.ts';
+import { type Cluster, type DataBackup, logContext, requireRegister } from './cluster.ts';
 import { assertCurrent } from './currentRegister.ts';
 import { observe } from './observe.ts';
 import { mapLimit, readAllRegisters } from './observePoint.ts';
 
-interface PointDeps {
-  readonly cluster: Cluster;
-  readonly archive: LogArchive;
+interface PointSource extends DataBackup {
   readonly points: RestorePoints;
   /** The program that creates the point. It is only informational. */
   readonly writtenBy: string;
@@ -52,7 +50,7 @@ interface Moment {
  *   3. Write the point. This comes last, so that any point that can be read can also be restored.
  */
 export async function createNativePoint(
-  deps: PointDeps,
+  deps: PointSource,
   name?: string,
 ): Promise<CreatedPoint<NewPoint<NativePoint>>> {
   const { cluster, points, writtenBy } = deps;

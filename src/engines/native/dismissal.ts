@@ -16,10 +16,9 @@ import { exportCommand, holdingSchema, lostBeside } from '../../core/reconstruct
 import { findTrimmedOverruns } from '../../core/reconstruct/overrun.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
 import { listOf } from '../../core/text.ts';
-import type { Draft } from '../../plans/plan.ts';
-import { planHead } from '../../plans/plan.ts';
+import { type Draft, planHead } from '../../plans/plan.ts';
 import { applier, completePlan, type Procedure, type Step } from '../../plans/steps.ts';
-import { type Applying } from '../planTarget.ts';
+import type { Applying } from '../planTarget.ts';
 import { readBackedUp } from './backedUp.ts';
 import { backupData } from './backupData.ts';
 import { type Cluster, requireArchive, requireRegister } from './cluster.ts';

@@ -1,12 +1,10 @@
 import { diffChains } from '../../core/chainDiff.ts';
 import { toJson } from '../../core/codec/common.ts';
 import { PortError } from '../../core/errors.ts';
-import type { ClusterId, LogId } from '../../core/ids.ts';
-import { clusterId } from '../../core/ids.ts';
+import { type ClusterId, clusterId, type LogId } from '../../core/ids.ts';
 import { isRestoredFrom } from '../../core/restorePoint.ts';
 import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
-import type { PointRef } from '../../repository/restorePoints.ts';
-import { RestorePoints } from '../../repository/restorePoints.ts';
+import { type PointRef, RestorePoints } from '../../repository/restorePoints.ts';
 import { isFingerprint } from '../../repository/retentionPolicy.ts';
 import { unlessSigned } from '../../repository/signed/keyless.ts';
 import { withMethods } from '../../system/ports.ts';
@@ -16,8 +14,7 @@ import type {
   BackupsShowResult,
   SourceReport,
 } from '../backupReports.ts';
-import type { ChainBackups } from '../backups.ts';
-import { findSnapshot, formatId, mapLogs, requireRepository } from '../backups.ts';
+import { type ChainBackups, findSnapshot, formatId, mapLogs, requireRepository } from '../backups.ts';
 import type { Connection } from '../connection.ts';
 
 /** Reads and checks every snapshot in the repository. Damaged snapshots are included in the list. */

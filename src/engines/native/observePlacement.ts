@@ -1,15 +1,15 @@
 import type { Config } from '../../config/config.ts';
 import { listZooKeeperMembers } from '../../config/zookeeperMetaStore.ts';
-import { type Chain } from '../../core/chain.ts';
+import type { Chain } from '../../core/chain.ts';
 import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
 import { incarnation, storeId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
-import { type PlacedMember } from '../../core/placement/members.ts';
-import { type KnownChain } from '../../core/placement/report.ts';
-import { type PlacedLoglet, type PlacedServer } from '../../core/placement/tolerance.ts';
+import type { PlacedMember } from '../../core/placement/members.ts';
+import type { KnownChain } from '../../core/placement/report.ts';
+import type { PlacedLoglet, PlacedServer } from '../../core/placement/tolerance.ts';
 import { listed, listOf } from '../../core/text.ts';
 import { listVoters } from '../../core/voters.ts';
-import { askAll } from '../../log/askAll.ts';
+import { askStatus } from '../../log/askAll.ts';
 import type { LogletPolicy } from '../../log/client/context.ts';
 import { chooseNodeset } from '../../log/loglets/nodeset.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -112,10 +112,7 @@ async function readAllRegisters({ metaStore, logServers }: Cluster): Promise<rea
   const chains = await attempt(() => readRegisters(metaStore));
   if (isPortError(chains)) return chains.message;
   if (chains.length > 0) return chains;
-  const replies = await askAll(logServers, logServers.keys(), async (server) => ({
-    ok: true,
-    value: await server.status(),
-  }));
+  const replies = await askStatus(logServers);
   const isUsed = replies.some((reply) => reply.kind === 'yes' && reply.value.pledged > 0);
   return isUsed ? 'it holds no logs, although the servers have been given loglets' : chains;
 }

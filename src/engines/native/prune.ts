@@ -9,8 +9,7 @@ import { filterUnlocked } from '../../repository/repository.ts';
 import { findRetentionClock } from '../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { BackupsPruneResult } from '../backupReports.ts';
-import type { ChainBackups } from '../backups.ts';
-import { formatId, mapLogs } from '../backups.ts';
+import { type ChainBackups, formatId, mapLogs } from '../backups.ts';
 import { neededByPoints } from '../restorePoints.ts';
 
 const NEVER = 1n << 63n;

@@ -1,22 +1,21 @@
 import { holds, positionsIn, without } from '../../core/archive.ts';
-import type { Chain, Segment } from '../../core/chain.ts';
-import { findSegment } from '../../core/chain.ts';
+import { type Chain, findSegment, type Segment } from '../../core/chain.ts';
 import { omitUndefined, sumBy } from '../../core/compare.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
 import { DrError, isPortError, PortError } from '../../core/errors.ts';
 import type { Generation } from '../../core/generation.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
-import type {
-  CopyRepair,
-  Delivery,
-  DescriptorRepair,
-  LogRepair,
-  NewCopy,
-  RepairCounts,
-  SegmentRepair,
+import {
+  type CopyRepair,
+  type Delivery,
+  type DescriptorRepair,
+  type LogRepair,
+  type NewCopy,
+  type RepairCounts,
+  type SegmentRepair,
+  untrimmed,
 } from '../../core/repair.ts';
-import { untrimmed } from '../../core/repair.ts';
 import { ownSpans } from '../../core/stripes.ts';
 import { askAll, describeReplies, REFUSED } from '../../log/askAll.ts';
 import { storesOf } from '../../log/loglets/kinds.ts';

@@ -8,8 +8,7 @@ import { hideObjects, KnownDamage } from '../../repository/checks/knownDamage.ts
 import { encodeDataObject, objectKey } from '../../repository/native/data/format.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { toArray } from '../../system/concurrency.ts';
-import type { DataBackup } from './backupData.ts';
-import { type BackedUpCluster, readRegisters } from './cluster.ts';
+import { type BackedUpCluster, type DataBackup, readRegisters } from './cluster.ts';
 import { readSpan } from './readSpan.ts';
 
 /**

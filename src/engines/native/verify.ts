@@ -9,8 +9,13 @@ import type { ClusterState, LogState } from '../../core/findings/native/clusterS
 import { isUsable, runChecks } from '../../core/findings/native/findings.ts';
 import { describeGeneration, type Generation } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
-import type { Verification, VerifyProblem } from '../../core/verification.ts';
-import { heaviestFirst, problemsIn, weighProblems } from '../../core/verification.ts';
+import {
+  heaviestFirst,
+  problemsIn,
+  type Verification,
+  type VerifyProblem,
+  weighProblems,
+} from '../../core/verification.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Cluster } from './cluster.ts';

@@ -1,8 +1,7 @@
 import { z } from 'zod';
 import { sha256 } from '../../core/canonical.ts';
 import { decodeJson } from '../../core/codec/chain.ts';
-import type { Frozen } from '../../core/codec/common.ts';
-import { positionSchema } from '../../core/codec/common.ts';
+import { type Frozen, positionSchema } from '../../core/codec/common.ts';
 import { ascending, grouped } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, Position } from '../../core/ids.ts';

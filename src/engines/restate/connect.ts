@@ -7,7 +7,7 @@ import { from } from '../../system/origin.ts';
 import type { RestateConnection } from '../connection.ts';
 import { credentialsIn, etcdOptions } from '../credentials.ts';
 import { openPlatform, type Platform } from '../hosts/open.ts';
-import { type Context, openConfiguredRepository, openRepositoryAt } from '../native/connect.ts';
+import { type ConnectOptions, openConfiguredRepository, openRepositoryAt } from '../native/connect.ts';
 import { BackupsWithConfig } from './backup/savedConfig.ts';
 import type { NodeControl, RestateCluster } from './cluster.ts';
 import { decodeChains, decodedOrUndefined } from './format/decode.ts';
@@ -24,7 +24,7 @@ import { GrpcRestateCluster } from './restateCluster.ts';
  */
 export async function connectRestate(
   config: RestateConfig,
-  context: Context,
+  context: ConnectOptions,
 ): Promise<{ connection: RestateConnection; disconnect: () => Promise<void> }> {
   const platform = await openPlatform(config, context);
   const cluster = openCluster(config, platform);
@@ -102,7 +102,7 @@ function openNodeControl(
   { nodes, localRunDir, addresses, processControl, stateDir, timeouts }: RestateConfig,
   { client }: GrpcRestateCluster,
   { driver }: Platform,
-  context: Context,
+  context: ConnectOptions,
 ): NodeControl {
   const locations = nodes.length > 0 ? nodes : addresses.map((address) => ({ name: address, address }));
   const probe = new GrpcNodeProbe(client, locations, timeouts.requestMs);

@@ -13,15 +13,13 @@ import type {
   SequencerStatus,
 } from '../../core/restate/evidence.ts';
 import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
-import type { ExtendRequest } from '../../core/restate/values.ts';
-import { CHAINS, formatReplication } from '../../core/restate/values.ts';
+import { CHAINS, type ExtendRequest, formatReplication } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { systemClock } from '../../system/machine.ts';
 import { withMethods } from '../../system/ports.ts';
 import { adminAddresses, checkAdmins, queryAdmin } from './client/adminApi.ts';
-import type { RestateClientOptions } from './client/client.ts';
-import { RestateClient } from './client/client.ts';
+import { RestateClient, type RestateClientOptions } from './client/client.ts';
 import { Fabric } from './client/fabric/fabric.ts';
 import { readCopy, readDigest } from './client/logServerCalls.ts';
 import {
@@ -34,11 +32,11 @@ import {
   readIdent,
   withoutFormerAddresses,
 } from './client/nodes.ts';
-import type { Query } from './client/sql.ts';
 import {
   askTables,
   listAliveNodes,
   nodeSettings,
+  type Query,
   readNodeTime,
   readPartitions,
   readReplicas,
@@ -48,11 +46,9 @@ import {
 } from './client/sql.ts';
 import type { AdminStatus, RestateCluster } from './cluster.ts';
 import { provisionWithoutPartitions } from './nodes/provision.ts';
-import type { LivenessDeps } from './observe/liveness.ts';
-import { findSignsOfLife } from './observe/liveness.ts';
+import { findSignsOfLife, type LivenessProbe } from './observe/liveness.ts';
 import { BuiltinStore } from './registers/builtinStore.ts';
-import type { ClientView } from './registers/clientView.ts';
-import { askAsClient } from './registers/clientView.ts';
+import { askAsClient, type ClientView } from './registers/clientView.ts';
 import { NodeRegisters } from './registers/nodeRegisters.ts';
 
 interface RestateClusterOptions extends RestateClientOptions {
@@ -161,7 +157,7 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   signsOfLife(observed: readonly NodeEvidence[]): Promise<readonly SignOfLife[]> {
-    const deps: LivenessDeps = {
+    const deps: LivenessProbe = {
       aliveAccordingTo: (address) => listAliveNodes(this.#client, address),
       copies: (address, logletIds) => this.copies(address, logletIds),
       settings: () => this.settings(),

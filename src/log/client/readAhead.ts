@@ -1,5 +1,4 @@
-import type { Chain, Entry, Segment } from '../../core/chain.ts';
-import { endOfSegment } from '../../core/chain.ts';
+import { type Chain, type Entry, endOfSegment, type Segment } from '../../core/chain.ts';
 import { least } from '../../core/compare.ts';
 import type { Position } from '../../core/ids.ts';
 import { openLoglet } from '../loglets/kinds.ts';

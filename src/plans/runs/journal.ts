@@ -107,7 +107,7 @@ export interface Journal {
   report(): readonly StepReport[];
 }
 
-interface JournalDeps {
+export interface JournalOptions {
   readonly runId: string;
   readonly sink: JournalSink;
   readonly clock: Clock;
@@ -116,7 +116,7 @@ interface JournalDeps {
 }
 
 /** A journal over any sink. */
-export function createJournal({ runId, sink, clock, earlier = [] }: JournalDeps): Journal {
+export function createJournal({ runId, sink, clock, earlier = [] }: JournalOptions): Journal {
   const finished = new Map(earlier.filter((one) => one.type === 'done').map((one) => [one.step, one]));
   const reports = new Map<string, StepReport>();
 
@@ -161,20 +161,4 @@ export function createJournal({ runId, sink, clock, earlier = [] }: JournalDeps)
   };
 
   return { runId, step: runOnce, report: () => [...reports.values()] };
-}
-
-/** Keeps the records in memory: for simulation, and to resume from in a test. */
-export function memoryJournal(deps: Omit<JournalDeps, 'sink'>): {
-  readonly journal: Journal;
-  readonly records: readonly JournalRecord[];
-} {
-  const records: JournalRecord[] = [...(deps.earlier ?? [])];
-  const sink: JournalSink = {
-    append: async (record) => {
-      // Round-trip through JSON, so that a result that would not survive a real journal does not survive this
-      // one either.
-      records.push(JSON.parse(toJson(record)) as JournalRecord);
-    },
-  };
-  return { journal: createJournal({ ...deps, sink }), records };
 }

@@ -1,8 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { openWebhook } from '../../cli/webhook.ts';
-import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
@@ -12,8 +11,7 @@ import { limitProbes } from '../../repository/limited.ts';
 import type { App } from '../app.ts';
 import { assess } from './native.ts';
 import { assessLine, assessTexts, nextAfterAssess } from './text.ts';
-import type { Watched } from './watch.ts';
-import { seenSince, watchTexts } from './watch.ts';
+import { seenSince, type Watched, watchTexts } from './watch.ts';
 
 const DEFAULT_INTERVAL_S = 5;
 

@@ -1,5 +1,4 @@
-import type { ChainFacts, Picture } from '../../cli/picture/picture.ts';
-import { chainPicture } from '../../cli/picture/picture.ts';
+import { type ChainFacts, chainPicture, type Picture } from '../../cli/picture/picture.ts';
 import { pictureText } from '../../cli/picture/text.ts';
 import type { AssessedLog, Assessment } from '../../core/findings/assessment.ts';
 import { NOT_EXAMINED } from '../../core/findings/margin.ts';

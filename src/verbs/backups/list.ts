@@ -7,7 +7,6 @@ import { momentText } from '../../core/text.ts';
 import type { BackupsListResult } from '../../engines/backupReports.ts';
 import { requireRepository } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import type { Clusters } from '../../engines/drivers.ts';
 import { diffBackups, findSources, listBackups, showBackup } from '../../engines/native/listBackups.ts';
 import {
   findBranches,
@@ -16,10 +15,11 @@ import {
   openBranches,
 } from '../../engines/restate/backup/branches.ts';
 import { readStoredRetention } from '../../engines/retention.ts';
+import type { App } from '../app.ts';
 import { archiveText, branchesText, retentionText, sourcesText } from './text.ts';
 
 /** `backups list`: lists every snapshot of this cluster in the repository. */
-export const backupsListCommand: Command<Cli & Clusters, 'backups list'> = async (app, _, options) => {
+export const backupsListCommand: Command<App, 'backups list'> = async (app, _, options) => {
   const logs = options.texts('log').map(logId);
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await listRestate(app, connection);
@@ -102,14 +102,14 @@ function snapshotTable({ out }: Cli, { snapshots }: Listing, contents: 'register
 }
 
 /** `backups show ID`: one snapshot as it is stored, its digest checked. */
-export const backupsShowCommand: Command<Cli & Clusters> = async (app, [id = '']) => {
+export const backupsShowCommand: Command<App> = async (app, [id = '']) => {
   const result = await showBackup(requireRepository(await app.connect()), id);
   app.out.result(result, () => JSON.stringify(result.document, undefined, 2));
   return EXIT.done;
 };
 
 /** `backups diff FROM TO`: what changed in the chain between two snapshots. */
-export const backupsDiffCommand: Command<Cli & Clusters> = async (app, [from = '', to = '']) => {
+export const backupsDiffCommand: Command<App> = async (app, [from = '', to = '']) => {
   const result = await diffBackups(requireRepository(await app.connect()), { from, to });
   app.out.result(result, () =>
     result.changes.length === 0

@@ -2,32 +2,30 @@ import { type Cli, type Command, confirmApply } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import { sumBy } from '../../core/compare.ts';
-import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DAY_MS } from '../../core/quantities.ts';
 import { truncateLines } from '../../core/text.ts';
 import type { BackupsPruneResult } from '../../engines/backupReports.ts';
 import { requireBackups, requireRepository } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import { type Clusters } from '../../engines/drivers.ts';
 import { findSources } from '../../engines/native/listBackups.ts';
 import { applyPrune, describePrune, findNewestBackup, planPruneBackups } from '../../engines/native/prune.ts';
 import { findBranches, findCurrentBranch } from '../../engines/restate/backup/branches.ts';
-import type { PruneOptions } from '../../engines/retention.ts';
-import { choosePruneRetention } from '../../engines/retention.ts';
+import { choosePruneRetention, type PruneOptions } from '../../engines/retention.ts';
 import type { ArchivePrune } from '../../repository/restate/records/prune.ts';
 import {
   applyBranchesPrune,
   listPrunedKeys,
   planBranchesPrune,
 } from '../../repository/restate/records/pruneBranches.ts';
+import type { App } from '../app.ts';
 import { branchesText, countedFromText } from './text.ts';
 
 /**
  * `backups prune`: deletes old snapshots, but never the newest of a log. Without `--confirm` it only lists
  * them.
  */
-export const backupsPruneCommand: Command<Cli & Clusters, 'backups prune'> = async (app, _, options) => {
+export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await pruneRestate(app, connection, options);
   const deps = requireRepository(connection);

@@ -15,12 +15,10 @@ import { refillLogs } from '../../engines/native/restore/refillLog.ts';
 import { verify } from '../../engines/native/verify.ts';
 import { openPoints, requireNative } from '../../engines/restorePoints.ts';
 import { pointTitle } from '../../plans/text.ts';
-import type { NativePoint } from '../../repository/restorePoint.ts';
-import { pointNameSchema } from '../../repository/restorePoint.ts';
+import { type NativePoint, pointNameSchema } from '../../repository/restorePoint.ts';
 import type { RestorePoints } from '../../repository/restorePoints.ts';
 import type { App } from '../app.ts';
-import type { TestOutcome } from './testRecord.ts';
-import { runCheck } from './testRecord.ts';
+import { runCheck, type TestOutcome } from './testRecord.ts';
 
 /**
  * The result of `backups test-restore --point`: whether the point could be restored, and how long that took.

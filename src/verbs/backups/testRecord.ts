@@ -5,8 +5,7 @@ import { requireBackups } from '../../engines/backups.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
 import { theOnlyCluster } from '../../engines/restate/moments/lineage.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
-import type { CheckedCluster } from '../../repository/checks/documents.ts';
-import { openTestRestores } from '../../repository/checks/documents.ts';
+import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
 import type { App } from '../app.ts';
 
 /** The outcome that every kind of test restore returns, after it has printed its own result. */

@@ -9,8 +9,7 @@ import { preparePastNode } from '../../engines/restate/load/pastNode.ts';
 import { useMoment } from '../../engines/restate/moments/select.ts';
 import { steadyClock } from '../../system/ports.ts';
 import type { App } from '../app.ts';
-import type { TestOutcome } from './testRecord.ts';
-import { runCheck } from './testRecord.ts';
+import { runCheck, type TestOutcome } from './testRecord.ts';
 
 /** The result of `backups test-restore` for Restate. */
 export const restateTestedSchema = z.object({

@@ -1,6 +1,5 @@
 import type { Command } from '../../cli/app.ts';
-import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { requireRepository } from '../../engines/backups.ts';
 import type { Connection } from '../../engines/connection.ts';
@@ -8,8 +7,7 @@ import { type TestRestoreResult, testRestore } from '../../engines/native/restor
 import { openPoints } from '../../engines/restorePoints.ts';
 import type { App } from '../app.ts';
 import { testPoint } from './testPoint.ts';
-import type { TestOutcome } from './testRecord.ts';
-import { recordTest } from './testRecord.ts';
+import { recordTest, type TestOutcome } from './testRecord.ts';
 import { testRestate } from './testRestate.ts';
 
 /**

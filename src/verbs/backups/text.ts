@@ -1,7 +1,6 @@
 import type { ClusterId } from '../../core/ids.ts';
 import { DAY_MS } from '../../core/quantities.ts';
-import type { ArchiveReport } from '../../core/restate/archiveReport.ts';
-import { describeGaps } from '../../core/restate/archiveReport.ts';
+import { type ArchiveReport, describeGaps } from '../../core/restate/archiveReport.ts';
 import { listOf, momentText, truncateLines } from '../../core/text.ts';
 import type { SourceReport } from '../../engines/backupReports.ts';
 import type { BranchReport } from '../../engines/restate/backup/branchReport.ts';

@@ -1,26 +1,25 @@
 import type { Cli, Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
-import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import { listOf, truncateLines } from '../../core/text.ts';
 import type { BackupsVerifyResult, LogVerdict } from '../../engines/backupReports.ts';
 import { requireRepository } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import type { Clusters } from '../../engines/drivers.ts';
 import { findSources } from '../../engines/native/listBackups.ts';
 import { verifyBackups } from '../../engines/native/verifyBackups.ts';
-import type { VerifiedBranch } from '../../engines/restate/backup/branches.ts';
 import {
   findBranches,
   findCurrentBranch,
   openBranches,
+  type VerifiedBranch,
   verifyBranch,
 } from '../../engines/restate/backup/branches.ts';
 import { byLogs } from '../../plans/text.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
+import type { App } from '../app.ts';
 import { archiveText, branchesText, sourcesText } from './text.ts';
 
 /** Labels for how the MetaStore compares with the newest snapshot. */
@@ -40,7 +39,7 @@ const MOST_ROWS = 20;
  * `backups verify`: checks the digests, the links between versions and missing versions, and compares the
  * newest snapshot with the register. With `--data`, it also checks the backed-up entries.
  */
-export const backupsVerifyCommand: Command<Cli & Clusters, 'backups verify'> = async (app, _, options) => {
+export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, _, options) => {
   const logs = options.texts('log').map(logId);
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await verifyRestate(app, connection, options);

@@ -10,13 +10,11 @@ import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
 import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import type { Procedure } from '../../plans/steps.ts';
-import { planner, runProcedure } from '../../plans/steps.ts';
+import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
 import { actionsText, titleOf } from '../../plans/text.ts';
 import { pollUntil } from '../../system/retry.ts';
 import { observeForEmptying } from './observe.ts';
-import type { EmptyNodesPlan, PlannedNode } from './plan.ts';
-import { draftEmptyNodes } from './plan.ts';
+import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode } from './plan.ts';
 
 type Emptying = RestateApplying<EmptyNodesPlan>;
 

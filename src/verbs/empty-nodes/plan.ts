@@ -2,12 +2,10 @@ import { z } from 'zod';
 import type { Frozen } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { planConsents } from '../../core/consent.ts';
-import type { NodeContents } from '../../core/restate/remains.ts';
-import { holdsData, judgeRemains } from '../../core/restate/remains.ts';
+import { holdsData, judgeRemains, type NodeContents } from '../../core/restate/remains.ts';
 import { listed, listOf, momentText } from '../../core/text.ts';
 import { restateHead } from '../../engines/restate/format/planHead.ts';
-import type { Draft } from '../../plans/plan.ts';
-import { plannedResult } from '../../plans/plan.ts';
+import { type Draft, plannedResult } from '../../plans/plan.ts';
 import type { EmptyingState } from './observe.ts';
 
 const nodeSchema = z.strictObject({

@@ -8,14 +8,14 @@ import { exportCommand } from '../../core/reconstruct/holdings.ts';
 import { interval, listOf, names, withNext } from '../../core/text.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { applyFence, fenceSteps, planFence } from '../../engines/native/fence/apply.ts';
-import { type FencePlan, type FenceResult } from '../../engines/native/fence/plan.ts';
+import type { FencePlan, FenceResult } from '../../engines/native/fence/plan.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { type NativePlanKind } from '../../engines/planTarget.ts';
+import type { NativePlanKind } from '../../engines/planTarget.ts';
 import { finishPlan, nextByDecision, refuseByDecision, runPlan } from '../../plans/flow.ts';
 import { hasWork } from '../../plans/plan.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import { rest } from '../../system/retry.ts';
-import { type App } from '../app.ts';
+import type { App } from '../app.ts';
 
 /**
  * `fence`: moves servers that returned after a recovery to its generation, before any client can use them.

@@ -14,8 +14,8 @@ import { listPlaced } from '../../engines/metastore/newCluster/plan.ts';
 import type { PlannedMember } from '../../engines/metastore/newCluster/schema.ts';
 import {
   copyStep,
-  type EtcdContext,
   membersThatServe,
+  type NewClusterRun,
   type NewEtcdResult,
   newEtcdSteps,
   VERIFY_MEMBERS,
@@ -23,7 +23,7 @@ import {
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../../engines/native/observe.ts';
 import { proveRegisters } from '../../engines/native/rebuild.ts';
-import { type NativePlanKind } from '../../engines/planTarget.ts';
+import type { NativePlanKind } from '../../engines/planTarget.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { type Applied, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
@@ -143,7 +143,7 @@ async function verifyMembers(
   return members.map(({ name, clientUrl, state }) => ({ name, clientUrl, state }));
 }
 
-interface ForceNewClusterApply extends EtcdContext<MetaStore> {
+interface ForceNewClusterApply extends NewClusterRun<MetaStore> {
   readonly cluster: Cluster;
   readonly admin: MetaStoreAdmin;
   readonly plan: ForceNewClusterPlan;

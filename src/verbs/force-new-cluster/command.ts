@@ -1,6 +1,6 @@
 import type { Command } from '../../cli/app.ts';
 import { evidenceFrom, parseCheckTime } from '../../cli/evidence.ts';
-import { type Options } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import { recoveryId } from '../../core/ids.ts';
@@ -11,7 +11,7 @@ import type { MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/adm
 import { type EtcdRemains, observeEtcd } from '../../engines/metastore/survivors.ts';
 import { openEvidence } from '../../engines/native/openEvidence.ts';
 import { finishPlan } from '../../plans/flow.ts';
-import { type App } from '../app.ts';
+import type { App } from '../app.ts';
 import { consentFrom, planNewEtcd, rebuildRegisters } from '../rebuild-metastore/index.ts';
 import { forceNewClusterKind, planForceNewCluster } from './apply.ts';
 import { observeRemains, type Remains } from './observe.ts';

@@ -1,4 +1,4 @@
-import { type Command } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import { escapeText, formatCsvLine, formatLongTable } from '../../cli/valueText.ts';
 import { toJson } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';

@@ -1,6 +1,6 @@
 import type { Command } from '../../cli/app.ts';
 import { usageError } from '../../core/errors.ts';
-import { type App } from '../app.ts';
+import type { App } from '../app.ts';
 import { reportUnusedFlags } from './flags.ts';
 import { initFromRepository } from './fromRepository.ts';
 import { initFromServer, initNew } from './native.ts';

@@ -1,5 +1,5 @@
-import { type Cli, type Files, optionOrAnswer } from '../../cli/app.ts';
-import { type Options } from '../../cli/options.ts';
+import { type Files, optionOrAnswer } from '../../cli/app.ts';
+import type { Options } from '../../cli/options.ts';
 import { type DraftCredentials, type DraftServer, draftConfig } from '../../config/draft.ts';
 import { METASTORE_FORMS, parseMetaStore } from '../../config/normalize.ts';
 import { describeValue } from '../../config/problems.ts';
@@ -8,7 +8,7 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { plural } from '../../core/text.ts';
 import { findServersInDescriptors, UNKNOWN_LOCATION } from '../../engines/native/inventories.ts';
-import { type App } from '../app.ts';
+import type { App } from '../app.ts';
 import { parseByServer } from './flags.ts';
 import { pathInConfig, writeConfig } from './write.ts';
 
@@ -16,7 +16,7 @@ import { pathInConfig, writeConfig } from './write.ts';
 const DEFAULT_LOCATION = 'local/z1/r1';
 
 /** `init --new`: describes a cluster whose servers have not been started yet, under a new cluster id. */
-export async function initNew(app: Cli & Files, options: Options<'init'>): Promise<ExitCode> {
+export async function initNew(app: App, options: Options<'init'>): Promise<ExitCode> {
   const urls = parseByServer(options, 'server', 'URL');
   const locations = parseByServer(options, 'location', 'REGION/ZONE/RACK');
   if (urls.size === 0) throw usageError('--new needs --server ID=URL for each LogServer.');
@@ -74,7 +74,7 @@ export async function initFromServer(app: App, options: Options<'init'>): Promis
  * configuration.
  */
 async function describeCluster(
-  app: Cli & Files,
+  app: App,
   options: Options<'init'>,
   id: string,
   logServers: readonly DraftServer[],

@@ -1,10 +1,11 @@
-import type { Cli, Files } from '../../cli/app.ts';
+import type { Files } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../../config/config.ts';
 import { draftMetaStore } from '../../config/draft.ts';
 import type { ConfigEdit } from '../../config/edits.ts';
 import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { listOf } from '../../core/text.ts';
+import type { App } from '../app.ts';
 import { parseByServer } from './flags.ts';
 import { listCredentials, readMetaStore } from './native.ts';
 import { parseAddress, parseRoutes, readTlsFiles } from './restate.ts';
@@ -15,7 +16,7 @@ import { outputFile, pathInConfig } from './write.ts';
  * repository.
  */
 export async function listOverrides(
-  app: Cli & Files,
+  app: App,
   options: Options<'init'>,
   saved: AnyConfig,
   access: RepositoryConfig,
@@ -44,7 +45,7 @@ function overrideLocation(saved: AnyConfig, { url, endpoint }: RepositoryConfig)
 }
 
 async function overrideKeys(
-  app: Cli & Files,
+  app: App,
   options: Options<'init'>,
   { repository }: AnyConfig,
   { keys }: RepositoryConfig,
@@ -78,7 +79,7 @@ async function overrideKeys(
   );
 }
 
-function overrideNative(app: Cli & Files, options: Options<'init'>, { logServers }: Config): ConfigEdit[] {
+function overrideNative(app: App, options: Options<'init'>, { logServers }: Config): ConfigEdit[] {
   const ofServers = (name: 'server' | 'location', form: string, key: string): ConfigEdit[] =>
     [...parseByServer(options, name, form)].flatMap(([id, value]) => {
       const index = logServers.findIndex((server) => server.id === id);

@@ -1,5 +1,5 @@
 import { type Cli, type Files, optionOrAnswer } from '../../cli/app.ts';
-import { type Options } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import type { RestateConfig } from '../../config/config.ts';
 import { draftRestateConfig } from '../../config/draft.ts';
 import { ADDRESS_FORMS, isDialable, normalAddress } from '../../config/restateAddresses.ts';
@@ -11,11 +11,11 @@ import { DrError, usageError } from '../../core/errors.ts';
 import type { NodeEvidence, NodeIdent, NodeSettings } from '../../core/restate/evidence.ts';
 import { type NodesConfiguration, toServerId } from '../../core/restate/values.ts';
 import { listOf, plural } from '../../core/text.ts';
-import { type Endpoints } from '../../engines/drivers.ts';
+import type { Endpoints } from '../../engines/drivers.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { dataDirOf, splitAnswers } from '../../engines/restate/observe/discovery.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
-import { type App } from '../app.ts';
+import type { App } from '../app.ts';
 import { writeConfig } from './write.ts';
 
 /**

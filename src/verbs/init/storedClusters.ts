@@ -1,5 +1,5 @@
 import type { Files } from '../../cli/app.ts';
-import { type Options } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import type { RepositoryConfig } from '../../config/config.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { usageError } from '../../core/errors.ts';
@@ -9,7 +9,7 @@ import { type Driver, listClusters, type StoredCluster } from '../../engines/sto
 import type { Repository } from '../../repository/repository.ts';
 import { SetBackups } from '../../repository/restate/registerSets.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
-import { type App } from '../app.ts';
+import type { App } from '../app.ts';
 
 export interface Found {
   readonly repository: Repository;

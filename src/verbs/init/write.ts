@@ -1,10 +1,11 @@
 import { z } from 'zod';
-import type { Cli, Files } from '../../cli/app.ts';
+import type { Files } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import type { AnyConfig } from '../../config/config.ts';
 import { type ConfigEdit, editConfig } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
+import type { App } from '../app.ts';
 import { warnOfIgnoredFlags } from './flags.ts';
 
 export function outputFile(app: Files, options: Options<'init'>): string {
@@ -25,7 +26,7 @@ export function pathInConfig(app: Files, options: Options<'init'>, given: string
  * result.
  */
 export function completeConfig(
-  app: Cli & Files,
+  app: App,
   options: Options<'init'>,
   draft: string,
 ): { readonly text: string; readonly config: AnyConfig } {
@@ -57,11 +58,7 @@ export function completeConfig(
 }
 
 /** Writes a new configuration file, and returns its path. */
-export async function writeConfig(
-  app: Cli & Files,
-  options: Options<'init'>,
-  draft: string,
-): Promise<string> {
+export async function writeConfig(app: App, options: Options<'init'>, draft: string): Promise<string> {
   const file = outputFile(app, options);
   await app.writeNewText(file, completeConfig(app, options, draft).text);
   return file;

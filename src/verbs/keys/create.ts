@@ -1,12 +1,12 @@
 import { z } from 'zod';
 import type { Command } from '../../cli/app.ts';
-import { type Options } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import { draftKeys } from '../../config/draft.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { PrivateKey } from '../../repository/signed/key.ts';
-import { type App } from '../app.ts';
+import type { App } from '../app.ts';
 
 type KeyOptions = Options<'keys create' | 'keys rotate'>;
 

@@ -1,13 +1,13 @@
 import { z } from 'zod';
 import { type Cli, type Command, confirmApply, type Typed } from '../../cli/app.ts';
-import { type Options } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { MOMENT_FORMS, parseMoment, resolveMoment } from '../../core/moment.ts';
 import { type Advice, momentText } from '../../core/text.ts';
-import { type Clusters, type Endpoints } from '../../engines/drivers.ts';
 import { listRetained, retainObjects, type Signers, UNSIGNED } from '../../engines/signers.ts';
+import type { App } from '../app.ts';
 import { openSigners, unusedSchema } from './signers.ts';
 
 export const keysRevokeSchema = z.object({
@@ -26,11 +26,7 @@ type KeysRevoked = z.infer<typeof keysRevokeSchema>;
  * each listed object stays valid. Once a reader stops trusting the old key, it rejects anything else signed
  * with that key, whatever date the object bears.
  */
-export const keysRevokeCommand: Command<Cli & Clusters & Endpoints, 'keys revoke'> = async (
-  app,
-  [revoked = ''],
-  options,
-) => {
+export const keysRevokeCommand: Command<App, 'keys revoke'> = async (app, [revoked = ''], options) => {
   const signers = await openSigners(app);
   assertRevocable(signers, revoked);
   const before = storedBefore(app, options);

@@ -1,14 +1,14 @@
 import { z } from 'zod';
-import type { Cli, Command, Output } from '../../cli/app.ts';
+import type { Command, Output } from '../../cli/app.ts';
 import type { RepositoryConfig } from '../../config/config.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { listOf, truncateLines } from '../../core/text.ts';
-import type { Clusters, Endpoints } from '../../engines/drivers.ts';
 import { listPrefixes, type Signers } from '../../engines/signers.ts';
 import { decryptedRepository, readKeys } from '../../engines/signing.ts';
 import { SignedRepository } from '../../repository/signed/signedRepository.ts';
+import type { App } from '../app.ts';
 
 export const unusedSchema = z.object({ name: z.string(), problem: z.string() });
 
@@ -33,7 +33,7 @@ export const keysListSchema = z.object({
 });
 type KeysList = z.infer<typeof keysListSchema>;
 
-export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Signers> {
+export async function openSigners(app: App): Promise<Signers> {
   const config = await app.anyConfig();
   if (config.repository === undefined) throw usageError('No repository is configured.');
   const { keys: configured, ...unsigned } = config.repository satisfies RepositoryConfig;
@@ -49,7 +49,7 @@ export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Sign
  * `keys list`: shows which key signed each object. It looks only at object names; `backups verify` reads the
  * contents.
  */
-export const keysListCommand: Command<Cli & Clusters & Endpoints> = async (app) => {
+export const keysListCommand: Command<App> = async (app) => {
   const signers = await openSigners(app);
   const result = await listKeys(signers);
   const next = result.isSigned ? undefined : nextCommand('keys create');

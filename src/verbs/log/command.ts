@@ -21,15 +21,14 @@ import {
 } from '../../engines/native/appendLines.ts';
 import { newLogIn } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
-import type { DismissPlan } from '../../engines/native/dismissal.ts';
-import { applyDismiss, dismissSteps, planDismiss } from '../../engines/native/dismissal.ts';
+import { applyDismiss, type DismissPlan, dismissSteps, planDismiss } from '../../engines/native/dismissal.ts';
 import { openExport, type Written } from '../../engines/native/heldEntries.ts';
 import { assertOneCluster } from '../../engines/native/liveness.ts';
-import { type NativePlanKind } from '../../engines/planTarget.ts';
+import type { NativePlanKind } from '../../engines/planTarget.ts';
 import { type Unread, unreadText } from '../../log/client/checkTail.ts';
 import { finishPlan, refuseByDecision } from '../../plans/flow.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
-import { type App } from '../app.ts';
+import type { App } from '../app.ts';
 
 /**
  * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output

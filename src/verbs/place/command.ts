@@ -1,22 +1,20 @@
-import type { Cli, Command } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
-import type { Level, Loss, Placed } from '../../core/placement/losses.ts';
-import { byDomain, LEVELS } from '../../core/placement/losses.ts';
+import { byDomain, LEVELS, type Level, type Loss, type Placed } from '../../core/placement/losses.ts';
 import { grownTo } from '../../core/placement/members.ts';
-import type { PlaceInput } from '../../core/placement/report.ts';
-import { placeReport } from '../../core/placement/report.ts';
+import { type PlaceInput, placeReport } from '../../core/placement/report.ts';
 import type { Connection } from '../../engines/connection.ts';
-import type { Clusters } from '../../engines/drivers.ts';
 import { findVoters, newLoglet, readChains } from '../../engines/native/observePlacement.ts';
+import type { App } from '../app.ts';
 import { placeText } from './text.ts';
 
 /**
  * `place`: reports which losses the cluster survives with its current placement. Exits with 0 if it survives
  * all losses given by `--lose` and `tolerate`, and with 3 otherwise.
  */
-export const placeCommand: Command<Cli & Clusters, 'place'> = async (app, _, options) => {
+export const placeCommand: Command<App, 'place'> = async (app, _, options) => {
   const report = placeReport(await observePlacement(await app.connect(), options));
   app.out.result(report, () => placeText(report, app.out.isVerbose));
   return report.verdict === 'ok' ? EXIT.done : EXIT.attention;

@@ -1,6 +1,6 @@
 import { describeLosses } from '../../core/placement/losses.ts';
 import type { PlacedLogletReport, PlaceReport } from '../../core/placement/members.ts';
-import { type NotSurvived } from '../../core/placement/report.ts';
+import type { NotSurvived } from '../../core/placement/report.ts';
 import { fatalText } from '../../core/placement/text.ts';
 import { byName, capital, folded } from '../../core/text.ts';
 import { byLogs, MOST_IN_FULL } from '../../plans/text.ts';

@@ -9,7 +9,7 @@ import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import { observe } from '../../engines/native/observe.ts';
 import { openEvidence } from '../../engines/native/openEvidence.ts';
 import { finishPlan } from '../../plans/flow.ts';
-import { type App } from '../app.ts';
+import type { App } from '../app.ts';
 import { planRebuild, rebuildKind } from './native/apply.ts';
 import type { RebuildPlan } from './native/schema.ts';
 import { rebuildRegisters } from './restate/command.ts';

@@ -25,8 +25,7 @@ import {
   type ReconfigurePlan,
   type ReconfigureResult,
 } from '../../engines/native/reconfigure/plan.ts';
-import type { LogVerb } from '../../engines/native/severalLogs/flow.ts';
-import { planForLogs, requireLogNames } from '../../engines/native/severalLogs/flow.ts';
+import { type LogVerb, planForLogs, requireLogNames } from '../../engines/native/severalLogs/flow.ts';
 import { refuseByDecision } from '../../plans/flow.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import type { App } from '../app.ts';

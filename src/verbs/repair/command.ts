@@ -1,6 +1,5 @@
 import type { Command } from '../../cli/app.ts';
-import type { Options } from '../../cli/options.ts';
-import { replicationIn } from '../../cli/options.ts';
+import { type Options, replicationIn } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import type { ClusterObservation } from '../../core/findings/native/clusterState.ts';

@@ -1,4 +1,4 @@
-import type { Cli, Command } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
@@ -6,9 +6,7 @@ import { isFailure, usageError } from '../../core/errors.ts';
 import { secondsSince } from '../../core/quantities.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
-import type { Clusters, Servers } from '../../engines/drivers.ts';
-import type { VerifiedPoint } from '../../engines/native/observePoint.ts';
-import { verifyPoint } from '../../engines/native/observePoint.ts';
+import { type VerifiedPoint, verifyPoint } from '../../engines/native/observePoint.ts';
 import { resumeLogs } from '../../engines/restate/backup/barrier.ts';
 import { verifyRestatePoint } from '../../engines/restate/backup/pointVolumes.ts';
 import { findPoint } from '../../engines/restate/moments/lineage.ts';
@@ -17,17 +15,12 @@ import { openPoints, restatePoint } from '../../engines/restorePoints.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 import { pickPoint, unknownPoint } from '../../repository/restorePoints.ts';
 import { retry } from '../../system/retry.ts';
+import type { App } from '../app.ts';
 import { createPoint } from './create.ts';
 import { pointCreatedText, pointShownText, pointsVerifiedText } from './results.ts';
 
-type PointApp = Cli & Clusters & Servers;
-
 /** `restore-point create`: records a consistent moment across all logs. */
-export const restorePointCreateCommand: Command<PointApp, 'restore-point create'> = async (
-  app,
-  _,
-  options,
-) => {
+export const restorePointCreateCommand: Command<App, 'restore-point create'> = async (app, _, options) => {
   const name = nameIn(options);
   const created = await createPoint(app, await app.connectAny({ create: true }), name);
   const next = nextCommand('restore-point verify', created.name ?? created.id);
@@ -46,11 +39,7 @@ const RETRY_MS = 1_000;
  * `restore-point release`: resumes the logs that an interrupted restore point left paused. With
  * `--when-left-alone`, it acts as a watchdog and waits for the process that started it to exit first.
  */
-export const restorePointReleaseCommand: Command<PointApp, 'restore-point release'> = async (
-  app,
-  _,
-  options,
-) => {
+export const restorePointReleaseCommand: Command<App, 'restore-point release'> = async (app, _, options) => {
   const connection = await app.connectAny();
   const isWatching = options.flag('whenLeftAlone');
   if (isWatching) {
@@ -84,7 +73,7 @@ function nameIn(options: Options<'restore-point create'>): string | undefined {
  * `restore-point list`: lists the points of all clusters, because a lost cluster is restored into a different
  * one.
  */
-export const restorePointListCommand: Command<PointApp> = async (app) => {
+export const restorePointListCommand: Command<App> = async (app) => {
   const held = openPoints(await app.connectAny());
   const now = app.clock.now();
   const points = (await held.list()).map(({ key: _, ...ref }) => ({
@@ -108,7 +97,7 @@ export const restorePointListCommand: Command<PointApp> = async (app) => {
 };
 
 /** `restore-point show POINT`: prints a restore point after checking its digest. */
-export const restorePointShowCommand: Command<PointApp> = async (app, [wanted = '']) => {
+export const restorePointShowCommand: Command<App> = async (app, [wanted = '']) => {
   const held = openPoints(await app.connectAny());
   const { id, name, at, engine, cluster, pauseMs, logs } = await held.find(wanted);
   const shown = {
@@ -128,7 +117,7 @@ export const restorePointShowCommand: Command<PointApp> = async (app, [wanted = 
 /**
  * `restore-point verify [POINT...]`: checks everything that the points need. The default is the newest point.
  */
-export const restorePointVerifyCommand: Command<PointApp> = async (app, names) => {
+export const restorePointVerifyCommand: Command<App> = async (app, names) => {
   const connection = await app.connectAny();
   const points = await (connection.engine === 'restate'
     ? verifyOfRestate(connection, names)

@@ -1,27 +1,24 @@
-import { type Cli } from '../../cli/app.ts';
+import type { Cli } from '../../cli/app.ts';
+import { clusterIdIn } from '../../config/config.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
 import { requireBackups, requireRepository } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
-import { type Servers } from '../../engines/drivers.ts';
 import { extendLocks } from '../../engines/locks.ts';
 import { createNativePoint } from '../../engines/native/createPoint.ts';
 import { prepareDataBackup } from '../../engines/native/repairData.ts';
 import { createRestatePoint } from '../../engines/restate/backup/createPoint.ts';
-import { openPoints, ownClusterKey } from '../../engines/restorePoints.ts';
+import { openPoints } from '../../engines/restorePoints.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import type { CreatedPoint } from '../../repository/restorePoints.ts';
 import { orInterrupted } from '../../system/retry.ts';
+import type { App } from '../app.ts';
 import type { PointCreated } from './results.ts';
 
 /** Creates a restore point of a native or a Restate cluster. */
-export async function createPoint(
-  app: Cli & Servers,
-  connection: AnyConnection,
-  name?: string,
-): Promise<PointCreated> {
+export async function createPoint(app: App, connection: AnyConnection, name?: string): Promise<PointCreated> {
   const points = openPoints(connection);
-  const taken = name && (await points.list(ownClusterKey(connection))).find((ref) => ref.name === name);
+  const taken = name && (await points.list(clusterIdIn(connection.config))).find((ref) => ref.name === name);
   if (taken)
     throw refusal('E_EXISTS', {
       message: `${points.repository.url} already has a restore point named ${name} (${taken.id}).`,
@@ -56,7 +53,7 @@ async function createOfNative(app: Cli, connection: Connection, name?: string): 
 const RELEASE = ['restore-point', 'release', '--when-left-alone'];
 
 async function createOfRestate(
-  app: Cli & Servers,
+  app: App,
   connection: RestateConnection,
   name?: string,
 ): Promise<CreatedPoint> {

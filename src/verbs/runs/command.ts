@@ -8,7 +8,7 @@ import { applyPlan, resumeRun } from '../../plans/flow.ts';
 import { runSummarySchema, type StepReport, stepReportSchema } from '../../plans/runs/journal.ts';
 import { listSteps } from '../../plans/runs/store.ts';
 import { withTarget } from '../../plans/text.ts';
-import { type App } from '../app.ts';
+import type { App } from '../app.ts';
 import { type AnyPlan, decodePlanFile, findRun, loadKind } from '../savedPlans.ts';
 
 /** `runs list`: lists the runs that were applied to this cluster from this machine, oldest first. */

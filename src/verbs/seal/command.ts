@@ -1,6 +1,5 @@
 import type { Command } from '../../cli/app.ts';
-import type { Options } from '../../cli/options.ts';
-import { acceptedLogs, theOnly } from '../../cli/options.ts';
+import { acceptedLogs, type Options, theOnly } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logletId } from '../../core/ids.ts';

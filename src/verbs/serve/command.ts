@@ -1,15 +1,15 @@
 import type { z } from 'zod';
-import type { Cli, Command } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import type { ValueName } from '../../cli/declarations.ts';
-import { type Options } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import { clusterIdSchema, locationSchema, serverIdSchema } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import type { RunningServer, ServingLaunch } from '../../engines/drivers.ts';
-import { type Servers } from '../../engines/drivers.ts';
+import type { App } from '../app.ts';
 
-export const serveLogServerCommand: Command<Cli & Servers, 'serve logserver'> = async (app, _, options) => {
+export const serveLogServerCommand: Command<App, 'serve logserver'> = async (app, _, options) => {
   // A store that was formatted with an invalid value could never be opened.
   const check = (name: ValueName<'serve logserver'>, takes: string, schema: z.ZodType) =>
     options.parsed(name, takes, (text) => schema.safeParse(text).data);
@@ -28,7 +28,7 @@ export const serveLogServerCommand: Command<Cli & Servers, 'serve logserver'> = 
   return await untilStopped(app, 'LogServer', server);
 };
 
-export const serveMetaStoreCommand: Command<Cli & Servers, 'serve metastore'> = async (app, _, options) => {
+export const serveMetaStoreCommand: Command<App, 'serve metastore'> = async (app, _, options) => {
   const server = await app.serveMetaStore({
     dir: options.required('dir'),
     ...omitUndefined({ clusterId: options.text('clusterId') }),
@@ -62,7 +62,7 @@ function readTls(options: Options<'serve logserver' | 'serve metastore'>): Pick<
 }
 
 /** Prints the server's address, waits for the first interrupt, and shuts the server down cleanly. */
-async function untilStopped(app: Cli & Servers, kind: string, server: RunningServer): Promise<ExitCode> {
+async function untilStopped(app: App, kind: string, server: RunningServer): Promise<ExitCode> {
   const info = Object.entries(server.info).map(([name, value]) => `${name} ${value}`);
   app.out.line(
     { kind, url: server.url, ...server.info },

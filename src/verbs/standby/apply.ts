@@ -9,7 +9,7 @@ import { lossSchema } from '../../core/restate/standby.ts';
 import { findPromotionObstacles } from '../../core/restate/standbyHealth.ts';
 import { listOf } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import { type RestatePlanKind } from '../../engines/planTarget.ts';
+import type { RestatePlanKind } from '../../engines/planTarget.ts';
 import { backUpRestored } from '../../engines/restate/backup/registerSets.ts';
 import { takeSnapshots } from '../../engines/restate/load/snapshots.ts';
 import { findTail } from '../../engines/restate/observe/tails.ts';

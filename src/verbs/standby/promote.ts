@@ -6,7 +6,7 @@ import { checkProduction, findSignsOfLife } from '../../engines/restate/standby/
 import { requireState } from '../../engines/restate/standby/state.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import { completePlan } from '../../plans/steps.ts';
-import { type App } from '../app.ts';
+import type { App } from '../app.ts';
 import { promoteKind as kind } from './apply.ts';
 import { draftFailover, draftSwitchover, type Evidence } from './plan.ts';
 

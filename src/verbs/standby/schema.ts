@@ -1,6 +1,5 @@
 import { z } from 'zod';
-import type { Frozen } from '../../core/codec/common.ts';
-import { logIdSchema, positionSchema } from '../../core/codec/common.ts';
+import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/common.ts';
 import { restateLogResultSchema } from '../../core/restate/rebuildPlan.ts';
 import { servicesSchema } from '../../core/restate/services.ts';
 import { fingerprintSchema, lossSchema, PHASES } from '../../core/restate/standby.ts';

@@ -1,14 +1,14 @@
-import type { Cli, Command } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { judgeStandby } from '../../core/restate/standbyHealth.ts';
-import type { Clusters } from '../../engines/drivers.ts';
 import { openStandby } from '../../engines/restate/standby/context.ts';
 import { observeStandby, previewPromotion } from '../../engines/restate/standby/observe.ts';
 import { requireState } from '../../engines/restate/standby/state.ts';
+import type { App } from '../app.ts';
 import type { StandbyStatus } from './schema.ts';
 import { statusText } from './text.ts';
 
-export const statusCommand: Command<Cli & Clusters> = async (app) => {
+export const statusCommand: Command<App> = async (app) => {
   const standby = openStandby(await app.connectAny());
   const observation = await observeStandby(standby, await requireState(standby.cluster));
   const { state, now, nodes, partitions } = observation;

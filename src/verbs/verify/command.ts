@@ -1,17 +1,19 @@
-import type { Cli, Command, Files } from '../../cli/app.ts';
-import type { Options } from '../../cli/options.ts';
-import { acceptedLogs } from '../../cli/options.ts';
+import type { Command } from '../../cli/app.ts';
+import { acceptedLogs, type Options } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
-import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import type { Verification } from '../../core/verification.ts';
 import { openLog } from '../../engines/connection.ts';
-import type { Clusters } from '../../engines/drivers.ts';
 import { verify } from '../../engines/native/verify.ts';
-import type { AckedVerdict, LostEntry } from '../../engines/native/verifyAcked.ts';
-import { parseAcked, verifyAcked } from '../../engines/native/verifyAcked.ts';
+import {
+  type AckedVerdict,
+  type LostEntry,
+  parseAcked,
+  verifyAcked,
+} from '../../engines/native/verifyAcked.ts';
+import type { App } from '../app.ts';
 import { verifyRestate } from './restate.ts';
 import { nextAfterVerify, verifyText } from './text.ts';
 
@@ -19,7 +21,7 @@ import { nextAfterVerify, verifyText } from './text.ts';
  * `verify` reads every copy of every entry. `verify --acked FILE` reads, as a client would, the entries that
  * were acknowledged to a load generator. Exit codes: 0 intact, 3 at risk, 4 lost, 5 no server is reachable.
  */
-export const verifyCommand: Command<Cli & Files & Clusters, 'verify'> = async (app, _, options) => {
+export const verifyCommand: Command<App, 'verify'> = async (app, _, options) => {
   const file = options.text('acked');
   if (file === undefined) return verifyAll(app, options);
   if (options.flag('apply'))
@@ -27,7 +29,7 @@ export const verifyCommand: Command<Cli & Files & Clusters, 'verify'> = async (a
   return verifyFile(app, file);
 };
 
-async function verifyAll(app: Cli & Files & Clusters, options: Options<'verify'>): Promise<ExitCode> {
+async function verifyAll(app: App, options: Options<'verify'>): Promise<ExitCode> {
   const release = options.flag('apply');
   const losses = options.texts('acceptLoss');
   if (losses.length > 0 && !release) throw usageError('--accept-loss needs --apply.');
@@ -50,7 +52,7 @@ const VERDICT_EXIT: Readonly<Record<Verification['verdict'], ExitCode>> = {
   unreachable: EXIT.unreachable,
 };
 
-async function verifyFile(app: Cli & Files & Clusters, file: string): Promise<ExitCode> {
+async function verifyFile(app: App, file: string): Promise<ExitCode> {
   const byLog = parseAcked(await app.readText(file), file);
   if (byLog.size === 0) app.reporter.warn(`${file} lists no entries, so this check proves nothing.`);
   const connection = await app.connect();
@@ -77,7 +79,7 @@ function sound(checked: number, trimmed: number): string {
   return `All ${checked} acknowledged entries are present.${given}`;
 }
 
-function losses(app: Cli & Files & Clusters, checked: number, lost: readonly LostEntry[]): string {
+function losses(app: App, checked: number, lost: readonly LostEntry[]): string {
   const rows = lost.slice(0, 100).map((one) => [one.logId, String(one.position), one.problem, one.detail]);
   const more =
     lost.length > rows.length ? `\n… and ${lost.length - rows.length} more (--json lists all)` : '';

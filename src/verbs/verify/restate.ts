@@ -2,8 +2,13 @@ import { sumBy } from '../../core/compare.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { type ClusterNode, EPOCH_PREFIX } from '../../core/restate/values.ts';
 import { listed } from '../../core/text.ts';
-import type { Verification, VerifyProblem } from '../../core/verification.ts';
-import { heaviestFirst, problemsIn, weighProblems } from '../../core/verification.ts';
+import {
+  heaviestFirst,
+  problemsIn,
+  type Verification,
+  type VerifyProblem,
+  weighProblems,
+} from '../../core/verification.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';

@@ -10,12 +10,12 @@ import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { applyDismiss, planDismiss } from '../../../src/engines/native/dismissal.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
 import { observeRetire, planRetire } from '../../../src/engines/native/retire/apply.ts';
-import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { applyRebuild, planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { nextForRebuild } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
+import { memoryJournal } from '../../support/memoryJournal.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
 let cluster: TestCluster;

@@ -4,11 +4,11 @@ import { logId, serverId } from '../../../src/core/ids.ts';
 import { applyAdmit, observeAdmit, planAdmit } from '../../../src/engines/native/admit/apply.ts';
 import { applyReconfigure, planReconfigure } from '../../../src/engines/native/reconfigure/apply.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
-import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { exitOfRebuild } from '../../../src/verbs/rebuild-metastore/native/refusals.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
+import { memoryJournal } from '../../support/memoryJournal.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
 const OTHER = logId('4');

@@ -7,13 +7,13 @@ import { verify } from '../../../src/engines/native/verify.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
 import { encodePlanFile } from '../../../src/plans/file.ts';
-import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { applyRepair, planRepair } from '../../../src/verbs/repair/native/apply.ts';
 import type { RepairPlan } from '../../../src/verbs/repair/native/schema.ts';
 import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';
 import { around, Killed, Life } from '../../support/faults.ts';
 import type { MemoryLogServer } from '../../support/memory/logServer.ts';
+import { memoryJournal } from '../../support/memoryJournal.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
 /**

@@ -12,7 +12,6 @@ import { observe } from '../../../src/engines/native/observe.ts';
 import { applyRetire, observeRetire, planRetire } from '../../../src/engines/native/retire/apply.ts';
 import type { RetireConsent, RetirePlan } from '../../../src/engines/native/retire/plan.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
-import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { Rng } from '../../simulation/sim/rng.ts';
@@ -20,6 +19,7 @@ import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, type World } from 
 import { around } from '../../support/faults.ts';
 import { aJournal, killedEverywhere } from '../../support/journals.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
+import { memoryJournal } from '../../support/memoryJournal.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
 const S = (id: string) => serverId(id);

@@ -35,7 +35,6 @@ import { parseAccess } from '../../../src/log/serving/access.ts';
 import { decodeFrame, encodeFrame } from '../../../src/log/wire/frames.ts';
 import { inventoryItemSchema } from '../../../src/log/wire/logServer.ts';
 import { encodePlanFile } from '../../../src/plans/file.ts';
-import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { decodeJournal, encodeLine } from '../../../src/plans/runs/store.ts';
 import { saveConfig } from '../../../src/repository/identity.ts';
 import {
@@ -51,6 +50,7 @@ import type { AnyPlan } from '../../../src/verbs/savedPlans.ts';
 import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../cluster.ts';
 import { MemoryMetaStore } from '../memory/metaStore.ts';
+import { memoryJournal } from '../memoryJournal.ts';
 import { operationsOn, planned } from '../recovery.ts';
 
 /** An external input of the program, and the function that reads it. */

@@ -2,18 +2,14 @@ import { encodeTime } from 'ulidx';
 import { PortError } from '../../../src/core/errors.ts';
 import type { NodeEvidence, NodeIdent } from '../../../src/core/restate/evidence.ts';
 import type { ArchivedRecord } from '../../../src/core/restate/history.ts';
-import {
-  CHAINS,
-  type ClusterNode,
-  type Loglet,
-  NODES,
-  type Segment,
-} from '../../../src/core/restate/values.ts';
+import type { ClusterNode, Loglet, Segment } from '../../../src/core/restate/values.ts';
+import { CHAINS, NODES } from '../../../src/core/restate/values.ts';
 import type { RecordAccess } from '../../../src/engines/restate/cluster.ts';
 import type { BackedUpRestate } from '../../../src/engines/restate/context.ts';
 import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
-import { type Clock, silentReporter } from '../../../src/system/ports.ts';
+import type { Clock } from '../../../src/system/ports.ts';
+import { silentReporter } from '../../../src/system/ports.ts';
 import { realClock } from '../realClock.ts';
 import { FINGERPRINT, node, segment } from './evidence.ts';
 

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { createJournal, memoryJournal } from '../../../src/plans/runs/journal.ts';
+import { createJournal } from '../../../src/plans/runs/journal.ts';
+import { memoryJournal } from '../../support/memoryJournal.ts';
 
 const clock = { now: () => 7, sleep: async () => {} };
 const asPosition = (stored: unknown) => BigInt(stored as string);

@@ -4,12 +4,12 @@ import { nextCommand } from '../../../src/core/commandLine.ts';
 import { deriveState } from '../../../src/core/findings/native/clusterState.ts';
 import { observeCluster } from '../../../src/engines/native/clusterState.ts';
 import { findHeld, heldLines, type Written } from '../../../src/engines/native/heldEntries.ts';
-import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { applyRepair, planRepair } from '../../../src/verbs/repair/native/apply.ts';
 import { laterGeneration } from '../../contract/logServerWorld.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { followAdvice, openFindings } from '../../support/followAdvice.ts';
+import { memoryJournal } from '../../support/memoryJournal.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
 /**

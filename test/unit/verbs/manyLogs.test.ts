@@ -13,13 +13,13 @@ import {
   severalDoneText,
   severalLogsText,
 } from '../../../src/engines/native/severalLogs/plan.ts';
-import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { reconfigureKind } from '../../../src/verbs/reconfigure/command.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';
+import { memoryJournal } from '../../support/memoryJournal.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
 /** The length of the output does not depend on the number of logs, so 60 logs test as much as 1000 would. */

@@ -1,21 +1,25 @@
 import { formatReplication } from '../../../core/restate/values.ts';
 import { largest } from '../../compare.ts';
 import { decideVerdict } from '../../evidence.ts';
-import type { ServerId } from '../../ids.ts';
-import { logId } from '../../ids.ts';
+import { logId, type ServerId } from '../../ids.ts';
 import { effectiveNodeset, fMajority, logletName, membersOf, sealSystem } from '../../restate/loglets.ts';
 import type { RebuiltSet } from '../../restate/rebuildSet.ts';
 import type { RebuiltLog, RebuiltSegment } from '../../restate/rebuiltLog.ts';
 import type { SetEvidence } from '../../restate/setEvidence.ts';
-import type { ClusterNode, Loglet, Problem } from '../../restate/values.ts';
-import { nodeName, toNodeId, toServerId } from '../../restate/values.ts';
+import {
+  type ClusterNode,
+  type Loglet,
+  nodeName,
+  type Problem,
+  toNodeId,
+  toServerId,
+} from '../../restate/values.ts';
 import type { judgeAppends } from '../../restate/workingCopies.ts';
 import type { AssessedLog, Assessment } from '../assessment.ts';
-import type { Margin } from '../margin.ts';
-import { marginIn, NOT_EXAMINED } from '../margin.ts';
+import { type Margin, marginIn, NOT_EXAMINED } from '../margin.ts';
 import type { CopyInfo } from './clusterState.ts';
 
-interface LogContext {
+interface LogEvidence {
   readonly nodes: readonly ClusterNode[];
   /**
    * Nodes that respond to queries about their stored records, whether or not they have joined the cluster.
@@ -37,7 +41,7 @@ type AssessedSegment = AssessedLog['segments'][number];
  * Assesses the current state of a log. It reports only records that must be missing; `verify` checks every
  * record.
  */
-export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
+export function assessLog(log: RebuiltLog, context: LogEvidence): AssessedLog {
   const toName = (id: string) => nodeName(context.nodes, toNodeId(id));
   const { version, chainFrom, backup, withoutMetaStore: problems } = context;
   const loglets = log.segments.flatMap((one) =>
@@ -79,7 +83,7 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
   };
 }
 
-function describeAppends(appends: LogContext['appends'], isSealed: boolean): string {
+function describeAppends(appends: LogEvidence['appends'], isSealed: boolean): string {
   if (appends === 'yes') return 'appends';
   if (appends === 'not examined') return NOT_EXAMINED;
   return isSealed ? 'nothing: sealed' : 'nothing: members missing';
@@ -105,7 +109,7 @@ function tailOf(
 function assessSegment(
   { segment, end, observed }: RebuiltSegment & { readonly segment: Loglet },
   { lost }: RebuiltLog,
-  context: LogContext,
+  context: LogEvidence,
 ): AssessedSegment {
   const { base, index, replication, nodeset } = segment;
   const margin = computeMargin(segment, context);
@@ -128,7 +132,7 @@ function assessSegment(
 
 function computeMargin(
   { nodeset, replication }: Loglet,
-  context: LogContext,
+  context: LogEvidence,
 ): Margin & { readonly majority: ReturnType<typeof fMajority> } {
   const members = membersOf(nodeset, context.nodes);
   const answering = new Set<ServerId>(nodeset.filter((id) => isUp(context, id)).map(toServerId));
@@ -137,7 +141,7 @@ function computeMargin(
   return { ...margin, majority, sealable: majority !== 'no' };
 }
 
-function isUp({ alive, running }: LogContext, id: number): boolean {
+function isUp({ alive, running }: LogEvidence, id: number): boolean {
   return alive.has(id) || running.has(id);
 }
 

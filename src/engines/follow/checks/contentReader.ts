@@ -4,7 +4,7 @@ import type { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { type Clock, type Random, withMethods } from '../../../system/ports.ts';
 
-interface ReaderDeps {
+interface ContentReaderOptions {
   readonly repository: Repository;
   readonly damage: KnownDamage;
   readonly clock: Clock;
@@ -19,14 +19,14 @@ const LEAST_BYTES = 64 * 1024;
  * stopped.
  */
 export class ContentReader {
-  readonly #deps: ReaderDeps;
+  readonly #deps: ContentReaderOptions;
   readonly #metered: Repository;
   /** When each object was last read or first listed, in the order in which the objects are due. */
   readonly #queue = new Map<string, number>();
   /** It is negative after an object that was larger than the rest of the budget. */
   #budget = 0;
 
-  constructor(deps: ReaderDeps) {
+  constructor(deps: ContentReaderOptions) {
     const { repository } = deps;
     this.#deps = deps;
     this.#metered = withMethods(repository, {

@@ -1,4 +1,5 @@
 import { causeOf, isFailure } from '../../../core/errors.ts';
+import { HOUR_MS } from '../../../core/quantities.ts';
 import type { CheckedCluster } from '../../../repository/checks/documents.ts';
 import {
   describeProblem,
@@ -7,7 +8,7 @@ import {
 } from '../../../repository/checks/knownDamage.ts';
 import type { Random } from '../../../system/ports.ts';
 import { backOffMs } from '../../../system/retry.ts';
-import { runTask, type TaskDeps } from '../loop.ts';
+import { runTask, type TaskContext } from '../loop.ts';
 import { ContentReader } from './contentReader.ts';
 import type { CountedRepository } from './countedRepository.ts';
 import type { Inspection, Inspector } from './inspection.ts';
@@ -30,7 +31,7 @@ export interface CheckStatus {
   readonly problemsTotal: number;
 }
 
-interface CheckerDeps extends Omit<TaskDeps, 'emit'> {
+interface RepositoryCheckerOptions extends Omit<TaskContext, 'emit'> {
   /** The inspector must list through `counted.damage.intact`. */
   readonly counted: CountedRepository;
   readonly random: Pick<Random, 'below'>;
@@ -42,14 +43,13 @@ const MS_PER_REQUEST = 1_000;
 /** The delay before a failed check is repeated, and before the result of a repair is checked. */
 const SOON_MS = 5_000;
 const FAILURES_TO_ALARM = 3;
-const HOUR_MS = 3_600_000;
 
 /**
  * Checks at intervals that the objects of the backups exist and are intact, and has the lost ones replaced.
  */
 export class RepositoryChecker {
   readonly #damage: KnownDamage;
-  readonly #deps: CheckerDeps;
+  readonly #deps: RepositoryCheckerOptions;
   readonly #schedule: CheckSchedule;
   readonly #reader: ContentReader;
   #everyMs: number;
@@ -61,7 +61,7 @@ export class RepositoryChecker {
   /** A repair that did not help is repeated less and less often, because it may copy a whole base. */
   #repair = { repeats: 0, leftMs: 0 };
 
-  constructor(deps: CheckerDeps, schedule: CheckSchedule) {
+  constructor(deps: RepositoryCheckerOptions, schedule: CheckSchedule) {
     this.#deps = deps;
     this.#schedule = schedule;
     this.#everyMs = schedule.everyMs ?? EVERY_MS;

@@ -1,12 +1,13 @@
 import { causeOf, ignorePortError, isPortError } from '../../../core/errors.ts';
+import { HOUR_MS } from '../../../core/quantities.ts';
 import type { TestRestore } from '../../../core/testRestore.ts';
 import { durationText } from '../../../core/text.ts';
 import type { CheckResults } from '../../../repository/checks/documents.ts';
 import { rest } from '../../../system/retry.ts';
 import type { Exited } from '../../../system/subprocess.ts';
-import { runTask, type TaskDeps } from '../loop.ts';
+import { runTask, type TaskContext } from '../loop.ts';
 
-interface RestorerDeps extends TaskDeps {
+interface TestRestorerOptions extends TaskContext {
   /** Returns `undefined` while the follower does not know yet which cluster it follows. */
   readonly results: () => CheckResults<TestRestore> | undefined;
   /** Whether the follower has completed its first backup. */
@@ -27,21 +28,20 @@ export interface TestRestoreStatus {
   readonly last: TestRestore | undefined;
 }
 
-const HOUR_MS = 3_600_000;
 const READY_POLL_MS = 1_000;
 /** Another follower or an operator may store a result meanwhile. */
 const RESULT_POLL_MS = 60_000;
 
 /** Restores the newest backup at intervals. The schedule continues from the result in the repository. */
 export class TestRestorer {
-  readonly #deps: RestorerDeps;
+  readonly #deps: TestRestorerOptions;
   readonly #schedule: TestSchedule;
   readonly #startedAt: number;
   #last: TestRestore | undefined;
   /** The result that was last read from the repository, as text. */
   #stored: string | undefined;
 
-  constructor(deps: RestorerDeps, schedule: TestSchedule) {
+  constructor(deps: TestRestorerOptions, schedule: TestSchedule) {
     this.#deps = deps;
     this.#schedule = schedule;
     this.#startedAt = deps.clock.now();

@@ -2,18 +2,16 @@ import type { V1Container, V1Pod, V1StatefulSet } from '@kubernetes/client-node'
 import type { KubernetesTarget } from '../../../config/config.ts';
 import { shellText } from '../../../core/commandLine.ts';
 import { ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Runtime } from '../../../system/ports.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type { Diagnosis, HostDriver, HostedServer, ServerState, StopMode, Streams } from '../driver.ts';
 import { requireSuccess } from '../program.ts';
 import type { KubernetesApi } from './api.ts';
 import * as pods from './pods.ts';
 
-export interface KubernetesContext {
+export interface KubernetesDriverOptions extends Runtime {
   readonly api: KubernetesApi;
   readonly target: KubernetesTarget;
-  readonly clock: Clock;
-  readonly reporter: Reporter;
 }
 
 /** The kubelet updates a pod's status at any time, which makes our own update fail with a conflict. */
@@ -40,11 +38,11 @@ const PERMISSIONS = [
 /** Controls the pods of a StatefulSet, without changing the StatefulSet. `HOLD` in pods.ts explains how. */
 export class KubernetesDriver implements HostDriver {
   readonly name = 'Kubernetes';
-  readonly #context: KubernetesContext;
+  readonly #context: KubernetesDriverOptions;
   readonly #api: KubernetesApi;
   #permitted: Promise<void> | undefined;
 
-  constructor(context: KubernetesContext) {
+  constructor(context: KubernetesDriverOptions) {
     this.#context = context;
     this.#api = context.api;
   }

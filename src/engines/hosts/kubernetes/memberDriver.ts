@@ -2,14 +2,14 @@ import type { V1Container, V1Pod } from '@kubernetes/client-node';
 import { PortError } from '../../../core/errors.ts';
 import type { HostedServer, MemberDriver, Service, Streams } from '../driver.ts';
 import { splitWords } from '../systemdService.ts';
-import { type KubernetesContext, KubernetesDriver } from './driver.ts';
+import { KubernetesDriver, type KubernetesDriverOptions } from './driver.ts';
 import * as pods from './pods.ts';
 
 /** Controls the pods of a StatefulSet that runs etcd or ZooKeeper. */
 export class KubernetesMemberDriver extends KubernetesDriver implements MemberDriver {
   readonly #helperImage: string | undefined;
 
-  constructor(context: KubernetesContext, helperImage: string | undefined) {
+  constructor(context: KubernetesDriverOptions, helperImage: string | undefined) {
     super(context);
     this.#helperImage = helperImage;
   }

@@ -6,9 +6,9 @@ import type { RegisterSet } from '../../../core/registerSet.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
 import type { EtcdGateway } from '../../../log/metastore/etcd/gateway.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Runtime } from '../../../system/ports.ts';
 import type { Wait } from '../../hosts/wait.ts';
-import type { HostsContext, MemberHosts } from '../hosts/memberHosts.ts';
+import type { MemberHosts, MemberHostsOptions } from '../hosts/memberHosts.ts';
 import type { Run } from '../workDir.ts';
 
 /**
@@ -45,7 +45,7 @@ export interface Found<Held extends object> {
   readonly keys?: number;
 }
 
-export interface EtcdAdminOptions {
+export interface EtcdAdminOptions extends Runtime {
   readonly members: readonly MemberConfig[];
   /**
    * The `ETCDCTL_…` variables for `etcdctl`. They may contain a password, so no other process receives them.
@@ -56,7 +56,7 @@ export interface EtcdAdminOptions {
   /** The directory that records the members' processes. Set if vlog-dr may start and stop them. */
   readonly localRunDir?: string;
   /** Used without `localRunDir`. */
-  readonly openHosts?: (answers: HostsContext['answers']) => MemberHosts;
+  readonly openHosts?: (answers: MemberHostsOptions['answers']) => MemberHosts;
   /**
    * The configured request limit. Members that vlog-dr starts must accept the registers that the old ones
    * held.
@@ -64,8 +64,6 @@ export interface EtcdAdminOptions {
   readonly maxRequestBytes?: number;
   /** Each address needs its own gateway, because a user's token from one etcd is not valid on another. */
   openGateway(endpoint: string): Gateway;
-  readonly clock: Clock;
-  readonly reporter: Reporter;
 }
 
 export interface SavedCluster {

@@ -8,7 +8,7 @@ import type { MemberHost } from '../admin.ts';
 import { fetchData } from './fetch.ts';
 import { type Inspection, inspectHost, obstacle } from './inspect.ts';
 import { assignDirectories, installScript } from './installScript.ts';
-import { findMember, type HostsContext, type MemberHosts } from './memberHosts.ts';
+import { findMember, type MemberHosts, type MemberHostsOptions } from './memberHosts.ts';
 import type { MemberProduct, NewData } from './product.ts';
 
 const STOPPING = { forMs: 5 * GRACE_SECONDS * 1_000, everyMs: 250 };
@@ -26,7 +26,7 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
   readonly #driver: MemberDriver;
   readonly #product: MemberProduct<Member>;
   readonly #members: readonly Member[];
-  readonly #context: HostsContext;
+  readonly #context: MemberHostsOptions;
   readonly #inspections = new Map<string, Promise<Inspection | PortError>>();
   readonly #inspectedAt = new Map<string, number>();
 
@@ -34,7 +34,7 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
     driver: MemberDriver,
     product: MemberProduct<Member>,
     members: readonly Member[],
-    context: HostsContext,
+    context: MemberHostsOptions,
   ) {
     this.#driver = driver;
     this.#product = product;

@@ -1,5 +1,5 @@
 import { DrError } from '../../../core/errors.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Runtime } from '../../../system/ports.ts';
 import type { Wait } from '../../hosts/wait.ts';
 import type { MemberHost, SurvivorSource } from '../admin.ts';
 import type { NewData } from './product.ts';
@@ -27,9 +27,7 @@ export interface MemberHosts {
   patience(name: string): Pick<Wait, 'forMs' | 'diagnose' | 'advice'>;
 }
 
-export interface HostsContext {
-  readonly clock: Clock;
-  readonly reporter: Reporter;
+export interface MemberHostsOptions extends Runtime {
   /** Whether a server answers at the member's client address. */
   answers(name: string): Promise<boolean>;
 }

@@ -1,7 +1,7 @@
 import type { MemberProcessControl } from '../../../config/config.ts';
 import { openMemberDriver } from '../../hosts/open.ts';
 import { DrivenHosts } from './drivenHosts.ts';
-import type { HostsContext, MemberHosts } from './memberHosts.ts';
+import type { MemberHosts, MemberHostsOptions } from './memberHosts.ts';
 import { PrintedHosts } from './printedHosts.ts';
 import type { MemberProduct } from './product.ts';
 
@@ -10,8 +10,8 @@ export async function openMemberHosts<Member extends { readonly name: string }>(
   configured: MemberProcessControl | undefined,
   product: MemberProduct<Member>,
   members: readonly Member[],
-  context: Omit<HostsContext, 'answers'>,
-): Promise<(answers: HostsContext['answers']) => MemberHosts> {
+  context: Omit<MemberHostsOptions, 'answers'>,
+): Promise<(answers: MemberHostsOptions['answers']) => MemberHosts> {
   // The packages name the unit and the user alike.
   const control = configured ?? { kind: 'systemd', unit: product.account };
   if (control.kind !== 'hooks' && control.automatic !== true)

@@ -18,7 +18,7 @@ import type { Closable } from '../etcd/options.ts';
 import { checkHostsStep, describeHostChange } from './hosts.ts';
 import type { NewMetaStore } from './schema.ts';
 
-export interface EtcdContext<Registers extends Closable> {
+export interface NewClusterRun<Registers extends Closable> {
   readonly admin: MetaStoreAdmin<Registers, unknown>;
   readonly made: NewMetaStore;
   readonly journal: Journal;
@@ -58,7 +58,7 @@ export function copyStep<Context, T>({ survivors }: NewMetaStore, copy: (context
  * members start with it or are added one at a time. If members are already serving, the registers are written to them
  * directly.
  */
-export function newEtcdSteps<Registers extends Closable, Context extends EtcdContext<Registers>, T>(
+export function newEtcdSteps<Registers extends Closable, Context extends NewClusterRun<Registers>, T>(
   planned: NewMetaStore,
   filling: Filling<Context, Registers, T>,
 ): { readonly steps: Steps<Context>; result(context: Context): NewEtcdResult<T> } {
@@ -153,7 +153,7 @@ export const VERIFY_MEMBERS = {
   describe: 'Query every member, and check that the registers can be written.',
 };
 
-function toNewCluster<Registers extends Closable>({ made, journal }: EtcdContext<Registers>) {
+function toNewCluster<Registers extends Closable>({ made, journal }: NewClusterRun<Registers>) {
   const { first, cofounders = [], token, survivors } = made;
   if (first === undefined) throw new Error('a new cluster must have a first member');
   const from = survivors.find(({ chosen }) => chosen);

@@ -15,7 +15,7 @@ import { parseZooKeeperUrl } from '../../../log/zookeeper/address.ts';
 import { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
 import { exists } from '../../../system/durableFile.ts';
 import { LocalProcesses } from '../../../system/localProcesses.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Runtime } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import { waitFor } from '../../hosts/wait.ts';
 import type {
@@ -31,9 +31,9 @@ import type {
 } from '../admin.ts';
 import {
   findMember,
-  type HostsContext,
   listMembersWithData,
   type MemberHosts,
+  type MemberHostsOptions,
 } from '../hosts/memberHosts.ts';
 import { markOpened, WorkDir } from '../workDir.ts';
 import { chooseEpoch, createSeed, listStateFiles, VERSION_DIR } from './dataDirectory.ts';
@@ -56,17 +56,15 @@ import {
   unreadableMember,
 } from './survivors.ts';
 
-export interface ZooKeeperAdminOptions {
+export interface ZooKeeperAdminOptions extends Runtime {
   readonly config: ZooKeeperMetaStoreConfig;
   /** Used without `localRunDir`. */
-  readonly openHosts: (answers: HostsContext['answers']) => MemberHosts;
+  readonly openHosts: (answers: MemberHostsOptions['answers']) => MemberHosts;
   readonly driver: ZooKeeperMetaStoreOptions;
   /** The URL of the ensemble for ZooKeeper loglets, which may be the same ensemble. */
   readonly logletUrl?: string | undefined;
   /** The directory for the copies and seeds of all runs. */
   readonly workDir: string;
-  readonly clock: Clock;
-  readonly reporter: Reporter;
 }
 
 /** This znode holds the token of the recovery that created the ensemble. It serves as a cluster id. */

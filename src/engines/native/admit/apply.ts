@@ -7,15 +7,13 @@ import { plural } from '../../../core/text.ts';
 import { askAll, describeReplies } from '../../../log/askAll.ts';
 import { recordLog } from '../../../log/client/recordLog.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { Procedure } from '../../../plans/steps.ts';
-import { applier, checkStep, planner } from '../../../plans/steps.ts';
+import { applier, checkStep, type Procedure, planner } from '../../../plans/steps.ts';
 import { isNotMade } from '../../../repository/backends/file.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Applying } from '../../planTarget.ts';
 import type { Cluster } from '../cluster.ts';
 import { observe } from '../observe.ts';
-import type { AdmitPlan, AdmitPlanInput } from './plan.ts';
-import { draftAdmit } from './plan.ts';
+import { type AdmitPlan, type AdmitPlanInput, draftAdmit } from './plan.ts';
 
 /**
  * Gives the store its first generation. The store's identity is part of the plan, so another disk is refused.

@@ -1,14 +1,16 @@
 import { z } from 'zod';
-import type { Frozen } from '../../../core/codec/common.ts';
-import { generationSchema, serverIdSchema, storeIdSchema } from '../../../core/codec/common.ts';
+import { type Frozen, generationSchema, serverIdSchema, storeIdSchema } from '../../../core/codec/common.ts';
 import type { Observation, ServerAnswer } from '../../../core/evidence.ts';
 import { compareGenerations, describeGeneration, FIRST_GENERATION } from '../../../core/generation.ts';
 import type { ServerId } from '../../../core/ids.ts';
-import type { GenerationsSeen } from '../../../core/membership.ts';
-import { generationsSeen, storesNamed, storesRetired } from '../../../core/membership.ts';
+import {
+  type GenerationsSeen,
+  generationsSeen,
+  storesNamed,
+  storesRetired,
+} from '../../../core/membership.ts';
 import { listed, names } from '../../../core/text.ts';
-import type { Draft } from '../../../plans/plan.ts';
-import { planHead, plannedResult } from '../../../plans/plan.ts';
+import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 
 /** `admit SERVER`: a new or re-formatted store joins at the highest generation of the cluster. */
 export const admitPlanSchema = z.strictObject({

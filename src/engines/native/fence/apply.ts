@@ -5,7 +5,7 @@ import { agreed, askAll, describeReplies } from '../../../log/askAll.ts';
 import { sealOn } from '../../../log/loglets/stores.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { applier, type Procedure, planner, stepResult } from '../../../plans/steps.ts';
-import { type Applying } from '../../planTarget.ts';
+import type { Applying } from '../../planTarget.ts';
 import type { Cluster } from '../cluster.ts';
 import { observe } from '../observe.ts';
 import { draftFence, type FencePlan, type FenceResult, serversStepSchema } from './plan.ts';

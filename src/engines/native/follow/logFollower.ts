@@ -7,7 +7,7 @@ import type { Snapshots } from '../../../repository/native/snapshots/snapshots.t
 import type { Ensured } from '../../../repository/native/snapshots/write.ts';
 import { originOf } from '../../../system/origin.ts';
 import type { Alarms } from '../../follow/alarms.ts';
-import { type FollowDeps, type LogStatus, mayHeal } from '../../follow/status.ts';
+import { type FollowerSetup, type LogStatus, mayHeal } from '../../follow/status.ts';
 import { cachedChain, THIS_MACHINE } from '../observe.ts';
 import { PastVersions, saveBeside, versionsInHistory } from './versions.ts';
 
@@ -21,7 +21,7 @@ const ALARMING = 3;
  */
 export class LogFollower {
   readonly status: LogStatus;
-  readonly #deps: FollowDeps;
+  readonly #deps: FollowerSetup;
   readonly #alarms: Alarms;
   /**
    * True if the repository does not enforce create-if-absent, so that it must be checked for second writers.
@@ -35,7 +35,7 @@ export class LogFollower {
   #isResumed = false;
   #failures = 0;
 
-  constructor(deps: FollowDeps, options: { status: LogStatus; alarms: Alarms; isUnsafe: boolean }) {
+  constructor(deps: FollowerSetup, options: { status: LogStatus; alarms: Alarms; isUnsafe: boolean }) {
     this.#deps = deps;
     this.status = options.status;
     this.#alarms = options.alarms;

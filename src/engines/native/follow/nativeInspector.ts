@@ -31,7 +31,7 @@ import type { Cluster } from '../cluster.ts';
 import { ownRepository, toRequirement } from '../ownRepository.ts';
 import { replaceManifests, replaceObjects } from '../repairData.ts';
 
-interface NativeInspectorDeps {
+interface NativeInspectorOptions {
   readonly cluster: Cluster;
   readonly snapshots: Snapshots;
   readonly damage: KnownDamage;
@@ -49,13 +49,13 @@ interface NativeInspectorDeps {
  */
 export class NativeInspector implements Inspector {
   readonly #points: PointList<Promised>;
-  readonly #deps: NativeInspectorDeps;
+  readonly #deps: NativeInspectorOptions;
   readonly #data: DataCheck;
   /** Restore points share most of their manifests, so they also share these values in memory. */
   readonly #promised = new Map<string, Promised>();
   readonly #config: ConfigWatch;
 
-  constructor(deps: NativeInspectorDeps) {
+  constructor(deps: NativeInspectorOptions) {
     this.#deps = deps;
     this.#config = new ConfigWatch({
       prefix: configPrefix(deps.cluster.clusterId),

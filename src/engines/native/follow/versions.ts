@@ -13,7 +13,7 @@ import type { Reporter } from '../../../system/ports.ts';
 /** The maximum number of loglets in one request. */
 const LOGLETS_AT_ONCE = 256;
 
-interface PastVersionsDeps {
+interface VersionGap {
   readonly above: Chain;
   /** Returns the newest version in the repository. Called lazily, when a reconstruction needs it. */
   readonly below: () => Promise<Chain | undefined>;
@@ -28,11 +28,11 @@ interface PastVersionsDeps {
  */
 export class PastVersions {
   readonly reconstructed: number[] = [];
-  readonly #deps: PastVersionsDeps;
+  readonly #deps: VersionGap;
   #below: Chain | undefined;
   #descriptors: Descriptor[] | undefined;
 
-  constructor(deps: PastVersionsDeps) {
+  constructor(deps: VersionGap) {
     this.#deps = deps;
   }
 

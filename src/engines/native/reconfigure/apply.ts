@@ -7,7 +7,7 @@ import { type Reconfigured, reconfigure } from '../../../log/client/reconfigure/
 import { recordLog } from '../../../log/client/recordLog.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { applier, checkStep, type Procedure, planner, stepResult } from '../../../plans/steps.ts';
-import { type Applying } from '../../planTarget.ts';
+import type { Applying } from '../../planTarget.ts';
 import { logContext, requireRegister } from '../cluster.ts';
 import { currentRegister } from '../currentRegister.ts';
 import { rulesFor } from './observe.ts';

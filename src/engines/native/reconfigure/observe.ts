@@ -1,25 +1,25 @@
-import type { Chain } from '../../../core/chain.ts';
-import { lastSegment } from '../../../core/chain.ts';
+import { type Chain, lastSegment } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
 import type { Durability } from '../../../core/durability.ts';
 import { DrError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
-import type { LogId, ServerId } from '../../../core/ids.ts';
-import { logletId } from '../../../core/ids.ts';
+import { type LogId, logletId, type ServerId } from '../../../core/ids.ts';
 import { isHosted } from '../../../core/logletKinds.ts';
 import { assertRoom } from '../../../core/registerSize.ts';
 import { findRolledBackTail, foreseenAtSeal, inferTail, tailAnswer } from '../../../core/tail.ts';
 import { listed } from '../../../core/text.ts';
-import type { SuccessorRequest } from '../../../log/client/reconfigure/provision.ts';
-import { chooseSuccessor, probeServers, stopIfLater } from '../../../log/client/reconfigure/provision.ts';
+import {
+  chooseSuccessor,
+  probeServers,
+  type SuccessorRequest,
+  stopIfLater,
+} from '../../../log/client/reconfigure/provision.ts';
 import { contradicted } from '../../../log/client/reconfigure/seal.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { findOutdatedServers } from '../../../log/loglets/striped.ts';
 import { readBackedUpEnd } from '../backedUp.ts';
-import type { Cluster } from '../cluster.ts';
-import { logContext } from '../cluster.ts';
+import { type Cluster, logContext } from '../cluster.ts';
 import { currentRegister } from '../currentRegister.ts';
-import type { Placement } from './placement.ts';
-import { toPlacement } from './placement.ts';
+import { type Placement, toPlacement } from './placement.ts';
 
 /** The operator's requirements for the successor loglet. */
 export type RequestedChange = Omit<SuccessorRequest, 'retire'>;

@@ -1,9 +1,8 @@
 import { z } from 'zod';
-import type { Chain } from '../../../core/chain.ts';
-import { lastSegment } from '../../../core/chain.ts';
-import type { Frozen } from '../../../core/codec/common.ts';
+import { type Chain, lastSegment } from '../../../core/chain.ts';
 import {
   durabilitySchema,
+  type Frozen,
   logIdSchema,
   logletIdSchema,
   logletKindSchema,
@@ -17,11 +16,9 @@ import { isHosted } from '../../../core/logletKinds.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../../core/quorum.ts';
 import { replicaGroups } from '../../../core/stripes.ts';
 import { anyOfText, listOf } from '../../../core/text.ts';
-import type { Draft } from '../../../plans/plan.ts';
-import { planHead, plannedResult } from '../../../plans/plan.ts';
+import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 import type { ReconfigureState } from './observe.ts';
-import type { Placement } from './placement.ts';
-import { placementSchema, toPlacement } from './placement.ts';
+import { type Placement, placementSchema, toPlacement } from './placement.ts';
 
 /** `reconfigure LOG`: seals the last loglet and continues the log in a new one. */
 export const reconfigurePlanSchema = z.strictObject({

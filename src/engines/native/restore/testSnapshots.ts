@@ -13,7 +13,7 @@ import type { SnapshotDocument } from '../../../repository/native/snapshots/form
 import { describeRef, type SnapshotItem } from '../../../repository/native/snapshots/read.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { findSnapshot, formatId } from '../../backups.ts';
-import { type BackedUpCluster } from '../cluster.ts';
+import type { BackedUpCluster } from '../cluster.ts';
 import { REPORTED } from '../verifyBackups.ts';
 
 export const testRestoreResultSchema = z.object({

@@ -7,16 +7,13 @@ import { logsText } from '../../../core/text.ts';
 import { agreed, askAll, describeReplies } from '../../../log/askAll.ts';
 import { complete, reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { Procedure, Step } from '../../../plans/steps.ts';
-import { applier, checkStep, planner } from '../../../plans/steps.ts';
+import { applier, checkStep, type Procedure, planner, type Step } from '../../../plans/steps.ts';
 import type { Applying } from '../../planTarget.ts';
-import type { Cluster } from '../cluster.ts';
-import { logContext, requireRegister } from '../cluster.ts';
+import { type Cluster, logContext, requireRegister } from '../cluster.ts';
 import { assertCurrent } from '../currentRegister.ts';
 import { assertNotAlive } from '../liveness.ts';
 import { observe } from '../observe.ts';
-import type { RetireConsent, RetirePlan, RetirePlanInput } from './plan.ts';
-import { draftRetire, losesMore } from './plan.ts';
+import { draftRetire, losesMore, type RetireConsent, type RetirePlan, type RetirePlanInput } from './plan.ts';
 
 /**
  * Takes a server out of service (protocol §3). The store is retired before the chains record it. Otherwise, a

@@ -1,10 +1,8 @@
 import { z } from 'zod';
-import type { Span } from '../../../core/archive.ts';
-import { union, without } from '../../../core/archive.ts';
-import type { Chain, Segment } from '../../../core/chain.ts';
-import { lastSegment } from '../../../core/chain.ts';
-import type { Frozen } from '../../../core/codec/common.ts';
+import { type Span, union, without } from '../../../core/archive.ts';
+import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import {
+  type Frozen,
   generationSchema,
   logIdSchema,
   logletIdSchema,
@@ -15,19 +13,22 @@ import {
 import { planConsents } from '../../../core/consent.ts';
 import { describeRule } from '../../../core/durability.ts';
 import { canContinue, logServerRules } from '../../../core/ensemble.ts';
-import type { Copy, Observation, ServerAnswer } from '../../../core/evidence.ts';
-import { listLoglets } from '../../../core/evidence.ts';
+import { type Copy, listLoglets, type Observation, type ServerAnswer } from '../../../core/evidence.ts';
 import { compareGenerations, describeGeneration } from '../../../core/generation.ts';
 import type { LogId, LogletId, Position, ServerId, StoreId } from '../../../core/ids.ts';
-import type { GenerationsSeen } from '../../../core/membership.ts';
-import { generationsSeen, storesNamed } from '../../../core/membership.ts';
+import { type GenerationsSeen, generationsSeen, storesNamed } from '../../../core/membership.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../../core/quorum.ts';
 import { uncovered } from '../../../core/reconstruct/segments.ts';
-import type { Stripe } from '../../../core/stripes.ts';
-import { copiesOf, membersOf, ownPart, separateStripes, storedStripes } from '../../../core/stripes.ts';
+import {
+  copiesOf,
+  membersOf,
+  ownPart,
+  type Stripe,
+  separateStripes,
+  storedStripes,
+} from '../../../core/stripes.ts';
 import { anyOfText, listOf, logsText, ranges } from '../../../core/text.ts';
-import type { Draft } from '../../../plans/plan.ts';
-import { planHead, plannedResult } from '../../../plans/plan.ts';
+import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 
 /** `retire SERVER`: takes a server out of service, so that later verdicts stay provable. */
 export const retirePlanSchema = z.strictObject({

@@ -1,31 +1,31 @@
-import type { Options } from '../../../cli/options.ts';
-import { parseLogId } from '../../../cli/options.ts';
-import type { Segment } from '../../../core/chain.ts';
-import { lastSegment } from '../../../core/chain.ts';
+import { type Options, parseLogId } from '../../../cli/options.ts';
+import { lastSegment, type Segment } from '../../../core/chain.ts';
 import { commandOn, consentFlags } from '../../../core/commandLine.ts';
-import type { ExitCode } from '../../../core/errorCatalogue.ts';
-import { EXIT } from '../../../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError, isFailure, usageError } from '../../../core/errors.ts';
 import { commandFor, verbFor } from '../../../core/findings/causes.ts';
 import { severityOf } from '../../../core/findings/finding.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
 import type { LogServer } from '../../../log/logServer.ts';
-import type { PlanApp } from '../../../plans/flow.ts';
-import { finishPlan, refuseByDecision } from '../../../plans/flow.ts';
-import type { Draft } from '../../../plans/plan.ts';
-import { hasWork } from '../../../plans/plan.ts';
+import { finishPlan, type PlanApp, refuseByDecision } from '../../../plans/flow.ts';
+import { type Draft, hasWork } from '../../../plans/plan.ts';
 import { listChanges } from '../../../plans/runs/effect.ts';
-import type { Procedure } from '../../../plans/steps.ts';
-import { forLog, listActions, runProcedure } from '../../../plans/steps.ts';
+import { forLog, listActions, type Procedure, runProcedure } from '../../../plans/steps.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
 import type { Connection } from '../../connection.ts';
 import type { Applying, NativePlanKind } from '../../planTarget.ts';
 import type { Cluster } from '../cluster.ts';
 import { judge } from '../clusterState.ts';
-import type { LogPlan, SeveralLogsPlan, SeveralLogsResult } from './plan.ts';
-import { planSeveral, severalDoneText, severalLogsText } from './plan.ts';
+import {
+  type LogPlan,
+  planSeveral,
+  type SeveralLogsPlan,
+  type SeveralLogsResult,
+  severalDoneText,
+  severalLogsText,
+} from './plan.ts';
 
 export function requireLogNames(names: readonly string[], options: Options<'seal' | 'reconfigure'>): void {
   const isAll = options.flag('all');

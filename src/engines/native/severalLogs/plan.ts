@@ -1,13 +1,11 @@
 import { z } from 'zod';
 import type { Output } from '../../../cli/app.ts';
-import type { Frozen } from '../../../core/codec/common.ts';
-import { logIdSchema } from '../../../core/codec/common.ts';
+import { type Frozen, logIdSchema } from '../../../core/codec/common.ts';
 import { consentFlags } from '../../../core/commandLine.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { encodeLogStep } from '../../../core/logSteps.ts';
 import { capital, listOf, logsText } from '../../../core/text.ts';
-import type { Decision, Plan } from '../../../plans/plan.ts';
-import { planHead, withPlanId } from '../../../plans/plan.ts';
+import { type Decision, type Plan, planHead, withPlanId } from '../../../plans/plan.ts';
 import { byLogs, endingText, titleOf } from '../../../plans/text.ts';
 
 /** A `reconfigure` or `seal` of several logs. It holds each log's plan, under one consent and one journal. */

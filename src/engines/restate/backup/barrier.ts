@@ -3,19 +3,17 @@ import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import { changedSince, standstill, withheld } from '../../../core/restate/atPoint.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { CHAINS, type Chains, type Replication } from '../../../core/restate/values.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Runtime } from '../../../system/ports.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { decodeChains } from '../format/decode.ts';
 import { patchLogReplication } from '../format/encode.ts';
 
-interface Deps {
+interface PausedCluster extends Runtime {
   readonly cluster: RestateCluster;
-  readonly clock: Clock;
-  readonly reporter: Reporter;
 }
 
-export interface BarrierDeps extends Deps {
+export interface Barrier extends PausedCluster {
   /**
    * Starts a watchdog that restores the settings if this process dies. Returns a function that stops the
    * watchdog.
@@ -56,7 +54,7 @@ const GOES_ON = { forMs: 60_000, everyMs: 10 };
  * watchdog process restores them. If both processes die, the original settings can be derived from the
  * withheld ones: `resumeLogs` restores them, and so does the next call of this function.
  */
-export async function pauseLogs(deps: BarrierDeps): Promise<Standstill> {
+export async function pauseLogs(deps: Barrier): Promise<Standstill> {
   const endWatch = await deps.watch();
   if (endWatch === undefined)
     deps.reporter.warn(
@@ -74,7 +72,7 @@ export async function pauseLogs(deps: BarrierDeps): Promise<Standstill> {
  * Restores the settings that an interrupted restore point withheld. Returns whether there was anything to
  * restore.
  */
-export async function resumeLogs(deps: Deps): Promise<boolean> {
+export async function resumeLogs(deps: PausedCluster): Promise<boolean> {
   const { logs, defaultReplication: usual, isWithheld } = await readChains(deps.cluster);
   if (usual === undefined || !isWithheld) return false;
   await release(deps, usual);
@@ -82,7 +80,7 @@ export async function resumeLogs(deps: Deps): Promise<boolean> {
   return true;
 }
 
-async function untilShown(deps: BarrierDeps): Promise<Standstill> {
+async function untilShown(deps: Barrier): Promise<Standstill> {
   for (let tries = 1; tries <= TRIES; tries += 1) {
     const found = await tryOnce(deps);
     if ('ends' in found) return { ...found, tries };
@@ -95,7 +93,7 @@ async function untilShown(deps: BarrierDeps): Promise<Standstill> {
   });
 }
 
-async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | { readonly problem: string }> {
+async function tryOnce(deps: Barrier): Promise<Omit<Standstill, 'tries'> | { readonly problem: string }> {
   const { cluster, clock } = deps;
   await releaseLeftBehind(deps);
   const before = await cluster.registers.readAll();
@@ -141,7 +139,7 @@ function asConfigured(registers: RegisterSet, usual: Replication): RegisterSet {
  * If the settings are withheld, another process is either still working or was killed. Waits for it, then
  * releases them.
  */
-export async function releaseLeftBehind(deps: Deps): Promise<void> {
+export async function releaseLeftBehind(deps: PausedCluster): Promise<void> {
   const { defaultReplication: usual, isWithheld } = await pollUntil(
     deps.clock,
     OTHERS,
@@ -157,7 +155,7 @@ export async function releaseLeftBehind(deps: Deps): Promise<void> {
 }
 
 /** The logs stay paused until this succeeds, so it retries for as long as an operator would wait. */
-async function release({ cluster, clock }: Deps, log: Replication): Promise<void> {
+async function release({ cluster, clock }: PausedCluster, log: Replication): Promise<void> {
   const outcome = await attempt(() => retry(clock, GOES_ON, () => cluster.setReplication({ log })));
   if (isPortError(outcome)) throw notReleased(log, outcome);
 }
@@ -179,7 +177,10 @@ function notReleased(log: Replication, cause: Error): DrError {
  * Waits until the nodes have the new settings. A node without them would still extend its logs. That would be
  * detected, so it costs an attempt but cannot produce a wrong restore point.
  */
-export async function everyNodeHeard({ cluster, clock }: Pick<Deps, 'cluster' | 'clock'>): Promise<void> {
+export async function everyNodeHeard({
+  cluster,
+  clock,
+}: Pick<PausedCluster, 'cluster' | 'clock'>): Promise<void> {
   const { version } = await readChains(cluster);
   const hasHeard = ({ answer }: NodeEvidence) =>
     answer.kind !== 'answered' || (answer.ident.versions.get(CHAINS) ?? 0) >= version;
@@ -190,7 +191,10 @@ export async function everyNodeHeard({ cluster, clock }: Pick<Deps, 'cluster' | 
  * Waits until no chain ends with a seal, and returns that time. An idle log would stay sealed until its next
  * record, so a no-op call appends one.
  */
-async function resume({ cluster, clock, reporter }: Deps, logIds: readonly number[]): Promise<number> {
+async function resume(
+  { cluster, clock, reporter }: PausedCluster,
+  logIds: readonly number[],
+): Promise<number> {
   const calls = Promise.all(logIds.map((id) => cluster.answers(id)));
   const listSealed = async () => {
     const { logs } = await readChains(cluster);

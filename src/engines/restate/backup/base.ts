@@ -11,40 +11,20 @@ import {
   CHUNK_BYTES,
   listFiles,
 } from '../../../repository/restate/bases/format.ts';
-import type { SnapshotCache } from '../../../repository/restate/bases/snapshotCache.ts';
 import { readSnapshotTime } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { encodeRegisters } from '../../../repository/restate/registerSet.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
 import { withProgress } from '../../../system/progress.ts';
 import { retry } from '../../../system/retry.ts';
 import { RollbackGuard, staleSnapshotError } from '../archive/rollbacks.ts';
 import { ClusterClock } from '../client/clusterClock.ts';
-import type { RestateCluster } from '../cluster.ts';
-import type { ExpectedOwner } from '../context.ts';
+import type { BackedUpRestate } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
 import { decodeSnapshotFiles, type SnapshotFile } from '../format/partitionSnapshots.ts';
 import { publishOrigins } from '../moments/unlisted.ts';
 import { readNewest } from '../observe/partitionSnapshots.ts';
 import { takeSet } from './registerSets.ts';
-
-export interface BaseDeps {
-  readonly cluster: RestateCluster;
-  /** The repository that receives the base. */
-  readonly repository: Repository;
-  /**
-   * Restate's own snapshot destination. Without it, a restore from the base replays each log from its first
-   * record.
-   */
-  readonly partitionSnapshots?: Repository | undefined;
-  readonly snapshotCache?: SnapshotCache | undefined;
-  readonly expected: ExpectedOwner;
-  readonly clock: Clock;
-  readonly reporter: Pick<Reporter, 'stage'>;
-  readonly writtenBy: string;
-  readonly signal?: AbortSignal | undefined;
-}
 
 const PARTITIONS_AT_A_TIME = 4;
 /** A partition refuses a snapshot while another one is in progress, and while it changes its leader. */
@@ -57,7 +37,7 @@ const COPY_TRIES = 3;
  * log from `from` on. `confirm` runs before the base is written, and may throw to prevent that.
  */
 export async function takeBase(
-  deps: BaseDeps & { readonly history?: number },
+  deps: BackedUpRestate & { readonly history?: number },
   id: string,
   confirm?: (base: Omit<Base, 'digest'>) => Promise<void>,
 ): Promise<Base> {
@@ -135,7 +115,7 @@ interface SnapshotRequest {
 
 /** Returns a copy of a snapshot of each partition, or none if Restate has no snapshot destination. */
 export async function copySnapshots(
-  deps: BaseDeps,
+  deps: BackedUpRestate,
   bases: Bases,
   { partitions, begunAt, reuseWithin }: SnapshotRequest,
 ): Promise<BaseSnapshot[]> {

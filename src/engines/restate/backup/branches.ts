@@ -5,8 +5,7 @@ import type { ArchiveProblem } from '../../../repository/restate/records/format.
 import { listRetainedBranches } from '../../../repository/restate/records/pruneBranches.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { verifyArchive } from '../../../repository/restate/records/verify.ts';
-import type { SetBackups } from '../../../repository/restate/registerSets.ts';
-import { idOf } from '../../../repository/restate/registerSets.ts';
+import { idOf, type SetBackups } from '../../../repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { readRetention } from '../../../repository/retentionPolicy.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';
@@ -16,10 +15,10 @@ import type { BackupsListResult, BackupsVerifyResult } from '../../backupReports
 import { requireBackups } from '../../backups.ts';
 import type { RestateConnection } from '../../connection.ts';
 import { describeArchive, toProblemReport } from '../archive/summary.ts';
+import type { BackedUpRestate } from '../context.ts';
 import { theOnlyCluster } from '../moments/lineage.ts';
 import { withUnlistedOrigins } from '../moments/unlisted.ts';
 import type { BranchReport } from './branchReport.ts';
-import type { SetBackupDeps } from './registerSets.ts';
 
 export interface BranchListing {
   readonly fingerprint: bigint;
@@ -32,7 +31,7 @@ export interface BranchListing {
  * For commands that only read. A restore with read-only keys leaves its origin in the snapshot destination
  * until the next backup. That destination may be lost, so a failure to read it is ignored.
  */
-export function openBranches(connection: RestateConnection): SetBackupDeps {
+export function openBranches(connection: RestateConnection): BackedUpRestate {
   const deps = requireBackups(connection);
   const { partitionSnapshots: destination } = connection;
   if (destination === undefined) return deps;
@@ -45,12 +44,12 @@ export function openBranches(connection: RestateConnection): SetBackupDeps {
  * The branch that the configuration names. If it names none, the repository must hold the history of one
  * cluster.
  */
-export async function findCurrentBranch({ backups, expected }: SetBackupDeps): Promise<bigint> {
+export async function findCurrentBranch({ backups, expected }: BackedUpRestate): Promise<bigint> {
   return expected.fingerprint ?? (await findOnlyTip(backups)) ?? (await theOnlyCluster(backups));
 }
 
 /** Finds every branch of the cluster's history. A branch comes after the one that it has replaced. */
-export async function findBranches({ backups }: SetBackupDeps, current: bigint): Promise<BranchListing[]> {
+export async function findBranches({ backups }: BackedUpRestate, current: bigint): Promise<BranchListing[]> {
   const family = await listFamily(backups, current);
   const retained = family.length === 1 ? family : await listRetainedBranches(backups, current);
   const points = await unlessSigned(new RestorePoints(backups.repository).list());

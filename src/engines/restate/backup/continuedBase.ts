@@ -4,7 +4,8 @@ import type { Base } from '../../../repository/restate/bases/format.ts';
 import { isTakenDuring } from '../../../repository/restate/records/moments.ts';
 import { continuesBase } from '../../../repository/restate/records/restorable.ts';
 import { RollbackGuard } from '../archive/rollbacks.ts';
-import { type BaseDeps, takeBase } from './base.ts';
+import type { BackedUpRestate } from '../context.ts';
+import { takeBase } from './base.ts';
 
 /**
  * Takes a base, and writes it only if the record archive is still in the history `number` afterwards, and
@@ -16,7 +17,7 @@ import { type BaseDeps, takeBase } from './base.ts';
  * that do not match the base.
  */
 export async function takeContinuedBase(
-  deps: BaseDeps,
+  deps: BackedUpRestate,
   { id, history: number }: { readonly id: string; readonly history: number },
   awaitArchive: (at: number) => Promise<History | undefined>,
 ): Promise<Base> {

@@ -3,11 +3,9 @@ import { DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
 import { listJoined } from '../../../core/restate/evidence.ts';
 import type { PartitionTable } from '../../../core/restate/values.ts';
-import type { Repository } from '../../../repository/repository.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import type { Base, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
 import { encodeRegisters } from '../../../repository/restate/registerSet.ts';
-import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import type { CreatedPoint, RestorePoints } from '../../../repository/restorePoints.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -15,27 +13,23 @@ import { withProgress } from '../../../system/progress.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import { describeUnusable, usableAdmins } from '../client/adminApi.ts';
 import { ClusterClock } from '../client/clusterClock.ts';
-import type { ExpectedOwner } from '../context.ts';
+import type { BackedUpRestate } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
 import { readNewest } from '../observe/partitionSnapshots.ts';
-import { type BarrierDeps, pauseLogs } from './barrier.ts';
-import { type BaseDeps, copySnapshots } from './base.ts';
+import { type Barrier, pauseLogs } from './barrier.ts';
+import { copySnapshots } from './base.ts';
 import { setOf, type UnwrittenPoint } from './pointCopies.ts';
 import { copyRecords } from './pointRecords.ts';
 import { saveSet, takeSet } from './registerSets.ts';
 import { checkSettings, findMissingRecords, missingRecordsError } from './restorable.ts';
 
-interface CreateRequest {
+interface CreateRequest
+  extends Pick<BackedUpRestate, 'backups' | 'expected' | 'writtenBy' | 'partitionSnapshots'> {
   readonly points: RestorePoints;
-  readonly backups: SetBackups;
-  readonly expected: ExpectedOwner;
   readonly id: string;
   readonly name?: string | undefined;
-  readonly writtenBy: string;
-  /** The configured location of Restate's partition snapshots. */
-  readonly partitionSnapshots?: Repository;
   /** The means to copy the point's data into the repository. */
-  readonly copying?: BaseDeps;
+  readonly copying?: BackedUpRestate;
 }
 
 /**
@@ -44,8 +38,8 @@ interface CreateRequest {
  * size of the data. Every later copy of the volumes also contains the records, because sealed segments do not
  * change.
  */
-export async function createRestatePoint(deps: BarrierDeps, request: CreateRequest): Promise<CreatedPoint> {
-  const { points, backups, expected, id, name, writtenBy, copying } = request;
+export async function createRestatePoint(deps: Barrier, request: CreateRequest): Promise<CreatedPoint> {
+  const { points, expected, id, name, writtenBy, copying } = request;
   const taken = await takeSet(deps.cluster, expected);
   const { owner, source, because } = taken;
   if (source !== 'store')
@@ -63,7 +57,7 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
   const clock = new ClusterClock(deps);
   const tryPoint = async () => {
     // Back up first, so that an unwritable repository is detected before the logs are paused.
-    await saveSet({ cluster, backups, expected }, taken);
+    await saveSet(request, taken);
 
     const partitions = set.table?.partitions ?? [];
     const completeBase =
@@ -113,7 +107,7 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
 }
 
 /** An idle log gets its next segment only when its partition is called, which needs the admin API. */
-async function assertAdminReachable({ cluster }: BarrierDeps): Promise<void> {
+async function assertAdminReachable({ cluster }: Barrier): Promise<void> {
   const admins = await cluster.admins();
   if (usableAdmins(admins).length > 0) return;
   throw new DrError('E_UNREACHABLE', {
@@ -127,7 +121,7 @@ async function assertAdminReachable({ cluster }: BarrierDeps): Promise<void> {
  * without state starts from Restate's newest snapshot, which at restore time is later than the point.
  */
 async function snapshotsBefore(
-  deps: BarrierDeps,
+  deps: Barrier,
   { partitionSnapshots: repository }: CreateRequest,
   table: PartitionTable | undefined,
 ): Promise<{ partitionSnapshots?: RestatePoint['partitionSnapshots']; warnings: string[] }> {
@@ -159,7 +153,7 @@ const UNKNOWN_SNAPSHOTS =
   'If it does, add `partitionSnapshots` to the configuration and create another restore point, ' +
   'because partitions restored to this one would start from later snapshots.';
 
-function keepsSnapshots({ cluster, clock }: BarrierDeps): Promise<'configured' | 'none' | 'unknown'> {
+function keepsSnapshots({ cluster, clock }: Barrier): Promise<'configured' | 'none' | 'unknown'> {
   const ask = () => cluster.snapshotRepository();
   return pollUntil(clock, { attempts: 5, everyMs: 500 }, ask, (retained) => retained !== 'unknown');
 }
@@ -177,7 +171,7 @@ const LOGS_AT_A_TIME = 4;
  * afterwards.
  */
 export async function beginPointBase(
-  deps: BaseDeps & { readonly clock: ClusterClock },
+  deps: BackedUpRestate & { readonly clock: ClusterClock },
   fingerprint: bigint,
   partitions: PartitionTable['partitions'],
 ): Promise<(point: UnwrittenPoint) => Promise<Base>> {
@@ -189,7 +183,7 @@ export async function beginPointBase(
 }
 
 async function completeBase(
-  deps: BaseDeps,
+  deps: BackedUpRestate,
   bases: Bases,
   point: UnwrittenPoint & { readonly begunAt: number },
   snapshots: ReadonlyMap<number, BaseSnapshot | undefined>,

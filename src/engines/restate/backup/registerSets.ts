@@ -4,18 +4,12 @@ import { attempt, DrError, isPortError, NOTHING_WRITTEN, reasonOf } from '../../
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { listAnswered } from '../../../core/restate/evidence.ts';
 import { CHAINS, NODES } from '../../../core/restate/values.ts';
-import { idOf, type SetBackups, type SetOwner } from '../../../repository/restate/registerSets.ts';
+import { idOf, type SetOwner } from '../../../repository/restate/registerSets.ts';
 import type { Runtime } from '../../../system/ports.ts';
 import type { RestateCluster } from '../cluster.ts';
-import type { ExpectedOwner, RestateContext } from '../context.ts';
+import type { BackedUpRestate, ExpectedOwner, RestateContext } from '../context.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 import { mergeNewest, outdatedStore } from '../registers/cached.ts';
-
-export interface SetBackupDeps {
-  readonly cluster: RestateCluster;
-  readonly backups: SetBackups;
-  readonly expected: ExpectedOwner;
-}
 
 /**
  * Lists the logs in the register that holds all chains. A register that cannot be decoded lists none, and is
@@ -29,7 +23,7 @@ export function logsIn(set: RegisterSet): { readonly logId: string; readonly ver
 }
 
 export async function saveSet(
-  { backups }: SetBackupDeps,
+  { backups }: Pick<BackedUpRestate, 'backups'>,
   { owner, set, source, because }: TakenSet,
 ): Promise<RegistersBackup> {
   const { outcome, ref } = await backups.write(owner, set, source);

@@ -2,12 +2,7 @@ import { ignorePortError, PortError } from '../../../core/errors.ts';
 import { listAnswered } from '../../../core/restate/evidence.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import { type Clock, steadyClock } from '../../../system/ports.ts';
-import type { RestateCluster } from '../cluster.ts';
-
-export interface ClusterClockDeps {
-  readonly cluster: Pick<RestateCluster, 'observe' | 'readTime'>;
-  readonly clock: Clock;
-}
+import type { RestateContext } from '../context.ts';
 
 /** The time of one node, and the value of our steady clock when its reply arrived. */
 interface Reading {
@@ -27,12 +22,12 @@ const DRIFT = 0.001;
  * nodes that answer.
  */
 export class ClusterClock implements Clock {
-  readonly #deps: ClusterClockDeps;
+  readonly #deps: Pick<RestateContext, 'cluster' | 'clock'>;
   readonly #steady: Clock;
   #addresses: readonly string[] | undefined;
   #readings: readonly Reading[] = [];
 
-  constructor(deps: ClusterClockDeps) {
+  constructor(deps: Pick<RestateContext, 'cluster' | 'clock'>) {
     this.#deps = deps;
     this.#steady = steadyClock(deps.clock);
   }
@@ -117,7 +112,7 @@ export class ClusterClock implements Clock {
 }
 
 /** Returns the time by the nodes' clocks, or by the clock of this machine if no node answers. */
-export async function readClusterTime(deps: ClusterClockDeps): Promise<number> {
+export async function readClusterTime(deps: Pick<RestateContext, 'cluster' | 'clock'>): Promise<number> {
   return (await ignorePortError(() => new ClusterClock(deps).read())) ?? deps.clock.now();
 }
 

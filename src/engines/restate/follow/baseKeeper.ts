@@ -6,18 +6,18 @@ import { SETS_KEPT } from '../../../repository/restate/records/expiredSets.ts';
 import { applyBranchesPrune, planBranchesPrune } from '../../../repository/restate/records/pruneBranches.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { backOffMs, pollUntil } from '../../../system/retry.ts';
-import { runTask, type TaskDeps } from '../../follow/loop.ts';
+import { runTask, type TaskContext } from '../../follow/loop.ts';
 import { takeContinuedBase } from '../backup/continuedBase.ts';
 import type { BackedUpRestate } from '../context.ts';
 import type { RecordFollower } from './recordFollower.ts';
 import { type ContinuedBase, RestoreForecast } from './restoreForecast.ts';
 
-interface PrunerDeps extends Pick<BackedUpRestate, 'clock' | 'reporter' | 'backups'> {
+interface PrunerOptions extends Pick<BackedUpRestate, 'clock' | 'reporter' | 'backups'> {
   /** The days of `repository.retention`. */
   readonly lockedDays: number | undefined;
 }
 
-interface BaseKeeperDeps extends BackedUpRestate, PrunerDeps, Pick<TaskDeps, 'alarms' | 'emit'> {
+interface BaseKeeperOptions extends BackedUpRestate, PrunerOptions, Pick<TaskContext, 'alarms' | 'emit'> {
   readonly records: RecordFollower;
 }
 
@@ -40,7 +40,7 @@ const REACH = { forMs: 120_000, everyMs: 100 } as const;
  */
 export class BaseKeeper {
   readonly forecast: RestoreForecast;
-  readonly #deps: BaseKeeperDeps;
+  readonly #deps: BaseKeeperOptions;
   readonly #schedule: BaseSchedule;
   readonly #pruner: Pruner;
   /** The newest base that the current history continues. */
@@ -49,7 +49,7 @@ export class BaseKeeper {
   /** The retention that the last prune used. */
   #keepMs = Infinity;
 
-  constructor(deps: BaseKeeperDeps, schedule: BaseSchedule) {
+  constructor(deps: BaseKeeperOptions, schedule: BaseSchedule) {
     // Bases are due, and expire, by the nodes' clocks.
     this.#deps = { ...deps, clock: deps.records.archiver.clock };
     this.#schedule = schedule;
@@ -147,10 +147,10 @@ export class BaseKeeper {
  * delete is a sensible setup.
  */
 export class Pruner {
-  readonly #deps: PrunerDeps;
+  readonly #deps: PrunerOptions;
   #hasWarned = false;
 
-  constructor(deps: PrunerDeps) {
+  constructor(deps: PrunerOptions) {
     this.#deps = deps;
   }
 

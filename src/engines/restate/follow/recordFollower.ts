@@ -8,7 +8,7 @@ import {
 import type { History } from '../../../core/restate/history.ts';
 import { durationText } from '../../../core/text.ts';
 import { MAX_SKEW_MS, steadyClock } from '../../../system/ports.ts';
-import { runTask, type TaskDeps } from '../../follow/loop.ts';
+import { runTask, type TaskContext } from '../../follow/loop.ts';
 import { Archiver, type Round } from '../archive/archiver.ts';
 import type { BackedUpRestate } from '../context.ts';
 import { RoundPacer } from './roundPacer.ts';
@@ -27,7 +27,7 @@ export interface RecordsStatus {
   readonly skewMs: number;
 }
 
-type RecordFollowerDeps = BackedUpRestate & TaskDeps;
+type RecordFollowerOptions = BackedUpRestate & TaskContext;
 
 const RETRY_MS = 1_000;
 /** A shorter failure, such as the restart of a single node, raises no alarm. */
@@ -38,14 +38,14 @@ const ROLLBACK_ALARM_MS = 15 * 60_000;
 /** Archives the committed records of all logs until it is told to stop. */
 export class RecordFollower {
   readonly archiver: Archiver;
-  readonly #deps: RecordFollowerDeps;
+  readonly #deps: RecordFollowerOptions;
   readonly #startedAt: number;
   #status: Omit<RecordsStatus, 'completeUntil' | 'skewMs'> & { readonly completeUntil?: number | undefined };
   #rolledBackAt = -Infinity;
   #failingSince: number | undefined;
   #obstacles: readonly string[] = [];
 
-  constructor(deps: RecordFollowerDeps) {
+  constructor(deps: RecordFollowerOptions) {
     this.#deps = { ...deps, clock: steadyClock(deps.clock) };
     this.archiver = new Archiver(deps, { isFollower: true });
     this.#startedAt = this.#deps.clock.now();

@@ -6,7 +6,9 @@ import type { RestateConnection } from '../../connection.ts';
 import type { Alarms } from '../../follow/alarms.ts';
 import { cachedNodes } from '../observe/identity.ts';
 
-type Deps = Pick<RestateConnection, 'config' | 'cluster' | 'backups' | 'clock'> & { readonly alarms: Alarms };
+type ReplacementWatch = Pick<RestateConnection, 'config' | 'cluster' | 'backups' | 'clock'> & {
+  readonly alarms: Alarms;
+};
 
 const CHECK_MS = 5_000;
 
@@ -16,7 +18,7 @@ const CHECK_MS = 5_000;
  * stays up, so that its alarm remains visible.
  */
 export async function runUntilReplaced(
-  deps: Deps,
+  deps: ReplacementWatch,
   signal: AbortSignal,
   runTasks: (signal: AbortSignal) => Promise<unknown>,
 ): Promise<void> {
@@ -40,7 +42,7 @@ export async function runUntilReplaced(
 }
 
 /** The other tasks report a repository that cannot be read. */
-async function findPromotion({ config, cluster, backups }: Deps): Promise<Promotion | undefined> {
+async function findPromotion({ config, cluster, backups }: ReplacementWatch): Promise<Promotion | undefined> {
   try {
     const fingerprint =
       config.cluster.fingerprint ?? (await cluster.observe()).map(cachedNodes).find(Boolean)?.fingerprint;

@@ -18,7 +18,7 @@ import type { BackedUpRestate } from '../context.ts';
 import type { DataTasks } from './dataFollower.ts';
 import type { SetFollower } from './setFollower.ts';
 
-interface RestateInspectorDeps extends BackedUpRestate {
+interface RestateInspectorOptions extends BackedUpRestate {
   readonly damage: KnownDamage;
   /** The text of the configuration, which the follower saves with its first backup. */
   readonly config: string | undefined;
@@ -33,10 +33,10 @@ type BaseName = Pick<BaseRef, 'id' | 'at'>;
 
 /** Checks the register sets, bases, archived records and restore points of a Restate cluster. */
 export class RestateInspector implements Inspector {
-  readonly #deps: RestateInspectorDeps;
+  readonly #deps: RestateInspectorOptions;
   #inspector: ClusterInspector | undefined;
 
-  constructor(deps: RestateInspectorDeps) {
+  constructor(deps: RestateInspectorOptions) {
     this.#deps = deps;
   }
 
@@ -56,7 +56,7 @@ export class RestateInspector implements Inspector {
 
 class ClusterInspector {
   readonly fingerprint: bigint;
-  readonly #deps: RestateInspectorDeps;
+  readonly #deps: RestateInspectorOptions;
   readonly #archive: RecordArchive;
   readonly #bases: Bases;
   readonly #check: ArchiveCheck;
@@ -65,7 +65,7 @@ class ClusterInspector {
   /** For each history, the base at which its restorable moments began. */
   readonly #firstBases = new Map<number, BaseRef>();
 
-  constructor(deps: RestateInspectorDeps, fingerprint: bigint) {
+  constructor(deps: RestateInspectorOptions, fingerprint: bigint) {
     const { intact } = deps.damage;
     this.fingerprint = fingerprint;
     this.#deps = deps;

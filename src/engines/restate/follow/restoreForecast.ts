@@ -10,11 +10,11 @@ import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts'
 import type { Base } from '../../../repository/restate/bases/format.ts';
 import { measureRestoreSize, readMeasurements } from '../../../repository/restate/bases/measurements.ts';
 import { steadyClock } from '../../../system/ports.ts';
-import type { TaskDeps } from '../../follow/loop.ts';
+import type { TaskContext } from '../../follow/loop.ts';
 import type { BackedUpRestate } from '../context.ts';
 import type { RecordFollower } from './recordFollower.ts';
 
-interface ForecastDeps extends BackedUpRestate, Pick<TaskDeps, 'alarms'> {
+interface ForecastOptions extends BackedUpRestate, Pick<TaskContext, 'alarms'> {
   readonly records: Pick<RecordFollower, 'status'>;
 }
 
@@ -41,7 +41,7 @@ const REST = { leastMs: 10_000, mostMs: 15 * 60_000 } as const;
 
 /** Tracks the expected time of a restore, and decides when the recovery time objective needs a new base. */
 export class RestoreForecast {
-  readonly #deps: ForecastDeps;
+  readonly #deps: ForecastOptions;
   readonly #objectiveMs: number | undefined;
   #fitted: FittedRates = fitRates([]);
   #refreshed: { readonly at: number; readonly baseId: string } | undefined;
@@ -56,7 +56,7 @@ export class RestoreForecast {
   #restUntil = -Infinity;
   #wasReachable = true;
 
-  constructor(deps: ForecastDeps, objectiveMs: number | undefined) {
+  constructor(deps: ForecastOptions, objectiveMs: number | undefined) {
     this.#deps = { ...deps, clock: steadyClock(deps.clock) };
     this.#objectiveMs = objectiveMs;
   }

@@ -3,11 +3,12 @@ import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RepositoryGuarantees } from '../../../repository/repository.ts';
 import { Alarms } from '../../follow/alarms.ts';
 import type { BackupFollower, FollowStatus } from '../../follow/follow.ts';
-import { runTask, type TaskDeps } from '../../follow/loop.ts';
+import { runTask, type TaskContext } from '../../follow/loop.ts';
 import type { AlarmKind } from '../../follow/status.ts';
-import { type SetBackupDeps, saveSet, type TakenSet, takeSet } from '../backup/registerSets.ts';
+import { saveSet, type TakenSet, takeSet } from '../backup/registerSets.ts';
+import type { BackedUpRestate } from '../context.ts';
 
-interface FollowSetsDeps extends SetBackupDeps, Pick<TaskDeps, 'clock' | 'emit'> {
+interface SetFollowerOptions extends BackedUpRestate, Pick<TaskContext, 'clock' | 'emit'> {
   readonly checkMs: number;
   /**
    * Returns a text that changes with the versions of the registers that the nodes cache, if another task
@@ -45,7 +46,7 @@ const OF_OTHER_TASKS: readonly AlarmKind[] = [
  */
 export class SetFollower implements BackupFollower {
   readonly alarms: Alarms;
-  readonly #deps: FollowSetsDeps;
+  readonly #deps: SetFollowerOptions;
   readonly #problems: readonly string[];
   #versions: ReadonlyMap<string, number> = new Map();
   /** The last poll of the store that found everything backed up. */
@@ -57,7 +58,7 @@ export class SetFollower implements BackupFollower {
   #mustSave = false;
   #metaStore: MetaStoreHealth['health'] | undefined;
 
-  constructor(deps: FollowSetsDeps, { problems }: Pick<RepositoryGuarantees, 'problems'>) {
+  constructor(deps: SetFollowerOptions, { problems }: Pick<RepositoryGuarantees, 'problems'>) {
     this.#deps = deps;
     this.alarms = new Alarms(deps.emit);
     this.#problems = problems;

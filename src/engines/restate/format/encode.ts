@@ -1,20 +1,27 @@
 import type { RegisterValue } from '../../../core/registerSet.ts';
 import type { Content, RebuiltRegister } from '../../../core/restate/setEvidence.ts';
-import type {
-  Chains,
-  ClusterNode,
-  NodesConfiguration,
-  PartitionEpoch,
-  PartitionTable,
-  Replication,
-  Segment,
-  StorageState,
-  Value,
+import {
+  type Chains,
+  type ClusterNode,
+  formatReplication,
+  type NodesConfiguration,
+  type PartitionEpoch,
+  type PartitionTable,
+  type Replication,
+  type Segment,
+  type StorageState,
+  type Value,
 } from '../../../core/restate/values.ts';
-import { formatReplication } from '../../../core/restate/values.ts';
 import { decodeChains } from './decode.ts';
-import type { Fields } from './flexbuffers.ts';
-import { decodeValue, encodeValue, formatIncarnation, listOf, recordIn, withVersion } from './flexbuffers.ts';
+import {
+  decodeValue,
+  encodeValue,
+  type Fields,
+  formatIncarnation,
+  listOf,
+  recordIn,
+  withVersion,
+} from './flexbuffers.ts';
 
 /**
  * Builds the value of a register that is lost everywhere, including the caches. It is written as JSON, which

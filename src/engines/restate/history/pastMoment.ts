@@ -3,8 +3,12 @@ import { grouped } from '../../../core/compare.ts';
 import { DrError, refusal } from '../../../core/errors.ts';
 import { formatTime } from '../../../core/moment.ts';
 import { type Replayed, StateReplay } from '../../../core/restate/objectHistory.ts';
-import type { ObjectId } from '../../../core/restate/objectState.ts';
-import { labelObject, listObjects, type ObjectDifference } from '../../../core/restate/objectState.ts';
+import {
+  labelObject,
+  listObjects,
+  type ObjectDifference,
+  type ObjectId,
+} from '../../../core/restate/objectState.ts';
 import type { Selection } from '../../../core/restate/selection.ts';
 import type { RestateConnection } from '../../connection.ts';
 import type { ClusterView } from '../archive/clusterWatch.ts';

@@ -1,6 +1,6 @@
 import { attempt, DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { OfflineMarker } from '../../../core/restate/evidence.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Runtime } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import { GRACE_SECONDS, type HostDriver, type HostedServer, type StopMode } from '../../hosts/driver.ts';
 import { waitFor } from '../../hosts/wait.ts';
@@ -11,10 +11,8 @@ import type { NodeWatch } from './nodeWatch.ts';
 import { assertAnswers } from './processControl.ts';
 import * as scripts from './scripts.ts';
 
-interface DriverContext {
+interface DriverNodeControlOptions extends Runtime {
   readonly driver: HostDriver;
-  readonly clock: Clock;
-  readonly reporter: Reporter;
   readonly watch: Pick<NodeWatch, 'answers'>;
   readonly defaultDataDir: (nodeName: string) => string;
   /**
@@ -35,11 +33,11 @@ export class DriverNodeControl implements NodeControl {
   readonly controlledBy = 'tool';
   readonly through: string;
   readonly locations: readonly NodeLocation[];
-  readonly #context: DriverContext;
+  readonly #context: DriverNodeControlOptions;
   /** The nodes that this process has stopped and not started again, by name. */
   readonly #stopped = new Map<string, NodeLocation>();
 
-  constructor(locations: readonly NodeLocation[], context: DriverContext) {
+  constructor(locations: readonly NodeLocation[], context: DriverNodeControlOptions) {
     this.#context = context;
     this.through = context.driver.name;
     this.locations = locations.map((node) => ({ ...node, dataDir: this.#locate(node).dataDir }));

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { shellText } from '../../../core/commandLine.ts';
 import { DrError, PortError } from '../../../core/errors.ts';
 import { exists } from '../../../system/durableFile.ts';
-import type { Clock, Prompter, Reporter } from '../../../system/ports.ts';
+import type { Prompter, Runtime } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { NodeLocation } from '../cluster.ts';
 
@@ -35,10 +35,8 @@ export interface NodeProbe {
   listenForShutdown(node: NodeLocation): Promise<ShutdownListener | undefined>;
 }
 
-interface WatchDeps {
+interface NodeWatchOptions extends Runtime {
   readonly probe: NodeProbe;
-  readonly clock: Clock;
-  readonly reporter: Reporter;
   readonly prompter: Pick<Prompter, 'interactive' | 'confirm'>;
   readonly stateDir: string;
 }
@@ -58,9 +56,9 @@ const PATIENCE = { forMs: 60 * 60_000, everyMs: 500 };
  *   - The operator has confirmed it.
  */
 export class EvidenceNodeWatch implements NodeWatch {
-  readonly #deps: WatchDeps;
+  readonly #deps: NodeWatchOptions;
 
-  constructor(deps: WatchDeps) {
+  constructor(deps: NodeWatchOptions) {
     this.#deps = deps;
   }
 
@@ -116,14 +114,14 @@ const ASK_AFTER_MS = 3_000;
  * operator creates.
  */
 class Confirmation {
-  readonly #deps: WatchDeps;
+  readonly #deps: NodeWatchOptions;
   readonly #node: NodeLocation;
   /** The name is random, so that a file from an earlier stop confirms nothing. */
   readonly #file: string;
   #unknownSince: number | undefined;
   #isRequested = false;
 
-  constructor(deps: WatchDeps, node: NodeLocation) {
+  constructor(deps: NodeWatchOptions, node: NodeLocation) {
     this.#deps = deps;
     this.#node = node;
     this.#file = join(deps.stateDir, `stopped-${randomBytes(6).toString('hex')}`);

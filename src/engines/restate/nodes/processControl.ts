@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { ProcessControl } from '../../../config/config.ts';
 import { shellText } from '../../../core/commandLine.ts';
 import { PortError } from '../../../core/errors.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Runtime } from '../../../system/ports.ts';
 import { commandsFor, type HostCommands } from '../../hosts/printedCommands.ts';
 import { waitFor } from '../../hosts/wait.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
@@ -23,10 +23,8 @@ export async function assertAnswers(watch: Pick<NodeWatch, 'answers'>, node: Nod
   if (!(await watch.answers(node))) throw new Error(`it does not answer at ${node.address}`);
 }
 
-interface OperatorContext {
+interface OperatorNodeControlOptions extends Runtime {
   readonly processControl: ProcessControl;
-  readonly clock: Clock;
-  readonly reporter: Reporter;
   readonly watch: NodeWatch;
 }
 
@@ -38,9 +36,9 @@ export class OperatorNodeControl implements NodeControl {
   readonly controlledBy = 'operator';
   readonly locations: readonly NodeLocation[];
   readonly marker = readMarker;
-  readonly #context: OperatorContext;
+  readonly #context: OperatorNodeControlOptions;
 
-  constructor(locations: readonly NodeLocation[], context: OperatorContext) {
+  constructor(locations: readonly NodeLocation[], context: OperatorNodeControlOptions) {
     this.locations = locations;
     this.#context = context;
   }

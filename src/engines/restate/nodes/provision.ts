@@ -1,6 +1,5 @@
 import { attempt, PortError } from '../../../core/errors.ts';
-import type { Replication } from '../../../core/restate/values.ts';
-import { formatReplication } from '../../../core/restate/values.ts';
+import { formatReplication, type Replication } from '../../../core/restate/values.ts';
 import type { RestateClient } from '../client/client.ts';
 
 const METHOD = 'node_ctl_svc.NodeCtlSvc/ProvisionCluster';

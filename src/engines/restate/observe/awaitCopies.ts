@@ -11,8 +11,13 @@ import {
   withoutNodes,
   withoutThin,
 } from '../../../core/restate/copies.ts';
-import type { ExtendRequest, Replication } from '../../../core/restate/values.ts';
-import { CHAINS, type Chains, toNodeId } from '../../../core/restate/values.ts';
+import {
+  CHAINS,
+  type Chains,
+  type ExtendRequest,
+  type Replication,
+  toNodeId,
+} from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';

@@ -11,7 +11,7 @@ import type { RestateCluster } from '../cluster.ts';
 import { decodeSet } from '../format/decode.ts';
 import { mergeNewest } from '../registers/cached.ts';
 
-export interface LivenessDeps extends Pick<RestateCluster, 'copies' | 'settings'> {
+export interface LivenessProbe extends Pick<RestateCluster, 'copies' | 'settings'> {
   /** The ids that the failure detector of one node reports alive; `undefined` if that node cannot say. */
   aliveAccordingTo(address: string): Promise<readonly number[] | undefined>;
   readonly clock: Clock;
@@ -32,7 +32,7 @@ const TAIL_INTERVAL_MS = 1_000;
  * running.
  */
 export async function findSignsOfLife(
-  deps: LivenessDeps,
+  deps: LivenessProbe,
   observed: readonly NodeEvidence[],
 ): Promise<SignOfLife[]> {
   const caches = listAnswered(observed).map((node) => node.caches);
@@ -58,7 +58,7 @@ export async function findSignsOfLife(
 
 /** Returns `undefined` if no witness serves queries, which requires the admin role. */
 async function askWitnesses(
-  deps: LivenessDeps,
+  deps: LivenessProbe,
   witnesses: readonly Witness[],
   ids: readonly number[],
 ): Promise<SignOfLife[] | undefined> {
@@ -89,7 +89,7 @@ async function askWitnesses(
  * a row.
  */
 async function watchTails(
-  deps: LivenessDeps,
+  deps: LivenessProbe,
   witnesses: readonly Witness[],
   nodes: readonly ClusterNode[],
   chains: Chains | undefined,
@@ -117,7 +117,7 @@ async function watchTails(
 
 /** Returns, for each loglet, the highest acknowledged tail that any witness knows. */
 async function readTails(
-  deps: LivenessDeps,
+  deps: LivenessProbe,
   witnesses: readonly Witness[],
   loglets: readonly Loglet[],
 ): Promise<Map<bigint, bigint>> {

@@ -3,8 +3,16 @@ import { type EndOfLog, endOfLog } from '../../../core/restate/endLog.ts';
 import { listAnswered, type NodeEvidence, type PartitionStatus } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import type { Chains, ClusterNode, Loglet, Segment } from '../../../core/restate/values.ts';
-import { CHAINS, lastReplicated, NODES, toServerId } from '../../../core/restate/values.ts';
+import {
+  CHAINS,
+  type Chains,
+  type ClusterNode,
+  type Loglet,
+  lastReplicated,
+  NODES,
+  type Segment,
+  toServerId,
+} from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';

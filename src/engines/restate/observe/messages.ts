@@ -16,8 +16,13 @@ import {
 } from '../format/commands.ts';
 import { loadSaved, type SavedSet } from '../registers/fill.ts';
 import { RETRYING } from '../registers/patch.ts';
-import type { PendingCall } from './invocations.ts';
-import { listPendingCalls, listPinnedToLostDeployments, listProbes, readStatuses } from './invocations.ts';
+import {
+  listPendingCalls,
+  listPinnedToLostDeployments,
+  listProbes,
+  type PendingCall,
+  readStatuses,
+} from './invocations.ts';
 
 /**
  * Keeps a partition that was rolled back from reusing the sequence numbers of its messages (see `LossScan`).

@@ -1,6 +1,5 @@
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
-import type { NodeEvidence } from '../../../core/restate/evidence.ts';
-import { listAnswered } from '../../../core/restate/evidence.ts';
+import { listAnswered, type NodeEvidence } from '../../../core/restate/evidence.ts';
 
 /**
  * Explains why the store is out of date, if nodes have cached newer registers than it holds. Such a store was

@@ -2,8 +2,12 @@ import { DrError, isPortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
 import type { PartitionStatus } from '../../../core/restate/evidence.ts';
 import { newAddress } from '../../../core/restate/movedNodes.ts';
-import type { SetRebuild } from '../../../core/restate/rebuildPlan.ts';
-import { chainsVersion, isProvisioned, liveNodes } from '../../../core/restate/rebuildPlan.ts';
+import {
+  chainsVersion,
+  isProvisioned,
+  liveNodes,
+  type SetRebuild,
+} from '../../../core/restate/rebuildPlan.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import {
   CHAINS,

@@ -3,8 +3,12 @@ import { causeOf, isFailure } from '../../../core/errors.ts';
 import { canExtend } from '../../../core/restate/endLog.ts';
 import { findExtent } from '../../../core/restate/history.ts';
 import type { Services } from '../../../core/restate/services.ts';
-import type { StandbyCut, StandbyLoss, StandbyState } from '../../../core/restate/standby.ts';
-import { hasOwnSegment } from '../../../core/restate/standby.ts';
+import {
+  hasOwnSegment,
+  type StandbyCut,
+  type StandbyLoss,
+  type StandbyState,
+} from '../../../core/restate/standby.ts';
 import type { StandbyObservation } from '../../../core/restate/standbyHealth.ts';
 import { CHAINS, lastReplicated, NODES } from '../../../core/restate/values.ts';
 import { listFamily } from '../../../repository/restate/bases/branches.ts';

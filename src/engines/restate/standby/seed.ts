@@ -1,7 +1,11 @@
 import { PortError, refusal } from '../../../core/errors.ts';
 import type { StandbyCut } from '../../../core/restate/standby.ts';
-import type { EmptyNode } from '../../../core/restate/target.ts';
-import { byMetadataServer, findTargetObstacles, listEmptyNodes } from '../../../core/restate/target.ts';
+import {
+  byMetadataServer,
+  type EmptyNode,
+  findTargetObstacles,
+  listEmptyNodes,
+} from '../../../core/restate/target.ts';
 import { PARTITIONS } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';

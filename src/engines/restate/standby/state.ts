@@ -2,8 +2,12 @@ import { type Decoded, decodeJson } from '../../../core/codec/chain.ts';
 import { toJson } from '../../../core/codec/common.ts';
 import { PortError, refusal, UnknownVersion } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
-import type { Phase, StandbyState } from '../../../core/restate/standby.ts';
-import { hasReached, standbyStateSchema } from '../../../core/restate/standby.ts';
+import {
+  hasReached,
+  type Phase,
+  type StandbyState,
+  standbyStateSchema,
+} from '../../../core/restate/standby.ts';
 import { RULES, SCHEMA } from '../../../core/restate/values.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';

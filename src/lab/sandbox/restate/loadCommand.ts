@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import type { z } from 'zod';
-import { type Options } from '../../../cli/options.ts';
+import type { Options } from '../../../cli/options.ts';
 import { decodeJson } from '../../../core/codec/chain.ts';
 import { inlineCommand, shellText } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';

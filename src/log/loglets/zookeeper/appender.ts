@@ -9,7 +9,7 @@ import { encodeRecord } from '../../server/lmdb/records.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
 import { type Chunk, type Chunks, ENTRY_HEADER_BYTES, encodeChunks, REQUEST_BYTES } from './chunks.ts';
 import { findAppendable, type Pauses } from './pause.ts';
-import { backOff, type StoreDeps } from './transactions.ts';
+import { backOff, type TransactionsOptions } from './transactions.ts';
 import { FetchedView } from './view.ts';
 import type { OpenStore, StoredLoglet } from './znodes.ts';
 
@@ -49,14 +49,14 @@ const CONTENDED: Refusal = { code: 'full', detail: 'other clients kept writing t
  * which makes the winner's next attempt fail.
  */
 export class Appender {
-  readonly #deps: StoreDeps;
+  readonly #deps: TransactionsOptions;
   readonly #pauses: Pauses;
   readonly #logletId: LogletId;
   readonly #queue: Waiting[] = [];
   #isRunning = false;
   #head: Head | undefined;
 
-  constructor(deps: StoreDeps, pauses: Pauses, logletId: LogletId) {
+  constructor(deps: TransactionsOptions, pauses: Pauses, logletId: LogletId) {
     this.#deps = deps;
     this.#pauses = pauses;
     this.#logletId = logletId;

@@ -10,7 +10,7 @@ import { bucketOf, encodeChunks, type Session } from './chunks.ts';
 import { FetchedView } from './view.ts';
 import type { OpenStore } from './znodes.ts';
 
-export interface StoreDeps {
+export interface TransactionsOptions {
   readonly session: Session;
   /** Reads the server record, after formatting the ensemble if necessary. It does not sync. */
   readonly open: () => Promise<OpenStore>;
@@ -36,12 +36,12 @@ export const RECORDS_PER_TRANSACTION = 250;
  * that `multi` succeeds, even if it writes nothing, so no command is answered from behind a fence.
  */
 export class Transactions {
-  readonly #deps: StoreDeps;
+  readonly #deps: TransactionsOptions;
   #last: Promise<unknown> = Promise.resolve();
   /** The latest failure to reach the ensemble. */
   #failure: PortError | undefined;
 
-  constructor(deps: StoreDeps) {
+  constructor(deps: TransactionsOptions) {
     this.#deps = deps;
   }
 
@@ -98,7 +98,7 @@ export class Transactions {
  * latency. The range doubles with each conflict.
  */
 export function backOff(
-  { clock, random }: Pick<StoreDeps, 'clock' | 'random'>,
+  { clock, random }: Pick<TransactionsOptions, 'clock' | 'random'>,
   conflicts: number,
   startedAt: number,
 ): Promise<void> {

@@ -32,11 +32,11 @@ import { Appender } from './appender.ts';
 import { listContents } from './inventory.ts';
 import { findAppendable, Pauses } from './pause.ts';
 import { sweep } from './sweep.ts';
-import { RECORDS_PER_TRANSACTION, type StoreDeps, Transactions } from './transactions.ts';
+import { RECORDS_PER_TRANSACTION, Transactions, type TransactionsOptions } from './transactions.ts';
 import { FetchedView } from './view.ts';
 import { type OpenStore, Znodes } from './znodes.ts';
 
-export interface ZooKeeperStoreOptions extends Omit<StoreDeps, 'open'> {
+export interface ZooKeeperStoreOptions extends Omit<TransactionsOptions, 'open'> {
   /** The identity with which an empty ensemble is formatted. */
   readonly serverId: ServerId;
   readonly clusterId: ClusterId;
@@ -56,7 +56,7 @@ const READ_BYTES = LIMITS.batchBytes / 4;
 export class ZooKeeperStore extends MachineServer implements LogServer {
   readonly serverId: ServerId;
   readonly #options: ZooKeeperStoreOptions;
-  readonly #deps: StoreDeps;
+  readonly #deps: TransactionsOptions;
   readonly #transactions: Transactions;
   readonly #pauses: Pauses;
   readonly #appenders = new Map<LogletId, Appender>();

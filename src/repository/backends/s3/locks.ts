@@ -1,11 +1,12 @@
 import { PutObjectRetentionCommand } from '@aws-sdk/client-s3';
 import { isPortError } from '../../../core/errors.ts';
+import { DAY_MS } from '../../../core/quantities.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { LOCK_LEAD_MS, type Locks } from '../../repository.ts';
 import type { Requester } from '../requester.ts';
 import type { S3Bucket } from './bucket.ts';
 import { during } from './client.ts';
-import { DAY_MS, explainMissingLock, lockMode, type Retention } from './protection.ts';
+import { explainMissingLock, lockMode, type Retention } from './protection.ts';
 import type { Lock, S3Versions } from './versions.ts';
 
 /**
@@ -16,7 +17,7 @@ const SLACK_MS = DAY_MS / 2;
 const PARALLEL_REQUESTS = 16;
 const MAX_REMEMBERED = 100_000;
 
-interface S3LocksDeps {
+interface S3LocksOptions {
   readonly bucket: S3Bucket;
   readonly requests: Requester;
   readonly versions: S3Versions;
@@ -26,11 +27,11 @@ interface S3LocksDeps {
 
 /** S3 locks each object version until its own date, which can be moved later but never earlier. */
 export class S3Locks implements Locks {
-  readonly #deps: S3LocksDeps;
+  readonly #deps: S3LocksOptions;
   /** For each key, a time until which the object is known to be locked. */
   readonly #lockedUntil = new Map<string, number>();
 
-  constructor(deps: S3LocksDeps) {
+  constructor(deps: S3LocksOptions) {
     this.#deps = deps;
   }
 

@@ -1,5 +1,6 @@
 import type { HeadObjectCommandOutput, PutObjectCommandInput } from '@aws-sdk/client-s3';
 import { PortError } from '../../../core/errors.ts';
+import { DAY_MS } from '../../../core/quantities.ts';
 import { CORRECT_IT } from '../bucketFailures.ts';
 
 /**
@@ -43,8 +44,6 @@ export interface Protection {
   readonly encryption?: Encryption;
   readonly retention?: Retention;
 }
-
-export const DAY_MS = 86_400_000;
 
 export function encryptionHeaders(encryption: Encryption | undefined): Partial<PutObjectCommandInput> {
   if (encryption === undefined) return {};

@@ -1,4 +1,5 @@
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
+import { DAY_MS } from '../../../core/quantities.ts';
 import { plural } from '../../../core/text.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import { assertRepositoryKey, isProbe, type ObjectLocation, type TaggedObject } from '../../repository.ts';
@@ -7,7 +8,6 @@ import { BucketRepository } from '../bucketRepository.ts';
 import { S3Bucket, type S3Options } from './bucket.ts';
 import { S3Locks } from './locks.ts';
 import {
-  DAY_MS,
   type Encryption,
   encryptionProblems,
   explainMissingLock,

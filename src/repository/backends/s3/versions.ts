@@ -1,10 +1,11 @@
 import { ListObjectVersionsCommand } from '@aws-sdk/client-s3';
 import { isPortError, PortError } from '../../../core/errors.ts';
+import { DAY_MS } from '../../../core/quantities.ts';
 import { Semaphore } from '../../../system/concurrency.ts';
 import type { Requester } from '../requester.ts';
 import type { S3Bucket } from './bucket.ts';
 import { during } from './client.ts';
-import { DAY_MS, REPLACEABLE } from './protection.ts';
+import { REPLACEABLE } from './protection.ts';
 
 export interface Version {
   readonly id: string | undefined;

@@ -1,10 +1,8 @@
-import type { Part, Picture } from '../../../cli/picture/picture.ts';
-import { fractionOf, MARKS, marksIn } from '../../../cli/picture/picture.ts';
+import { fractionOf, MARKS, marksIn, type Part, type Picture } from '../../../cli/picture/picture.ts';
 import { grouped } from '../../../core/compare.ts';
 import type { AssessedServer, Assessment } from '../../../core/findings/assessment.ts';
 import { durationText, interval } from '../../../core/text.ts';
-import type { Markup, Tone } from './markup.ts';
-import { html, inline } from './markup.ts';
+import { html, inline, type Markup, type Tone } from './markup.ts';
 
 const SERVER_TONES: Readonly<Record<AssessedServer['state'], Tone>> = {
   ok: 'good',

@@ -3,11 +3,16 @@ import { chainSchema } from '../../../core/codec/shapes.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, messageOf, NOTHING_CHANGED } from '../../../core/errors.ts';
 import { describeGeneration, greatestGeneration } from '../../../core/generation.ts';
-import type { LogId } from '../../../core/ids.ts';
-import { recoveryId } from '../../../core/ids.ts';
+import { type LogId, recoveryId } from '../../../core/ids.ts';
 import { encodeLogStep } from '../../../core/logSteps.ts';
-import type { LogPlan, LogResult, RestoredLog, WrittenFile } from '../../../core/reconstruct/rebuild.ts';
-import { readConsent, writtenFileSchema } from '../../../core/reconstruct/rebuild.ts';
+import {
+  type LogPlan,
+  type LogResult,
+  type RestoredLog,
+  readConsent,
+  type WrittenFile,
+  writtenFileSchema,
+} from '../../../core/reconstruct/rebuild.ts';
 import { logsText, plural } from '../../../core/text.ts';
 import { awaitsSnapshot, extendLog, releaseLog, snapshotChain } from '../../../engines/native/finish.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
@@ -20,11 +25,11 @@ import {
   raiseFence,
   withBatchedReplies,
 } from '../../../engines/native/rebuild.ts';
-import type { RebuildInput } from '../../../engines/native/restoreRegister.ts';
 import {
   completeActivation,
   fenceRepository,
   installChain,
+  type RebuildInput,
   sealOrphans,
   sealOtherSide,
   sealTip,
@@ -35,14 +40,21 @@ import type { Applying, NativePlanKind } from '../../../engines/planTarget.ts';
 import type { Applied } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { recapRebuild } from '../../../plans/recap.ts';
-import type { Procedure, Step, Steps } from '../../../plans/steps.ts';
-import { checkStep, forLog, planner, runProcedure, StepResult, stepResult } from '../../../plans/steps.ts';
+import {
+  checkStep,
+  forLog,
+  type Procedure,
+  planner,
+  runProcedure,
+  type Step,
+  StepResult,
+  type Steps,
+  stepResult,
+} from '../../../plans/steps.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import type { PlanInput } from './plan.ts';
-import { draftRebuild, fingerprintOf } from './plan.ts';
+import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
 import { exitOfRebuild, outOfDate, refuseUnlessApplicable } from './refusals.ts';
-import type { RebuildPlan } from './schema.ts';
-import { extendedStepSchema, planSchema } from './schema.ts';
+import { extendedStepSchema, planSchema, type RebuildPlan } from './schema.ts';
 import { nextAfterRebuild, nextForRebuild, rebuildText, restoredText } from './text.ts';
 
 export type ApplyInput = RebuildInput & Applying<RebuildPlan>;

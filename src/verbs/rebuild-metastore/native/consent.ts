@@ -17,8 +17,7 @@ import type { Consent } from '../../../core/reconstruct/consent.ts';
 import { type InstallEvidence, successorTerms } from '../../../core/reconstruct/logletInfo.ts';
 import { chainsOf, copiesOf, once } from '../../../core/reconstruct/order.ts';
 import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
-import type { Reconstruction, Recovery } from '../../../core/reconstruct/reconstruct.ts';
-import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
+import { type Reconstruction, type Recovery, reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
 import type { RebuildPlan } from './schema.ts';
 

@@ -1,8 +1,6 @@
 import { consentFlags } from '../../../core/commandLine.ts';
-import type { ExitCode } from '../../../core/errorCatalogue.ts';
-import { EXIT } from '../../../core/errorCatalogue.ts';
-import type { Effect } from '../../../core/errors.ts';
-import { DrError, refusal } from '../../../core/errors.ts';
+import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
+import { DrError, type Effect, refusal } from '../../../core/errors.ts';
 import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
 import { settleText } from '../../../core/reconstruct/text.ts';
 import { capital, logsText } from '../../../core/text.ts';

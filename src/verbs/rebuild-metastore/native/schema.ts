@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { type Frozen } from '../../../core/codec/common.ts';
+import type { Frozen } from '../../../core/codec/common.ts';
 import { chainSchema } from '../../../core/codec/shapes.ts';
 import { logResultSchema, rebuildSchema } from '../../../core/reconstruct/rebuild.ts';
 import { planHead, plannedResult } from '../../../plans/plan.ts';

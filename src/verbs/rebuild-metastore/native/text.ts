@@ -1,6 +1,5 @@
 import type { Typed } from '../../../cli/app.ts';
-import type { Picture } from '../../../cli/picture/picture.ts';
-import { chainPicture } from '../../../cli/picture/picture.ts';
+import { chainPicture, type Picture } from '../../../cli/picture/picture.ts';
 import { pictureText } from '../../../cli/picture/text.ts';
 import { sameCommand } from '../../../cli/typed.ts';
 import { within, without } from '../../../core/archive.ts';
@@ -12,8 +11,8 @@ import type { Interval, LogId } from '../../../core/ids.ts';
 import { appendCommand } from '../../../core/reconstruct/holdings.ts';
 import type { LogPlan, LogResult, WrittenFile } from '../../../core/reconstruct/rebuild.ts';
 import { holdingText, nodesetText } from '../../../core/reconstruct/text.ts';
-import type { Advice } from '../../../core/text.ts';
 import {
+  type Advice,
   anyOfText,
   inflect,
   interval,

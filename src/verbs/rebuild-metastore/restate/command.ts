@@ -1,11 +1,9 @@
 import type { Cli, Files } from '../../../cli/app.ts';
 import { evidenceFrom } from '../../../cli/evidence.ts';
-import type { Options } from '../../../cli/options.ts';
-import { replicationIn } from '../../../cli/options.ts';
+import { type Options, replicationIn } from '../../../cli/options.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
-import type { ExitCode } from '../../../core/errorCatalogue.ts';
-import { EXIT } from '../../../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../../core/errors.ts';
 import { needsAttention } from '../../../core/restate/applicationText.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';

@@ -1,6 +1,5 @@
 import type { Risk } from '../../../core/consent.ts';
-import type { ServerId } from '../../../core/ids.ts';
-import { logId } from '../../../core/ids.ts';
+import { logId, type ServerId } from '../../../core/ids.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
 import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuildPlan.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';

@@ -5,10 +5,14 @@ import { awaitState } from '../../../engines/restate/observe/replicaProgress.ts'
 import { awaitJoined } from '../../../engines/restate/registers/fill.ts';
 import { holdLogs } from '../../../engines/restate/registers/patch.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { Step } from '../../../plans/steps.ts';
-import { StepResult } from '../../../plans/steps.ts';
-import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
-import { replanAndSave, withSaved } from './replan.ts';
+import { type Step, StepResult } from '../../../plans/steps.ts';
+import {
+  type RegistersApplyInput,
+  replanAndSave,
+  type SavedInput,
+  type SavedRebuild,
+  withSaved,
+} from './replan.ts';
 import type { RegistersPlan } from './schema.ts';
 import { fillSteps, prepareStoreSteps } from './write.ts';
 

@@ -2,26 +2,24 @@ import { z } from 'zod';
 import { refusal } from '../../../core/errors.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
-import type { EtcdContext } from '../../../engines/metastore/newCluster/steps.ts';
 import {
   copyStep,
   membersThatServe,
+  type NewClusterRun,
   newEtcdSteps,
   VERIFY_MEMBERS,
 } from '../../../engines/metastore/newCluster/steps.ts';
 import { assertAllReachable, fillStore } from '../../../engines/restate/registers/fill.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { Step, StepResult, Steps } from '../../../plans/steps.ts';
-import { runSteps } from '../../../plans/steps.ts';
+import { runSteps, type Step, type StepResult, type Steps } from '../../../plans/steps.ts';
 import { silentReporter } from '../../../system/ports.ts';
-import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
-import { withSaved } from './replan.ts';
+import { type RegistersApplyInput, type SavedInput, type SavedRebuild, withSaved } from './replan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 import { describeFill } from './write.ts';
 
 type NewEtcdApply = SavedInput &
-  EtcdContext<RegisterStore> & { readonly admin: RegisterStoreAdmin; readonly made: NewEtcd };
+  NewClusterRun<RegisterStore> & { readonly admin: RegisterStoreAdmin; readonly made: NewEtcd };
 
 /**
  * Creates an etcd with a majority again. The nodes keep running on their caches meanwhile, and see either all

@@ -1,15 +1,13 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { hasConsent, planConsents } from '../../../core/consent.ts';
-import type { RegisterSet } from '../../../core/registerSet.ts';
-import { listVersions } from '../../../core/registerSet.ts';
+import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { compareWithBackups } from '../../../core/restate/backedUp.ts';
 import { registersForInspection, withoutLost } from '../../../core/restate/giveUp.ts';
 import { findHeldLogs } from '../../../core/restate/inspection.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
 import type { PlannedRegister } from '../../../core/restate/rebuildPlan.ts';
-import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
-import { rebuildSet, verdictOfSet } from '../../../core/restate/rebuildSet.ts';
+import { type RebuiltSet, rebuildSet, verdictOfSet } from '../../../core/restate/rebuildSet.ts';
 import { guessedSequencers } from '../../../core/restate/sequencers.ts';
 import { findLiftedFreezes, nodeIdAt, sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
@@ -27,8 +25,7 @@ import type { RebuildObservation } from '../../../engines/restate/observe/backed
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
-import type { RegistersConsent } from './consent.ts';
-import { consentNeeded, describeLog, isGiven } from './consent.ts';
+import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 export interface RegistersPlanInput {

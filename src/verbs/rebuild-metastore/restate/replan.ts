@@ -1,6 +1,5 @@
 import { hasConsent, listSubjects, missingFlags } from '../../../core/consent.ts';
-import type { Effect } from '../../../core/errors.ts';
-import { DrError, NOTHING_CHANGED } from '../../../core/errors.ts';
+import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/ids.ts';
 import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';

@@ -1,13 +1,20 @@
 import { sumBy } from '../../../core/compare.ts';
-import type { ApplicationResult } from '../../../core/restate/application.ts';
-import { applicationResultSchema, featuresStepSchema } from '../../../core/restate/application.ts';
+import {
+  type ApplicationResult,
+  applicationResultSchema,
+  featuresStepSchema,
+} from '../../../core/restate/application.ts';
 import { hasFillers, liveNodes, type RestateLogResult } from '../../../core/restate/rebuildPlan.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { missingStepSchema, restartNode } from '../../../engines/restate/nodes/nodeControl.ts';
 import { checkFeatures, correctSequencers } from '../../../engines/restate/observe/corrections.ts';
-import type { Messenger } from '../../../engines/restate/observe/messages.ts';
-import { checkInvocations, checkMessages, openMessenger } from '../../../engines/restate/observe/messages.ts';
+import {
+  checkInvocations,
+  checkMessages,
+  type Messenger,
+  openMessenger,
+} from '../../../engines/restate/observe/messages.ts';
 import { observeRestate } from '../../../engines/restate/observe/observe.ts';
 import { findTails, TAIL_MS } from '../../../engines/restate/observe/tails.ts';
 import { awaitJoined, replaceAll } from '../../../engines/restate/registers/fill.ts';
@@ -22,10 +29,20 @@ import {
   stepResult,
 } from '../../../plans/steps.ts';
 import { draftRegisters } from './plan.ts';
-import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
-import { readConsent, withSaved } from './replan.ts';
-import type { RegistersPlan } from './schema.ts';
-import { checksInvocations, messagesStepSchema, sequencersStepSchema, tailsStepSchema } from './schema.ts';
+import {
+  type RegistersApplyInput,
+  readConsent,
+  type SavedInput,
+  type SavedRebuild,
+  withSaved,
+} from './replan.ts';
+import {
+  checksInvocations,
+  messagesStepSchema,
+  type RegistersPlan,
+  sequencersStepSchema,
+  tailsStepSchema,
+} from './schema.ts';
 
 export interface RegistersOutcome extends ApplicationResult {
   /** The plan that was applied. It may differ from the reviewed plan, because the cluster kept running. */

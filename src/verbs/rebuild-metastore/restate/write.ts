@@ -6,10 +6,14 @@ import { nodeStep, startNodeStep } from '../../../engines/restate/nodes/steps.ts
 import { assertAllReachable, writeSaved } from '../../../engines/restate/registers/fill.ts';
 import { storeArchived, storeFillers } from '../../../engines/restate/registers/newLoglets.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { Step, StepResult } from '../../../plans/steps.ts';
-import { ifNeeded } from '../../../plans/steps.ts';
-import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
-import { replanAndSave, withSaved } from './replan.ts';
+import { ifNeeded, type Step, type StepResult } from '../../../plans/steps.ts';
+import {
+  type RegistersApplyInput,
+  replanAndSave,
+  type SavedInput,
+  type SavedRebuild,
+  withSaved,
+} from './replan.ts';
 import type { RegistersPlan } from './schema.ts';
 
 type WriteStep = Step<RegistersApplyInput>;

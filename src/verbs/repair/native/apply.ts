@@ -1,19 +1,24 @@
 import { positionsIn } from '../../../core/archive.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { grouped, sumBy } from '../../../core/compare.ts';
-import type { ExitCode } from '../../../core/errorCatalogue.ts';
-import { EXIT } from '../../../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf } from '../../../core/errors.ts';
 import { encodeLogStep } from '../../../core/logSteps.ts';
-import type { CopyRepair, LogRepair, RepairCounts, SegmentRepair } from '../../../core/repair.ts';
-import { listDeliveries, repairStepSchema } from '../../../core/repair.ts';
+import {
+  type CopyRepair,
+  type LogRepair,
+  listDeliveries,
+  type RepairCounts,
+  repairStepSchema,
+  type SegmentRepair,
+} from '../../../core/repair.ts';
 import { capital, inflect, listOf, logsText, names, plural, truncateLines } from '../../../core/text.ts';
 import { observeCluster } from '../../../engines/native/clusterState.ts';
-import type { LogRepairInput } from '../../../engines/native/repairCopies.ts';
 import {
   closeCopies,
   deliver,
   giveDescriptor,
+  type LogRepairInput,
   readRemainingWork,
   recordCopies,
   repairCopy,
@@ -21,8 +26,15 @@ import {
 import type { Applying, NativePlanKind } from '../../../engines/planTarget.ts';
 import { refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { Procedure, Step, StepResult } from '../../../plans/steps.ts';
-import { applier, planner, runSteps, stepResult } from '../../../plans/steps.ts';
+import {
+  applier,
+  type Procedure,
+  planner,
+  runSteps,
+  type Step,
+  type StepResult,
+  stepResult,
+} from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
 import { Pace } from '../../../system/pace.ts';
 import { draftRepair } from './plan.ts';

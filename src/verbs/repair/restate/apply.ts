@@ -1,8 +1,7 @@
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
-import type { CopiesResult } from '../../../core/restate/copies.ts';
-import { copiesResultSchema } from '../../../core/restate/copies.ts';
+import { type CopiesResult, copiesResultSchema } from '../../../core/restate/copies.ts';
 import { formatReplication } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import type { RestatePlanKind } from '../../../engines/planTarget.ts';
@@ -10,15 +9,14 @@ import { setDataAsideStep } from '../../../engines/restate/nodes/steps.ts';
 import { awaitCopies } from '../../../engines/restate/observe/awaitCopies.ts';
 import { RETRYING } from '../../../engines/restate/registers/patch.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { Procedure, Step } from '../../../plans/steps.ts';
-import { planner, runProcedure, StepResult } from '../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure, type Step, StepResult } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
 import { retry } from '../../../system/retry.ts';
-import type { RepairInput } from './nodeSteps.ts';
 import {
   drainStep,
   forgetStep,
   joinStoreStep,
+  type RepairInput,
   readmitStep,
   removeStep,
   setPartitionsAsideStep,
@@ -26,8 +24,7 @@ import {
   stopStep,
   takeOutStep,
 } from './nodeSteps.ts';
-import type { RestateRepairPlan } from './plan.ts';
-import { draftCopies } from './plan.ts';
+import { draftCopies, type RestateRepairPlan } from './plan.ts';
 
 const TRIMMING =
   ' Records that had a copy on a departing node are trimmed once a snapshot covers them, ' +

@@ -4,16 +4,14 @@ import { NODES, toNodeId } from '../../../core/restate/values.ts';
 import { names } from '../../../core/text.ts';
 import type { RestateApplying } from '../../../engines/planTarget.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
-import type { NodeChange } from '../../../engines/restate/format/encode.ts';
-import { patchNodes, removeNodes } from '../../../engines/restate/format/encode.ts';
+import { type NodeChange, patchNodes, removeNodes } from '../../../engines/restate/format/encode.ts';
 import { awaitNodesJoined } from '../../../engines/restate/nodes/nodeControl.ts';
 import { findLocation, nodeStep, stopNodeStep } from '../../../engines/restate/nodes/steps.ts';
 import { observeCopies, readDirectory, staysOutsideStore } from '../../../engines/restate/observe/copies.ts';
 import { patchRegister, RETRYING } from '../../../engines/restate/registers/patch.ts';
 import type { Step } from '../../../plans/steps.ts';
 import { retry } from '../../../system/retry.ts';
-import type { NodeProcess } from './nodeChanges.ts';
-import { objectToLoss } from './nodeChanges.ts';
+import { type NodeProcess, objectToLoss } from './nodeChanges.ts';
 import type { RestateRepairPlan } from './plan.ts';
 
 export type RepairInput = RestateApplying<RestateRepairPlan>;

@@ -1,8 +1,7 @@
 import { z } from 'zod';
-import type { Frozen } from '../../../core/codec/common.ts';
-import { serverIdSchema } from '../../../core/codec/common.ts';
-import type { CopiesState } from '../../../core/restate/copies.ts';
+import { type Frozen, serverIdSchema } from '../../../core/codec/common.ts';
 import {
+  type CopiesState,
   copiesOf,
   copiesResultSchema,
   isStoring,
@@ -10,14 +9,17 @@ import {
   withoutNodes,
 } from '../../../core/restate/copies.ts';
 import { canExtend, configuredReplication, copiesIn, mostCopies } from '../../../core/restate/endLog.ts';
-import type { ClusterNode, Replication } from '../../../core/restate/values.ts';
-import { formatReplication, sameReplication, toServerId } from '../../../core/restate/values.ts';
+import {
+  type ClusterNode,
+  formatReplication,
+  type Replication,
+  sameReplication,
+  toServerId,
+} from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { replicationSchema, restateHead } from '../../../engines/restate/format/planHead.ts';
-import type { Draft } from '../../../plans/plan.ts';
-import { plannedResult } from '../../../plans/plan.ts';
-import type { NodeChanges, NodeRequest } from './nodeChanges.ts';
-import { planNodeChanges } from './nodeChanges.ts';
+import { type Draft, plannedResult } from '../../../plans/plan.ts';
+import { type NodeChanges, type NodeRequest, planNodeChanges } from './nodeChanges.ts';
 
 const nodeSchema = z.strictObject({ id: serverIdSchema, name: z.string() });
 const processSchema = z.strictObject({ name: z.string(), address: z.string() });

@@ -2,16 +2,14 @@ import { nextCommand } from '../../../core/commandLine.ts';
 import { hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
-import type { SealStep } from '../../../core/seal.ts';
-import { sealStepSchema } from '../../../core/seal.ts';
+import { type SealStep, sealStepSchema } from '../../../core/seal.ts';
 import { completeTail, proveMetaStore, recordLoss, sealLoglet } from '../../../engines/native/seal.ts';
 import type { LogVerb } from '../../../engines/native/severalLogs/flow.ts';
-import { type Applying } from '../../../engines/planTarget.ts';
+import type { Applying } from '../../../engines/planTarget.ts';
 import { exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { applier, type Procedure, planner, stepResult } from '../../../plans/steps.ts';
-import type { SealPlan } from './plan.ts';
-import { draftSeal } from './plan.ts';
+import { draftSeal, type SealPlan } from './plan.ts';
 import { sealedText, sealSummary, sealText } from './text.ts';
 
 /**

@@ -18,8 +18,14 @@ import {
   quorumSystem,
   setsThatWouldSeal,
 } from '../../../core/quorum.ts';
-import type { SealState } from '../../../core/seal.ts';
-import { findGaps, type Gap, gapSchema, logletSealSchema, peerTail } from '../../../core/seal.ts';
+import {
+  findGaps,
+  type Gap,
+  gapSchema,
+  logletSealSchema,
+  peerTail,
+  type SealState,
+} from '../../../core/seal.ts';
 import {
   committedLowerBound,
   contradictionText,

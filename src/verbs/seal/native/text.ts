@@ -1,7 +1,6 @@
 import { describeDurability } from '../../../core/durability.ts';
 import { settleText } from '../../../core/reconstruct/text.ts';
-import type { Gap, SealStep } from '../../../core/seal.ts';
-import { placeText } from '../../../core/seal.ts';
+import { type Gap, placeText, type SealStep } from '../../../core/seal.ts';
 import { inflect, listOf, names } from '../../../core/text.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
 import type { SealPlan } from './plan.ts';

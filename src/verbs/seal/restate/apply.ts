@@ -1,7 +1,6 @@
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
-import type { LogTail } from '../../../core/restate/rebuildPlan.ts';
-import { logTailSchema } from '../../../core/restate/rebuildPlan.ts';
+import { type LogTail, logTailSchema } from '../../../core/restate/rebuildPlan.ts';
 import { formatReplication, toNodeId } from '../../../core/restate/values.ts';
 import { anyOfText, listOf, names } from '../../../core/text.ts';
 import type { RestateApplying, RestatePlanKind } from '../../../engines/planTarget.ts';
@@ -9,11 +8,9 @@ import { describeUnconfirmed, findTail } from '../../../engines/restate/observe/
 import { assertTakesChains, extendBehind } from '../../../engines/restate/registers/extend.ts';
 import { refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { Procedure } from '../../../plans/steps.ts';
-import { planner, runProcedure, stepResult } from '../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
-import type { EndLogPlan } from './plan.ts';
-import { draftEndLog, endedStepSchema } from './plan.ts';
+import { draftEndLog, type EndLogPlan, endedStepSchema } from './plan.ts';
 
 /**
  * Seals a log and continues it in a new segment. Restate seals first and writes the chain second, so a log

@@ -1,11 +1,15 @@
 import { z } from 'zod';
-import type { Frozen } from '../../../core/codec/common.ts';
-import { logIdSchema, positionSchema, serverIdSchema } from '../../../core/codec/common.ts';
+import { type Frozen, logIdSchema, positionSchema, serverIdSchema } from '../../../core/codec/common.ts';
 import { logId as asLogId } from '../../../core/ids.ts';
 import { canExtend } from '../../../core/restate/endLog.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
-import type { ClusterNode, Replication } from '../../../core/restate/values.ts';
-import { formatReplication, toNodeId, toServerId } from '../../../core/restate/values.ts';
+import {
+  type ClusterNode,
+  formatReplication,
+  type Replication,
+  toNodeId,
+  toServerId,
+} from '../../../core/restate/values.ts';
 import { anyOfText, listOf } from '../../../core/text.ts';
 import { replicationSchema, restateHead } from '../../../engines/restate/format/planHead.ts';
 import type { EndLogState } from '../../../engines/restate/observe/logEnd.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { NodeEvidence } from '../../../../src/core/restate/evidence.ts';
-import { findSignsOfLife, type LivenessDeps } from '../../../../src/engines/restate/observe/liveness.ts';
+import { findSignsOfLife, type LivenessProbe } from '../../../../src/engines/restate/observe/liveness.ts';
 import { copy } from '../../../support/restate/evidence.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
@@ -9,7 +9,7 @@ import { VirtualClock } from '../../../support/virtualClock.ts';
  * Only n1 of the three nodes is reachable from this machine. `makeDeps` gets the time since the search began.
  */
 async function findSigns(
-  makeDeps: (elapsed: () => number) => Partial<LivenessDeps>,
+  makeDeps: (elapsed: () => number) => Partial<LivenessProbe>,
   change: (look: NodeEvidence) => NodeEvidence = (look) => look,
 ): Promise<string[]> {
   const clock = new VirtualClock();

@@ -12,7 +12,6 @@ import { backupData } from '../../../../src/engines/native/backupData.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { verify } from '../../../../src/engines/native/verify.ts';
 import { verifyData } from '../../../../src/engines/native/verifyBackups.ts';
-import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { objectKey } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
@@ -21,6 +20,7 @@ import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRestore, observeAndPlan } from '../../../../src/verbs/restore/native/log/apply.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, texts } from '../../../support/cluster.ts';
 import { around, Killed, Life } from '../../../support/faults.ts';
+import { memoryJournal } from '../../../support/memoryJournal.ts';
 
 /** An object size so small that each object holds two entries. */
 const OBJECT = 20;

@@ -5,7 +5,7 @@ import { type Alarm, Alarms } from '../../../../src/engines/follow/alarms.ts';
 import { Follower } from '../../../../src/engines/follow/follow.ts';
 import { listMetrics } from '../../../../src/engines/follow/metrics.ts';
 import { PointKeeper } from '../../../../src/engines/follow/points.ts';
-import { FOLLOW_DEFAULTS, type FollowDeps, newLogStatus } from '../../../../src/engines/follow/status.ts';
+import { FOLLOW_DEFAULTS, type FollowerSetup, newLogStatus } from '../../../../src/engines/follow/status.ts';
 import { LogFollower } from '../../../../src/engines/native/follow/logFollower.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
@@ -25,7 +25,7 @@ async function following() {
   const chainCache = new MemoryChainCache();
   const cluster = operationsOn(await TestCluster.empty(), { metaStore, chainCache });
   const snapshots = new Snapshots({ repository: new MemoryRepository(), ...fixedParts });
-  const deps: FollowDeps = { cluster, snapshots, options: FOLLOW_DEFAULTS, emit: () => {} };
+  const deps: FollowerSetup = { cluster, snapshots, options: FOLLOW_DEFAULTS, emit: () => {} };
   const alarms = new Alarms(() => {});
   const parts = { alarms, isUnsafe: false, status: newLogStatus(LOG) };
   const follower = new LogFollower(deps, parts);
@@ -82,7 +82,7 @@ test('a follower backs up a new log and a changed register without waiting for t
   const stop = new AbortController();
   const seen = new Map<string, () => void>();
   const backedUp = (version: number) => new Promise<void>((done) => seen.set(`snapshot ${version}`, done));
-  const deps: FollowDeps = {
+  const deps: FollowerSetup = {
     cluster,
     snapshots: new Snapshots({ repository, ...fixedParts }),
     // The check interval is longer than the test timeout.

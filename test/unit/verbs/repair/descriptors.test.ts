@@ -4,11 +4,11 @@ import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { serverId } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { observeCluster } from '../../../../src/engines/native/clusterState.ts';
-import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
+import { memoryJournal } from '../../../support/memoryJournal.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 
 async function repair(ops: Cluster) {

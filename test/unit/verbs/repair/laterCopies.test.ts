@@ -6,12 +6,12 @@ import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { applyRetire, observeRetire, planRetire } from '../../../../src/engines/native/retire/apply.ts';
 import { verify } from '../../../../src/engines/native/verify.ts';
 import type { LogServer } from '../../../../src/log/logServer.ts';
-import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts, type World } from '../../../support/cluster.ts';
 import { Killed, Life } from '../../../support/faults.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
+import { memoryJournal } from '../../../support/memoryJournal.ts';
 import { applied, operationsOn, planned as rebuildPlanned } from '../../../support/recovery.ts';
 import { admit, newJournal, planned, repair, replaceDisk, wipe } from '../../../support/repairs.ts';
 

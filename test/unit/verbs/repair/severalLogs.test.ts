@@ -2,10 +2,10 @@ import { expect, it } from 'vitest';
 import { logId, serverId } from '../../../../src/core/ids.ts';
 import { applyAdmit, observeAdmit, planAdmit } from '../../../../src/engines/native/admit/apply.ts';
 import { observeCluster } from '../../../../src/engines/native/clusterState.ts';
-import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../../support/cluster.ts';
+import { memoryJournal } from '../../../support/memoryJournal.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 
 it.each([2n, 3n, 4n])('repairs all logs when one is trimmed to %s after planning', async (to) => {

@@ -8,10 +8,10 @@ import { PARTITIONS } from '../../../../src/core/restate/values.ts';
 import { PROBE_SERVICE } from '../../../../src/engines/restate/format/commands.ts';
 import { encodePartitionTable } from '../../../../src/engines/restate/format/encode.ts';
 import { decodeRecord } from '../../../../src/engines/restate/format/envelope.ts';
-import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { runProcedure } from '../../../../src/plans/steps.ts';
 import type { SavedInput } from '../../../../src/verbs/rebuild-metastore/restate/replan.ts';
 import { applicationSteps } from '../../../../src/verbs/rebuild-metastore/restate/settle.ts';
+import { memoryJournal } from '../../../support/memoryJournal.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
 const partitions = equalRanges(2);

@@ -10,12 +10,12 @@ import {
 } from '../../../../src/engines/restate/format/encode.ts';
 import { observeRestate } from '../../../../src/engines/restate/observe/observe.ts';
 import type { RegisterStore } from '../../../../src/log/registerStore.ts';
-import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { runProcedure, StepResult } from '../../../../src/plans/steps.ts';
 import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
 import { replanAndSave, type SavedInput } from '../../../../src/verbs/rebuild-metastore/restate/replan.ts';
 import { savedStepSchema } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
 import { fillSteps } from '../../../../src/verbs/rebuild-metastore/restate/write.ts';
+import { memoryJournal } from '../../../support/memoryJournal.ts';
 import { REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

@@ -6,7 +6,6 @@ import type { RestoreMeasurement } from '../../../../src/core/restate/restoreTim
 import { assessRestoreTime } from '../../../../src/engines/assess/restate/repository.ts';
 import type { RestatePlanKind } from '../../../../src/engines/planTarget.ts';
 import { describeArchive } from '../../../../src/engines/restate/archive/summary.ts';
-import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { addMeasurement, readMeasurements } from '../../../../src/repository/restate/bases/measurements.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
@@ -14,6 +13,7 @@ import { RestoreTimer } from '../../../../src/verbs/restore/restate/repository/m
 import type { RestoreClusterPlan } from '../../../../src/verbs/restore/restate/repository/plan.ts';
 import { World } from '../../../model/world.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
+import { memoryJournal } from '../../../support/memoryJournal.ts';
 import { SampleArchive } from '../../../support/restate/sampleArchive.ts';
 
 const TINY: RestoreMeasurement = { source: 'test', at: 5, durationMs: 2_000, snapshotBytes: 0, records: 0 };

@@ -7,7 +7,6 @@ import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { createNativePoint } from '../../../../src/engines/native/createPoint.ts';
 import { observePoint } from '../../../../src/engines/native/observePoint.ts';
 import { verify } from '../../../../src/engines/native/verify.ts';
-import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
 import type { NativePoint } from '../../../../src/repository/restorePoint.ts';
@@ -17,6 +16,7 @@ import { testRestorePoint } from '../../../../src/verbs/backups/testPoint.ts';
 import { applyRestorePoint, planRestorePoint } from '../../../../src/verbs/restore/native/point/apply.ts';
 import { payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { Killed, Life } from '../../../support/faults.ts';
+import { memoryJournal } from '../../../support/memoryJournal.ts';
 
 const LOGS = ['1', '2'].map(logId);
 const OTHER = clusterId('00000000-0000-4000-8000-0000000000c2');

@@ -1,9 +1,7 @@
 import { nextCommand } from '../../../commandLine.ts';
-import type { LossKind, Remains } from '../../../restate/remains.ts';
-import { holdsData, judgeRemains } from '../../../restate/remains.ts';
+import { holdsData, judgeRemains, type LossKind, type Remains } from '../../../restate/remains.ts';
 import { listed, listOf, logsText, momentText } from '../../../text.ts';
-import type { Finding, FindingCode } from '../../finding.ts';
-import { severityOf } from '../../finding.ts';
+import { type Finding, type FindingCode, severityOf } from '../../finding.ts';
 
 const PLAYBOOK = 'restate-all-disks-lost';
 

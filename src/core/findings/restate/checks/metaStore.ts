@@ -1,7 +1,6 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../restate/rebuildSet.ts';
-import type { ClusterNode } from '../../../restate/values.ts';
-import { SCHEMA } from '../../../restate/values.ts';
+import { type ClusterNode, SCHEMA } from '../../../restate/values.ts';
 import { awaitsMembership } from '../../../restate/workingCopies.ts';
 import { inflect, listed } from '../../../text.ts';
 import { describeNonVoters } from '../../../voters.ts';

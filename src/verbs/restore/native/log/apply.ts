@@ -6,8 +6,7 @@ import { barred, runChecks } from '../../../../core/findings/native/findings.ts'
 import type { LogId } from '../../../../core/ids.ts';
 import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
 import { intervals, listOf } from '../../../../core/text.ts';
-import type { DataBackup } from '../../../../engines/native/backupData.ts';
-import { requireArchive, requireRegister } from '../../../../engines/native/cluster.ts';
+import { type DataBackup, requireArchive, requireRegister } from '../../../../engines/native/cluster.ts';
 import { observeCluster } from '../../../../engines/native/clusterState.ts';
 import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
 import {
@@ -23,13 +22,11 @@ import type { Applying, NativePlanKind } from '../../../../engines/planTarget.ts
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { shortRanges } from '../../../../plans/recap.ts';
-import type { Procedure } from '../../../../plans/steps.ts';
-import { applier, planner, stepResult } from '../../../../plans/steps.ts';
+import { applier, type Procedure, planner, stepResult } from '../../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../../plans/text.ts';
 import { repositoryIdentity } from '../../../../repository/identity.ts';
 import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
-import type { RestorePlan } from './plan.ts';
-import { draftRestore, manifestStepSchema, restoredStepSchema } from './plan.ts';
+import { draftRestore, manifestStepSchema, type RestorePlan, restoredStepSchema } from './plan.ts';
 
 interface RestoreInput extends Applying<RestorePlan> {
   readonly archive: LogArchive;

@@ -1,9 +1,9 @@
 import { z } from 'zod';
 import { positionsIn, union, within, without } from '../../../../core/archive.ts';
 import type { Chain } from '../../../../core/chain.ts';
-import type { Frozen } from '../../../../core/codec/common.ts';
 import {
   digestSchema,
+  type Frozen,
   generationSchema,
   logIdSchema,
   spanSchema,

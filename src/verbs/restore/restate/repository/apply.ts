@@ -3,8 +3,7 @@ import { sameCommand } from '../../../../cli/typed.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { attempt, causeOf, DrError, isPortError, reasonOf } from '../../../../core/errors.ts';
-import type { ApplicationResult } from '../../../../core/restate/application.ts';
-import { applicationResultSchema } from '../../../../core/restate/application.ts';
+import { type ApplicationResult, applicationResultSchema } from '../../../../core/restate/application.ts';
 import { needsAttention } from '../../../../core/restate/applicationText.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
@@ -15,8 +14,7 @@ import { backUpRestored } from '../../../../engines/restate/backup/registerSets.
 import { readClusterTime } from '../../../../engines/restate/client/clusterClock.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
 import { assertOwnDestination } from '../../../../engines/restate/load/destination.ts';
-import type { Members } from '../../../../engines/restate/load/loader.ts';
-import { Loader, membersStepSchema } from '../../../../engines/restate/load/loader.ts';
+import { Loader, type Members, membersStepSchema } from '../../../../engines/restate/load/loader.ts';
 import { awaitPartitions } from '../../../../engines/restate/load/replay.ts';
 import { takeSnapshots } from '../../../../engines/restate/load/snapshots.ts';
 import { digestContent } from '../../../../engines/restate/load/target.ts';
@@ -31,15 +29,18 @@ import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
 import { adoptFingerprint } from '../../../../plans/runs/directory.ts';
 import type { Journal } from '../../../../plans/runs/journal.ts';
-import type { Procedure } from '../../../../plans/steps.ts';
-import { planner, runProcedure, StepResult, stepResult } from '../../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../../../plans/steps.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { writeOrigin } from '../../../../repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
 import { restoredLogsStepSchema } from '../volumes/plan.ts';
 import { assertOldClusterStopped, assertStillEmpty } from './checks.ts';
-import type { RestoreClusterPlan, RestoredCluster } from './plan.ts';
-import { ACCEPT_UNPROVEN, draftRestoreCluster } from './plan.ts';
+import {
+  ACCEPT_UNPROVEN,
+  draftRestoreCluster,
+  type RestoreClusterPlan,
+  type RestoredCluster,
+} from './plan.ts';
 import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts';
 
 interface Restoring extends RestateConnection {

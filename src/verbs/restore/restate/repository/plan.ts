@@ -1,28 +1,32 @@
 import { z } from 'zod';
-import type { Frozen } from '../../../../core/codec/common.ts';
-import { pointIdSchema } from '../../../../core/codec/common.ts';
+import { type Frozen, pointIdSchema } from '../../../../core/codec/common.ts';
 import { encodeConsent } from '../../../../core/consent.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { applicationResultSchema } from '../../../../core/restate/application.ts';
-import type { ClusterSign } from '../../../../core/restate/clusterSigns.ts';
-import { judgeSigns } from '../../../../core/restate/clusterSigns.ts';
-import type { Requirements } from '../../../../core/restate/compatibility.ts';
-import { findIncompatibilities, listVersionAssumptions } from '../../../../core/restate/compatibility.ts';
+import { type ClusterSign, judgeSigns } from '../../../../core/restate/clusterSigns.ts';
+import {
+  findIncompatibilities,
+  listVersionAssumptions,
+  type Requirements,
+} from '../../../../core/restate/compatibility.ts';
 import { copiesIn } from '../../../../core/restate/endLog.ts';
-import type { Selection } from '../../../../core/restate/selection.ts';
-import { selectedLogsSchema, selectedSourceSchema } from '../../../../core/restate/selection.ts';
+import {
+  type Selection,
+  selectedLogsSchema,
+  selectedSourceSchema,
+} from '../../../../core/restate/selection.ts';
 import { servicesSchema } from '../../../../core/restate/services.ts';
-import type { CopyMapping, Target } from '../../../../core/restate/target.ts';
 import {
   byMetadataServer,
+  type CopyMapping,
   copyMappingSchema,
   findTargetObstacles,
   listEmptyNodes,
+  type Target,
 } from '../../../../core/restate/target.ts';
 import { listOf } from '../../../../core/text.ts';
 import { replicationSchema, restateHead } from '../../../../engines/restate/format/planHead.ts';
-import type { Draft } from '../../../../plans/plan.ts';
-import { plannedResult } from '../../../../plans/plan.ts';
+import { type Draft, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
 import { restoredLogsStepSchema } from '../volumes/plan.ts';

@@ -5,29 +5,34 @@ import { nextCommand } from '../../../../core/commandLine.ts';
 import { missingFlags } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
-import type { ServiceState } from '../../../../core/restate/objectState.ts';
-import { findState, hashState, labelObject, toObjectId } from '../../../../core/restate/objectState.ts';
+import {
+  findState,
+  hashState,
+  labelObject,
+  type ServiceState,
+  toObjectId,
+} from '../../../../core/restate/objectState.ts';
 import { plural } from '../../../../core/text.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import type { RestatePlanKind } from '../../../../engines/planTarget.ts';
 import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
-import type { LogPosition } from '../../../../engines/restate/history/laterRecords.ts';
-import { readAppliedPositions, viewCluster } from '../../../../engines/restate/history/laterRecords.ts';
+import {
+  type LogPosition,
+  readAppliedPositions,
+  viewCluster,
+} from '../../../../engines/restate/history/laterRecords.ts';
 import { connectToPast } from '../../../../engines/restate/history/pastMoment.ts';
 import { readBack, sendWrites } from '../../../../engines/restate/history/replaceState.ts';
 import { loadState, savedStatePath, saveState } from '../../../../engines/restate/history/savedState.ts';
 import { readServiceState } from '../../../../engines/restate/history/serviceState.ts';
-import type { NodeOpener } from '../../../../engines/restate/load/pastNode.ts';
-import { preparePastNode } from '../../../../engines/restate/load/pastNode.ts';
+import { type NodeOpener, preparePastNode } from '../../../../engines/restate/load/pastNode.ts';
 import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
 import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import type { Journal } from '../../../../plans/runs/journal.ts';
-import type { Procedure } from '../../../../plans/steps.ts';
-import { planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
 import { draftRestoreState } from './plan.ts';
-import type { ObjectOutcome, PlannedObject, RestoreStatePlan } from './schema.ts';
-import { outcomesSchema } from './schema.ts';
+import { type ObjectOutcome, outcomesSchema, type PlannedObject, type RestoreStatePlan } from './schema.ts';
 import { restoredStateText, restoreStateText } from './text.ts';
 
 export const STEPS = { save: 'save the values', write: 'write the state', readBack: 'read back' } as const;

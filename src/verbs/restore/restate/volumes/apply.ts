@@ -7,8 +7,7 @@ import { notJoined } from '../../../../core/restate/text.ts';
 import { CHAINS } from '../../../../core/restate/values.ts';
 import { listOf, logsText, momentText } from '../../../../core/text.ts';
 import type { RestateApplying, RestatePlanKind } from '../../../../engines/planTarget.ts';
-import type { HeldLog } from '../../../../engines/restate/backup/pointCopies.ts';
-import { copiesStepSchema, setOf } from '../../../../engines/restate/backup/pointCopies.ts';
+import { copiesStepSchema, type HeldLog, setOf } from '../../../../engines/restate/backup/pointCopies.ts';
 import { checkCopies } from '../../../../engines/restate/backup/pointVolumes.ts';
 import { backUpRestored } from '../../../../engines/restate/backup/registerSets.ts';
 import type { RegisterKeep } from '../../../../engines/restate/cluster.ts';
@@ -26,19 +25,19 @@ import { restatePoint } from '../../../../engines/restorePoints.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
-import type { Procedure } from '../../../../plans/steps.ts';
-import { planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import type { RestatePoint } from '../../../../repository/restorePoint.ts';
 import type { Reporter } from '../../../../system/ports.ts';
 import { retry } from '../../../../system/retry.ts';
-import type { Restored, RestoreRegistersPlan } from './plan.ts';
 import {
   draftRestore,
   findFrozenElections,
   hasCopy,
   isPart,
+  type Restored,
+  type RestoreRegistersPlan,
   restoredLogsStepSchema,
   savedAsStepSchema,
 } from './plan.ts';

@@ -1,12 +1,16 @@
 import { z } from 'zod';
-import type { Frozen } from '../../../../core/codec/common.ts';
-import { logIdSchema, pointIdSchema, positionSchema, serverIdSchema } from '../../../../core/codec/common.ts';
+import {
+  type Frozen,
+  logIdSchema,
+  pointIdSchema,
+  positionSchema,
+  serverIdSchema,
+} from '../../../../core/codec/common.ts';
 import { planConsents } from '../../../../core/consent.ts';
 import { findTrimmedLogs } from '../../../../core/restate/atPoint.ts';
 import { canExtend } from '../../../../core/restate/endLog.ts';
 import { STORE_KINDS } from '../../../../core/restate/evidence.ts';
-import type { LogTail } from '../../../../core/restate/rebuildPlan.ts';
-import { logTailSchema } from '../../../../core/restate/rebuildPlan.ts';
+import { type LogTail, logTailSchema } from '../../../../core/restate/rebuildPlan.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { formatReplication, toServerId } from '../../../../core/restate/values.ts';
 import { inflect, listOf } from '../../../../core/text.ts';
