@@ -17,7 +17,7 @@ const snapshot = {
 };
 
 /** A native cluster whose restore point a later cluster was restored from. */
-export const sourceReportSchema = z.object({
+const sourceReportSchema = z.object({
   clusterId: z.string(),
   /** The point that was restored. */
   point: z.object({ id: z.string(), at: z.number() }),
@@ -149,7 +149,7 @@ const archiveVerdictSchema = archiveReportSchema
   .extend({ registerSets: z.number() });
 
 /** How much `backups verify --data` read of a log's entries. */
-export const dataVerdictSchema = z.object({
+const dataVerdictSchema = z.object({
   manifests: z.number(),
   objects: z.number(),
   bytes: z.number(),

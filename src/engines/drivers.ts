@@ -44,15 +44,15 @@ export interface MetaStoreLaunch extends ServingLaunch {
   readonly clusterId?: string;
 }
 
-interface MetricsLaunch {
+export interface MetricsLaunch {
   readonly host: string;
   readonly port: number;
   readonly metrics: () => readonly Metric[];
   readonly isHealthy: () => boolean;
 }
 
-/** The configured cluster. */
-export interface Clusters {
+/** Opens the configured cluster, other stores and services, and the servers that this process starts. */
+export interface Drivers {
   /** Throws `E_USAGE` for a Restate cluster. */
   config(): Promise<Config>;
   anyConfig(): Promise<AnyConfig>;
@@ -65,10 +65,7 @@ export interface Clusters {
   connectAny(request?: { readonly create: boolean }): Promise<AnyConnection>;
   /** Connects to the Restate cluster that this file describes, regardless of the command line. */
   connectRestateTo(configFile: string, request?: { readonly create: boolean }): Promise<RestateConnection>;
-}
 
-/** Stores that are opened directly, as evidence or to be rebuilt. */
-export interface Stores {
   /** Returns the storage in which a run saves Restate's registers. */
   registerKeep(config: RestateConfig): RegisterKeep;
   /** Opens a MetaStore other than the configured one, given its address or directory. */
@@ -87,10 +84,7 @@ export interface Stores {
   readInventory(dataDir: string): AsyncIterable<InventoryItem>;
   /** Like `readInventory`, but can also read entries. The directory is closed when the command ends. */
   openDataDir(dataDir: string): Promise<StoppedServer>;
-}
 
-/** Services that are reached by their address alone. */
-export interface Endpoints {
   /** Opens a Restate cluster from a single address, before a configuration exists. */
   openRestate(address: string, route?: Pick<RestateConfig, 'dial' | 'tls'>): Promise<RestateCluster>;
   /** Finds the Restate pods of a Kubernetes namespace, and opens their cluster through port-forwards. */
@@ -106,10 +100,7 @@ export interface Endpoints {
   clocks(config: Config): Promise<readonly ClockReading[]>;
   /** Sends an empty request to the URL, or posts a message to it. Throws if the request was not accepted. */
   ping(url: string, told?: { readonly message: object; readonly signal: AbortSignal }): Promise<void>;
-}
 
-/** Servers and helper processes that this process starts. */
-export interface Servers {
   serveLogServer(launch: LogServerLaunch): Promise<RunningServer>;
   serveMetaStore(launch: MetaStoreLaunch): Promise<RunningServer>;
   /** Serves metrics for Prometheus. `metrics` is called on each scrape. */

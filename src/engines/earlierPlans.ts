@@ -61,7 +61,7 @@ export function upgradeStepResult(step: string, results: StepResults, plan: Json
  * would mistake the run's own generation for another recovery's. The plan is still checked after the fence is
  * raised.
  */
-export function isPassedStep(step: string, results: StepResults): boolean {
+function isPassedStep(step: string, results: StepResults): boolean {
   return step === 'check the plan' && !results.has(step) && results.has('claim generation');
 }
 

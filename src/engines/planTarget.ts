@@ -9,7 +9,7 @@ import type { Plan } from '../plans/plan.ts';
 import type { Journal } from '../plans/runs/journal.ts';
 import type { RunStore } from '../plans/runs/store.ts';
 import type { AnyConnection, RestateConnection } from './connection.ts';
-import type { Clusters, Servers, Stores } from './drivers.ts';
+import type { Drivers } from './drivers.ts';
 import { journalFor } from './earlierPlans.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from './metastore/admin.ts';
 import type { Cluster } from './native/cluster.ts';
@@ -32,10 +32,7 @@ interface NativeRun {
 }
 
 /** The context of an apply to a Restate cluster. */
-interface RestateRun
-  extends RestateContext,
-    Pick<Servers, 'openThrowAwayRestate'>,
-    Pick<Clusters, 'connectRestateTo'> {
+interface RestateRun extends RestateContext, Pick<Drivers, 'openThrowAwayRestate' | 'connectRestateTo'> {
   readonly connection: RestateConnection;
   readonly evidence: EvidenceOptions;
   readonly journal: Journal;
@@ -58,10 +55,12 @@ export interface RestateApplying<P extends Plan> extends RestateContext {
   readonly journal: Journal;
 }
 
-type Drivers = Files & Clusters & Stores & Servers;
-
 /** Presents a connection of either engine to the plan flow. */
-export function openPlanTarget(drivers: Drivers, connection: AnyConnection, runs: RunStore): PlanTarget {
+export function openPlanTarget(
+  drivers: Files & Drivers,
+  connection: AnyConnection,
+  runs: RunStore,
+): PlanTarget {
   return {
     cluster: connection.config.cluster,
     runs,
@@ -76,7 +75,7 @@ export function openPlanTarget(drivers: Drivers, connection: AnyConnection, runs
 }
 
 async function openRun(
-  drivers: Drivers,
+  drivers: Files & Drivers,
   connection: AnyConnection,
   evidence: EvidenceOptions,
   journal: Journal,

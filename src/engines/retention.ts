@@ -164,10 +164,7 @@ export class FollowerRetention {
 }
 
 /** Lists a cluster, followed by those whose retention it inherits if it has stored none. */
-export async function listRetentionOwners(
-  repository: Repository,
-  cluster: string,
-): Promise<[string, ...string[]]> {
+async function listRetentionOwners(repository: Repository, cluster: string): Promise<[string, ...string[]]> {
   const ancestry = isFingerprint(cluster) ? await listAncestry(repository, BigInt(cluster)) : [];
   return [cluster, ...ancestry.slice(1).map(({ fingerprint }) => String(fingerprint))];
 }

@@ -4,6 +4,7 @@ import {
   clusterIdSchema,
   digestSchema,
   type Frozen,
+  fingerprintSchema,
   generationSchema,
   logIdSchema,
   logletIdSchema,
@@ -73,7 +74,7 @@ const nativePointSchema = z.strictObject({
 const restatePointSchema = z.strictObject({
   ...head,
   engine: z.literal('restate'),
-  cluster: z.strictObject({ name: z.string(), fingerprint: z.string().regex(/^\d{1,20}$/) }),
+  cluster: z.strictObject({ name: z.string(), fingerprint: fingerprintSchema }),
   logs: z.array(z.strictObject(logEnd)),
   /** All registers at that moment: chains, nodes, partitions and services. */
   registers: z.record(z.string().min(1).max(512), registerSchema),

@@ -1,6 +1,6 @@
 import { type DrError, refusal } from '../core/errors.ts';
 import { createObject } from './documents.ts';
-import { encodeDocument, withDigest } from './native/snapshots/format.ts';
+import { encodeDocument, padded, withDigest } from './native/snapshots/format.ts';
 import { lockPointData } from './native/snapshots/locks.ts';
 import { listed, type Repository, readObject } from './repository.ts';
 import { Bases } from './restate/bases/bases.ts';
@@ -70,8 +70,7 @@ export class RestorePoints {
     const document = withDigest(point);
     const name = point.name === undefined ? '' : `-${point.name}`;
     const key =
-      `${PREFIX}${clusterKey(point.cluster)}/${String(point.at).padStart(TIME_DIGITS, '0')}-${point.id}` +
-      `${name}.json`;
+      `${PREFIX}${clusterKey(point.cluster)}/${padded(point.at, TIME_DIGITS)}-${point.id}` + `${name}.json`;
     await createObject(this.repository, key, encodeDocument(document));
     const ref = parseRef(key);
     if (ref === undefined) throw new Error(`${key} is not a valid restore point key`);
@@ -155,7 +154,7 @@ export function pickPoint(refs: readonly PointRef[], wanted: string): PointRef |
 }
 
 /** Returns `undefined` if the key is not that of a restore point. */
-export function parseRef(key: string): PointRef | undefined {
+function parseRef(key: string): PointRef | undefined {
   const [, cluster, at, id, name] = NAMED.exec(key) ?? [];
   if (cluster === undefined || at === undefined || id === undefined) return undefined;
   return { key, cluster, id, at: Number(at), ...(name !== undefined && { name }) };

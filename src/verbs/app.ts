@@ -1,12 +1,12 @@
 import type { CommandTable } from '../cli/app.ts';
 import type { AnyConfig } from '../config/config.ts';
 import type { AnyConnection, Connection } from '../engines/connection.ts';
-import type { Clusters, Endpoints, Servers, Stores } from '../engines/drivers.ts';
+import type { Drivers } from '../engines/drivers.ts';
 import type { PlanApp } from '../plans/flow.ts';
 import type { RunStore } from '../plans/runs/store.ts';
 
 /** All the dependencies that a command can receive. */
-export interface App extends PlanApp<AnyConnection>, Clusters, Stores, Endpoints, Servers {
+export interface App extends PlanApp<AnyConnection>, Drivers {
   /** For commands that list or run others. */
   readonly commandTable: CommandTable<App>;
   /**

@@ -1,12 +1,12 @@
 import type { Options } from '../cli/options.ts';
-import type { Servers } from '../engines/drivers.ts';
+import type { MetricsLaunch } from '../engines/drivers.ts';
 import type { App } from './app.ts';
 
 /** Implements `--metrics-port` until the command ends. Returns the URL, or `null` without that option. */
 export async function openMetrics(
   app: App,
   options: Options<'backup' | 'standby follow'>,
-  source: Pick<Parameters<Servers['serveMetrics']>[0], 'metrics' | 'isHealthy'>,
+  source: Pick<MetricsLaunch, 'metrics' | 'isHealthy'>,
 ): Promise<string | null> {
   const port = options.count('metricsPort');
   if (port === undefined) return null;

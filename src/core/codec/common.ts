@@ -203,3 +203,6 @@ export function toDataView(bytes: Uint8Array): DataView {
 }
 
 export const verdictSchema = z.enum(['proven', 'unproven', 'contradiction']);
+
+/** The fingerprint of a Restate cluster, in decimal. */
+export const fingerprintSchema = z.string().regex(/^\d{1,20}$/);

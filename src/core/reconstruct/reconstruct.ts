@@ -1,13 +1,7 @@
 import { type Chain, chainProblems, type Segment, segmentsAfterTrim } from '../chain.ts';
 import { knownKind, type LogletKind, toSegment } from '../descriptor.ts';
-import {
-  type ChainEvidence,
-  decideVerdict,
-  type Observation,
-  type ObservedServer,
-  type RejectedEvidence,
-  type Verdict,
-} from '../evidence.ts';
+import type { ChainEvidence, Observation, ObservedServer, RejectedEvidence, Verdict } from '../evidence.ts';
+import { decideVerdict } from '../evidence.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../generation.ts';
 import type { LogId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';

@@ -1,5 +1,11 @@
 import { z } from 'zod';
-import { type Frozen, logIdSchema, pointIdSchema, positionSchema } from '../codec/common.ts';
+import {
+  type Frozen,
+  fingerprintSchema,
+  logIdSchema,
+  pointIdSchema,
+  positionSchema,
+} from '../codec/common.ts';
 import { sumBy } from '../compare.ts';
 import { recordRefSchema, type Services } from './services.ts';
 import type { Replication } from './values.ts';
@@ -10,7 +16,7 @@ const timeSchema = z.number().int().min(0);
 export const selectedSourceSchema = z.strictObject({
   repository: z.string(),
   /** The cluster whose data is restored. */
-  fingerprint: z.string().regex(/^\d{1,20}$/),
+  fingerprint: fingerprintSchema,
   base: z.strictObject({ id: pointIdSchema, at: timeSchema }),
   /** The history of the record archive that continues the base. */
   history: z.number().int().min(0).exactOptional(),

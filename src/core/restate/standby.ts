@@ -1,9 +1,8 @@
 import { z } from 'zod';
-import { type Frozen, pointIdSchema, positionSchema } from '../codec/common.ts';
+import { type Frozen, fingerprintSchema, pointIdSchema, positionSchema } from '../codec/common.ts';
 import type { Loglet, Segment } from './values.ts';
 
 const count = z.number().int().min(0);
-export const fingerprintSchema = z.string().regex(/^\d{1,20}$/);
 
 /** A consistent cut of production's logs. Its times are by the clocks of production's nodes. */
 const cutSchema = z.object({

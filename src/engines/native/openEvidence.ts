@@ -6,13 +6,13 @@ import type { ChainEvidence, EvidenceOptions, RejectedEvidence } from '../../cor
 import type { MetaStore } from '../../log/metaStore.ts';
 import { findSnapshot } from '../backups.ts';
 import type { Connection } from '../connection.ts';
-import type { Stores } from '../drivers.ts';
+import type { Drivers } from '../drivers.ts';
 import type { Cluster } from './cluster.ts';
 import type { ExtraEvidence } from './observe.ts';
 
 /** `into` is the MetaStore that the plan is made against. */
 export async function openEvidence(
-  app: Files & Stores,
+  app: Files & Drivers,
   { cluster, config }: Connection,
   evidence: EvidenceOptions,
 ): Promise<{ readonly extra: ExtraEvidence; readonly into: MetaStore }> {

@@ -27,7 +27,7 @@ interface NamedObject {
  * register's chain and those of the remaining snapshots. `pointsFrom` is the first position that a restore
  * point needs. Pure.
  */
-export function prunableData(
+function prunableData(
   all: readonly NamedObject[],
   retained: readonly Chain[],
   pointsFrom: Position = NEVER,

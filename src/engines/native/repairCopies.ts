@@ -203,7 +203,7 @@ interface CopyTask {
  * the target already has are compared, not written. All copies of a loglet hold the same entry at a position,
  * because a single sequencer assigned each position once.
  */
-export async function copyEntries(
+async function copyEntries(
   servers: ReadonlyMap<ServerId, LogServer>,
   task: CopyTask,
   { from, to }: { readonly from: Position; readonly to: Position },

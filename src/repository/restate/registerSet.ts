@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { Decoded } from '../../core/codec/chain.ts';
-import { digestSchema } from '../../core/codec/common.ts';
+import { digestSchema, fingerprintSchema } from '../../core/codec/common.ts';
 import { type RegisterSet, registerSetDigest } from '../../core/registerSet.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../native/snapshots/format.ts';
 
@@ -15,7 +15,7 @@ const registerSetSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('register-set'),
   engine: z.literal('restate'),
-  cluster: z.strictObject({ name: z.string(), fingerprint: z.string().regex(/^\d{1,20}$/) }),
+  cluster: z.strictObject({ name: z.string(), fingerprint: fingerprintSchema }),
   /**
    * `store`: a consistent read of the MetaStore. `caches`: read from the nodes' caches while the store is
    * down. Such a set has the newest version of each register that any node has, and lacks the registers that

@@ -2,6 +2,7 @@ import { refusal } from '../../core/errors.ts';
 import { type RegisterSet, registerSetDigest } from '../../core/registerSet.ts';
 import type { Clock } from '../../system/ports.ts';
 import { createObject } from '../documents.ts';
+import { padded } from '../native/snapshots/format.ts';
 import { listed, type Repository, readObject } from '../repository.ts';
 import { decodeRegisterSet, encodeRegisterSet, type RegisterSetDocument } from './registerSet.ts';
 
@@ -59,10 +60,8 @@ export class SetBackups {
     // Keys must sort in the order of writing, so use a time after the newest backup even if the clock is
     // behind.
     const takenAt = Math.max(this.#clock.now(), (newest?.takenAt ?? 0) + 1);
-    const key =
-      `${prefixOf(owner.fingerprint)}` +
-      `${String(takenAt).padStart(TIME_DIGITS, '0')}-${setDigest}-${source}.json`;
-    const writtenBy = this.writtenBy;
+    const key = `${prefixOf(owner.fingerprint)}${padded(takenAt, TIME_DIGITS)}-${setDigest}-${source}.json`;
+    const { writtenBy } = this;
     await createObject(
       this.repository,
       key,

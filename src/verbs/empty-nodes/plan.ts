@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { Frozen } from '../../core/codec/common.ts';
+import { type Frozen, fingerprintSchema } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { planConsents } from '../../core/consent.ts';
 import { holdsData, judgeRemains, type NodeContents } from '../../core/restate/remains.ts';
@@ -14,7 +14,7 @@ const nodeSchema = z.strictObject({
   /** The directory that the node reports. It is used if the configuration names none. */
   dataDir: z.string().exactOptional(),
   /** The cluster whose data the node holds. */
-  fingerprint: z.string().regex(/^\d{1,20}$/),
+  fingerprint: fingerprintSchema,
   /**
    * The node may hold records of the cluster that is to be restored, including some that the repository
    * lacks.

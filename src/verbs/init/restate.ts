@@ -11,7 +11,6 @@ import { DrError, usageError } from '../../core/errors.ts';
 import type { NodeEvidence, NodeIdent, NodeSettings } from '../../core/restate/evidence.ts';
 import { type NodesConfiguration, toServerId } from '../../core/restate/values.ts';
 import { listOf, plural } from '../../core/text.ts';
-import type { Endpoints } from '../../engines/drivers.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { dataDirOf, splitAnswers } from '../../engines/restate/observe/discovery.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
@@ -158,7 +157,7 @@ export function readTlsFiles(app: Files, options: Options<'init'>): Route['tls']
  * address are routed to `address`.
  */
 export async function discoverRoutes(
-  app: Endpoints,
+  app: App,
   address: string,
   route: Route,
 ): Promise<{ cluster: RestateCluster; observed: readonly NodeEvidence[]; dial: Route['dial'] }> {

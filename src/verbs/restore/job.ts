@@ -3,12 +3,12 @@ import { usageError } from '../../core/errors.ts';
 import { parseTime } from '../../core/moment.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
-import type { Clusters } from '../../engines/drivers.ts';
 import type { CopyRequest } from '../../engines/restate/load/copyMapping.ts';
 import { withoutPassword } from '../../engines/restate/load/copySchema.ts';
 import { prefersVolumes } from '../../engines/restate/load/target.ts';
 import { requireRestate, withUnlistedClusters } from '../../engines/restate/moments/lineage.ts';
 import { toAbsoluteTime } from '../../engines/restate/moments/relativeTime.ts';
+import type { App } from '../app.ts';
 
 interface RestateJob {
   readonly connection: RestateConnection;
@@ -52,7 +52,7 @@ const WAIT_MS = 60 * SECOND_MS;
  * Decides which job `restore` was asked to do, and rejects the options of the other jobs. Changes no cluster.
  */
 export async function chooseJob(
-  app: Clusters,
+  app: App,
   name: string | undefined,
   options: Options<'restore'>,
 ): Promise<RestoreJob> {
@@ -86,7 +86,7 @@ export async function chooseJob(
 }
 
 async function chooseStateJob(
-  app: Clusters,
+  app: App,
   log: string | undefined,
   options: Options<'restore'>,
 ): Promise<StateJob> {

@@ -1,8 +1,8 @@
 import { z } from 'zod';
-import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/common.ts';
+import { type Frozen, fingerprintSchema, logIdSchema, positionSchema } from '../../core/codec/common.ts';
 import { restateLogResultSchema } from '../../core/restate/rebuildPlan.ts';
 import { servicesSchema } from '../../core/restate/services.ts';
-import { fingerprintSchema, lossSchema, PHASES } from '../../core/restate/standby.ts';
+import { lossSchema, PHASES } from '../../core/restate/standby.ts';
 import { standbyAlarmSchema, standbyPartitionSchema } from '../../core/restate/standbyHealth.ts';
 import { restateHead } from '../../engines/restate/format/planHead.ts';
 import { plannedResult } from '../../plans/plan.ts';

@@ -5,7 +5,7 @@ import { Options, toFlag } from '../../../src/cli/options.ts';
 import { GLOBAL_OPTIONS } from '../../../src/cli/program.ts';
 import { draftConfig } from '../../../src/config/draft.ts';
 import { DrError } from '../../../src/core/errors.ts';
-import type { Endpoints } from '../../../src/engines/drivers.ts';
+import type { Drivers } from '../../../src/engines/drivers.ts';
 import { BackupsWithConfig } from '../../../src/engines/restate/backup/savedConfig.ts';
 import { saveConfig } from '../../../src/repository/identity.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
@@ -79,7 +79,7 @@ async function runInit(values: Readonly<Record<string, unknown>>, repository?: R
       return { cluster, discovery: { context, locate } };
     },
   };
-  await initCommand(app as unknown as Cli & Files & Endpoints, [], new Options(values));
+  await initCommand(app as unknown as Cli & Files & Drivers, [], new Options(values));
   return { ...seen, config: parse(seen.text) };
 }
 

@@ -1,8 +1,13 @@
 import { z } from 'zod';
-import { digestSchema } from '../../../core/codec/common.ts';
+import { digestSchema, fingerprintSchema } from '../../../core/codec/common.ts';
 import { createObject } from '../../../repository/documents.ts';
 import type { SavedConfig } from '../../../repository/identity.ts';
-import { decodeSigned, encodeDocument, withDigest } from '../../../repository/native/snapshots/format.ts';
+import {
+  decodeSigned,
+  encodeDocument,
+  padded,
+  withDigest,
+} from '../../../repository/native/snapshots/format.ts';
 import { listed, type Repository, readObject } from '../../../repository/repository.ts';
 import { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { Clock } from '../../../system/ports.ts';
@@ -13,7 +18,7 @@ import type { Clock } from '../../../system/ports.ts';
 const savedConfigSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('restate-config'),
-  fingerprint: z.string().regex(/^\d{1,20}$/),
+  fingerprint: fingerprintSchema,
   savedAt: z.number().int().min(0),
   text: z.string().max(16 * 1024 * 1024),
   digest: digestSchema,
@@ -49,7 +54,7 @@ export async function saveRestateConfig(
   const savedAt = Math.max(now, (newest?.savedAt ?? 0) + 1);
   const head = { schemaVersion: 1, kind: 'restate-config', fingerprint: String(fingerprint) };
   const document = withDigest({ ...head, savedAt, text });
-  const name = `${String(savedAt).padStart(TIME_DIGITS, '0')}-${document.digest}.json`;
+  const name = `${padded(savedAt, TIME_DIGITS)}-${document.digest}.json`;
   await createObject(repository, `${configPrefix(fingerprint)}${name}`, encodeDocument(document));
 }
 

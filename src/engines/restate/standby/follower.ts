@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import type { Frozen } from '../../../core/codec/common.ts';
+import { fingerprintSchema } from '../../../core/codec/common.ts';
 import { attempt, causeOf, DrError, type Failure, isPortError } from '../../../core/errors.ts';
-import { fingerprintSchema } from '../../../core/restate/standby.ts';
 import {
   judgeStandby,
   type StandbyAlarm,

@@ -26,7 +26,7 @@ export async function readS3Rules(bucket: string, options: S3Options): Promise<L
 }
 
 /** A rule that selects tags never applies, because vlog-dr sets none. */
-export function convertS3Rule(rule: S3Rule, index: number): LifecycleRule[] {
+function convertS3Rule(rule: S3Rule, index: number): LifecycleRule[] {
   const { ID: name = `number ${index + 1}`, Status, Filter, Expiration, Transitions = [] } = rule;
   if (Status !== 'Enabled' || Filter?.Tag !== undefined || (Filter?.And?.Tags ?? []).length > 0) return [];
   const prefixes = [Filter?.And?.Prefix ?? Filter?.Prefix ?? rule.Prefix ?? ''];

@@ -2,7 +2,7 @@ import { sha256 } from '../../../core/canonical.ts';
 import { DrError } from '../../../core/errors.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { createObject } from '../../documents.ts';
-import { encodeDocument, withDigest } from '../../native/snapshots/format.ts';
+import { encodeDocument, padded, withDigest } from '../../native/snapshots/format.ts';
 import { listed, type Repository, readObject } from '../../repository.ts';
 import { type Base, decodeBase, listFiles } from './format.ts';
 
@@ -54,7 +54,7 @@ export class Bases {
   }
 
   refOf({ id, at }: Pick<Base, 'id' | 'at'>): BaseRef {
-    return { key: `${this.#prefix}bases/${String(at).padStart(TIME_DIGITS, '0')}-${id}.json`, id, at };
+    return { key: `${this.#prefix}bases/${padded(at, TIME_DIGITS)}-${id}.json`, id, at };
   }
 
   /** The base is durable when this resolves. Its chunks must have been written before. */

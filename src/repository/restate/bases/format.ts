@@ -1,6 +1,12 @@
 import { z } from 'zod';
 import type { Decoded } from '../../../core/codec/chain.ts';
-import { digestSchema, type Frozen, pointIdSchema, positionSchema } from '../../../core/codec/common.ts';
+import {
+  digestSchema,
+  type Frozen,
+  fingerprintSchema,
+  pointIdSchema,
+  positionSchema,
+} from '../../../core/codec/common.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import { decodeSigned } from '../../native/snapshots/format.ts';
 import { decodeRegisters, registerSchema } from '../registerSet.ts';
@@ -64,7 +70,7 @@ const baseSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('restate-base'),
   id: pointIdSchema,
-  cluster: z.strictObject({ name: z.string(), fingerprint: z.string().regex(/^\d{1,20}$/) }),
+  cluster: z.strictObject({ name: z.string(), fingerprint: fingerprintSchema }),
   /** The time by which `end` had been read for every log. The base can restore this moment and later ones. */
   at: z.number().int().min(0),
   /**

@@ -1,11 +1,9 @@
 import { z } from 'zod';
-import { digestSchema, type Frozen } from '../../../core/codec/common.ts';
+import { digestSchema, type Frozen, fingerprintSchema } from '../../../core/codec/common.ts';
 import { refusal } from '../../../core/errors.ts';
 import { createObject } from '../../documents.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
 import { type Repository, readObject } from '../../repository.ts';
-
-const fingerprintSchema = z.string().regex(/^\d{1,20}$/);
 
 /**
  * A restored cluster has a new fingerprint, so its backups never mix with those of the cluster that it came

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { digestSchema } from '../../../core/codec/common.ts';
+import { digestSchema, fingerprintSchema } from '../../../core/codec/common.ts';
 import { createObject } from '../../documents.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
 import { type Repository, readObject } from '../../repository.ts';
@@ -11,8 +11,8 @@ import { type Repository, readObject } from '../../repository.ts';
 const promotionSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('restate-promotion'),
-  fingerprint: z.string().regex(/^\d{1,20}$/),
-  successor: z.string().regex(/^\d{1,20}$/),
+  fingerprint: fingerprintSchema,
+  successor: fingerprintSchema,
   promotedAt: z.number().int().min(0),
   digest: digestSchema,
 });

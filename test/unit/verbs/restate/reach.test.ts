@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { examineRestate } from '../../../../src/engines/doctor/restate.ts';
-import type { Endpoints } from '../../../../src/engines/drivers.ts';
+import type { Drivers } from '../../../../src/engines/drivers.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
 import { withoutLauncher } from '../../../../src/engines/restate/nodes/local.ts';
 import { discoverRoutes, parseAddress } from '../../../../src/verbs/init/restate.ts';
@@ -18,7 +18,7 @@ test('init accepts host:port and unix sockets, and rejects other schemes', () =>
 test('init routes the advertised address of a node to the address at which the node answered', async () => {
   const [first] = await cluster.observe();
   const app = { openRestate: async () => ({ ...cluster, observeNode: async () => first }) };
-  const { dial } = await discoverRoutes(app as unknown as Endpoints, 'http://127.0.0.1:15122', {
+  const { dial } = await discoverRoutes(app as unknown as Drivers, 'http://127.0.0.1:15122', {
     dial: {},
     tls: {},
   });
