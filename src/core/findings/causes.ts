@@ -30,7 +30,7 @@ export type WithCommand<Schema> = Omit<Frozen<z.infer<Schema>>, 'next'> & {
 };
 
 export type ReportedFinding = WithCommand<typeof findingSchema>;
-type Reported = Omit<ReportedFinding, 'logId' | 'logletId' | 'sides'> & { readonly logId?: string };
+type GroupedFinding = Omit<ReportedFinding, 'logId' | 'logletId' | 'sides'> & { readonly logId?: string };
 
 /**
  * One problem, with all the logs and servers that it affects. Sixty logs that lost the same server are one
@@ -47,12 +47,12 @@ export const causeSchema = z.object({
 export type Cause = WithCommand<typeof causeSchema>;
 
 /** Groups findings by cause and keeps their order, worst first. A single finding keeps its own message. */
-export function groupByCause(findings: readonly Reported[]): Cause[] {
+export function groupByCause(findings: readonly GroupedFinding[]): Cause[] {
   const groups = grouped(findings, ({ severity, code }) => `${severity} ${code}`);
   return [...groups.values()].flatMap((group) => (group[0] ? toCause(group[0], group) : []));
 }
 
-function toCause(first: Reported, group: readonly Reported[]): Cause {
+function toCause(first: GroupedFinding, group: readonly GroupedFinding[]): Cause {
   const logs = distinct(group.map((one) => one.logId ?? ''));
   const servers = distinct(group.flatMap((one) => one.servers ?? [])).sort();
   const { many } = EXPLAINED[first.code as FindingCode];
@@ -78,12 +78,12 @@ function distinct(names: readonly string[]): string[] {
 export function verbFor({
   next,
   logId,
-}: Pick<Reported, 'next' | 'logId'>): 'reconfigure' | 'seal' | undefined {
+}: Pick<GroupedFinding, 'next' | 'logId'>): 'reconfigure' | 'seal' | undefined {
   if (next?.args.length !== 1 || next.args[0] !== logId) return undefined;
   return next.verb === 'reconfigure' || next.verb === 'seal' ? next.verb : undefined;
 }
 
-function commandForAll(group: readonly Reported[]): NextCommand | null {
+function commandForAll(group: readonly GroupedFinding[]): NextCommand | null {
   const first = group.find((one) => one.next !== null);
   const verb = first && verbFor(first);
   if (first === undefined || verb === undefined) return first?.next ?? null;

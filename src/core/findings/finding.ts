@@ -407,18 +407,18 @@ const WEIGHT: Readonly<Record<Severity, number>> = { critical: 0, warning: 1, in
 
 const RANK = new Map(Object.keys(EXPLAINED).map((code, rank) => [code, rank]));
 
-type Weighed = Pick<Finding, 'code' | 'severity'>;
+type RankedFinding = Pick<Finding, 'code' | 'severity'>;
 
 /** By severity, then in the order of the catalogue. */
-export function worstFirst(a: Weighed, b: Weighed): number {
+export function worstFirst(a: RankedFinding, b: RankedFinding): number {
   return WEIGHT[severityOf(a)] - WEIGHT[severityOf(b)] || rankOf(a) - rankOf(b);
 }
 
-export function severityOf(finding: Weighed): Severity {
+export function severityOf(finding: RankedFinding): Severity {
   return finding.severity ?? EXPLAINED[finding.code].severity;
 }
 
-function rankOf({ code }: Weighed): number {
+function rankOf({ code }: RankedFinding): number {
   return RANK.get(code) ?? RANK.size;
 }
 

@@ -65,6 +65,9 @@ export interface BackupFollower {
  * last poll multiplied by `times`.
  */
 const POLL = { ms: 50, times: 4 } as const;
+/** How long a log may stay behind before it counts as not backed up. */
+const GRACE_MS = 60_000;
+const LOGS_AT_A_TIME = 8;
 
 /**
  * Follows every log of a cluster until it is told to stop. It checks every register periodically, several at
@@ -92,8 +95,7 @@ export class Follower implements BackupFollower {
   status(): FollowStatus {
     const now = this.#deps.cluster.clock.now();
     const logs = [...this.#followers.values()].map(({ status }) => status);
-    const isDue = ({ behindSince }: LogStatus) =>
-      behindSince !== undefined && now - behindSince > this.#deps.options.graceMs;
+    const isDue = ({ behindSince }: LogStatus) => behindSince !== undefined && now - behindSince > GRACE_MS;
     const alarms = this.alarms.all();
     return {
       logs,
@@ -110,7 +112,12 @@ export class Follower implements BackupFollower {
   async run(signal: AbortSignal, checked: () => Promise<void> = async () => {}): Promise<void> {
     const { problems } = this.#guarantees;
     if (problems.length > 0) this.alarms.raise('repositoryUnsafe', null, problems.join(' '));
-    await Promise.all([this.#keepChecking(signal, checked), this.#keepAssessing(signal)]);
+    const { cluster, options } = this.#deps;
+    const round = () => this.#assess().then(() => options.assessMs);
+    await Promise.all([
+      this.#keepChecking(signal, checked),
+      options.assessMs > 0 && runTask(cluster.clock, signal, { round }),
+    ]);
   }
 
   #keepChecking(signal: AbortSignal, checked: () => Promise<void>): Promise<void> {
@@ -136,12 +143,12 @@ export class Follower implements BackupFollower {
 
   /** Returns whether every check succeeded. */
   async #check(which: 'all' | 'moved', signal: AbortSignal): Promise<boolean> {
-    const { snapshots, options } = this.#deps;
+    const { snapshots } = this.#deps;
     try {
       await this.#followKnown();
       const before = this.#marks;
       this.#marks = await this.#readMarks();
-      const pool = new TaskPool(options.uploads);
+      const pool = new TaskPool(LOGS_AT_A_TIME);
       let isWhole = true;
       for (const [logId, follower] of this.#followers)
         if (which === 'all' || this.#marks.get(logId) !== before.get(logId))
@@ -209,38 +216,27 @@ export class Follower implements BackupFollower {
     this.#followers.set(logId, new LogFollower(this.#deps, { ...parts, status: newLogStatus(logId) }));
   }
 
-  async #keepAssessing(signal: AbortSignal): Promise<void> {
-    const { cluster, options } = this.#deps;
-    if (options.assessMs === 0) return;
-    const statusOf = (logId: LogId) => this.#followers.get(logId)?.status;
-    await runTask(cluster.clock, signal, {
-      round: () => assessLogs(this.#deps, this.#guarantees, statusOf).then(() => options.assessMs),
-    });
-  }
-}
-
-/**
- * Records each log's safety margin: the losses that its last loglet can tolerate, and the verdict of a
- * rebuild now.
- */
-async function assessLogs(
-  { cluster, snapshots }: FollowerSetup,
-  guarantees: RepositoryGuarantees,
-  statusOf: (logId: LogId) => LogStatus | undefined,
-): Promise<void> {
-  // Reuse the probe from the follower's start. Each probe writes an object, which stays forever if objects
-  // are locked.
-  const known = snapshots.through((repository) => withMethods(repository, { probe: async () => guarantees }));
-  try {
-    const { logs } = await assessNative({ ...cluster, snapshots: known });
-    for (const { logId, segments, ifMetaStoreLost } of logs) {
-      const status = statusOf(logId);
-      if (status === undefined) continue;
-      status.margin = segments.at(-1)?.lossesUntilUnsealable ?? null;
-      status.verdict = ifMetaStoreLost.verdict;
+  /**
+   * Records each log's safety margin: the losses that its last loglet can tolerate, and the verdict of a
+   * rebuild now.
+   */
+  async #assess(): Promise<void> {
+    const { cluster, snapshots } = this.#deps;
+    // Reuse the probe from the follower's start. Each probe writes an object, which stays forever if objects
+    // are locked.
+    const probe = async () => this.#guarantees;
+    const known = snapshots.through((repository) => withMethods(repository, { probe }));
+    try {
+      const { logs } = await assessNative({ ...cluster, snapshots: known });
+      for (const { logId, segments, ifMetaStoreLost } of logs) {
+        const status = this.#followers.get(logId)?.status;
+        if (status === undefined) continue;
+        status.margin = segments.at(-1)?.lossesUntilUnsealable ?? null;
+        status.verdict = ifMetaStoreLost.verdict;
+      }
+    } catch (error) {
+      if (!mayHeal(error)) throw error;
+      cluster.reporter.warn(`The cluster could not be assessed: ${error.message}`);
     }
-  } catch (error) {
-    if (!mayHeal(error)) throw error;
-    cluster.reporter.warn(`The cluster could not be assessed: ${error.message}`);
   }
 }

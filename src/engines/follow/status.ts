@@ -201,18 +201,8 @@ export interface FollowOptions {
   readonly checkMs: number;
   /** How often the whole cluster is assessed; 0: never. */
   readonly assessMs: number;
-  /** How long a log may stay behind before it counts as not backed up. */
-  readonly graceMs: number;
   /** Reads every snapshot back after it was written. */
   readonly verifyAfterUpload: boolean;
-  /** The number of logs that are checked and backed up concurrently. */
-  readonly uploads: number;
 }
 
-export const FOLLOW_DEFAULTS: FollowOptions = {
-  checkMs: 1_000,
-  assessMs: 60_000,
-  graceMs: 60_000,
-  verifyAfterUpload: true,
-  uploads: 8,
-};
+export const FOLLOW_DEFAULTS: FollowOptions = { checkMs: 1_000, assessMs: 60_000, verifyAfterUpload: true };

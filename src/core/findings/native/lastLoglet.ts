@@ -14,7 +14,7 @@ import { judgePaths, listPaths, type Path, type Paths, type PeerReport, withoutT
 export const CUT_OFF = 'nothing: sequencer cut off';
 
 /** Whether a log's last loglet accepts appends, and if not, why. */
-type Taking =
+type AppendState =
   | 'appends'
   /** Only the sequencer is missing. */
   | 'appends after a new sequencer'
@@ -38,7 +38,7 @@ export interface LastLoglet {
   readonly live: readonly Copy[];
   /** Members that do not answer, or answer with another store or without the loglet. */
   readonly missing: readonly ServerId[];
-  readonly taking: Taking;
+  readonly taking: AppendState;
   /** The margin, counting the members that answer. */
   readonly margin: Margin;
   /** The margin, also counting running members that could not be examined. Findings are based on this one. */
@@ -115,14 +115,17 @@ export function mayTakeAppends({ taking, paths }: LastLoglet): boolean {
   return taking === 'appends' || (taking === NOT_EXAMINED && (paths?.unknown.length ?? 0) > 0);
 }
 
-interface Seen {
+interface MemberStates {
   readonly live: readonly Copy[];
   readonly unseen: readonly ServerId[];
   readonly full: readonly ServerId[];
   readonly servers: ReadonlyMap<ServerId, ObservedServer>;
 }
 
-function judgeAppends(info: LogletInfo & { readonly durability: Durability }, seen: Seen): Taking {
+function judgeAppends(
+  info: LogletInfo & { readonly durability: Durability },
+  seen: MemberStates,
+): AppendState {
   const { live, unseen, full } = seen;
   // After an accepted loss the log continues in another loglet, even if the servers with the lost entries
   // return unsealed.
@@ -152,7 +155,7 @@ function idsOf(copies: readonly Copy[]): ServerId[] {
  * A sequencer lives in one process, so it does not survive a restart of its server. It also stops at the
  * first sealed copy that it meets, even if a commit quorum of other copies is still open.
  */
-function hasSequencer(info: LogletInfo, { live, servers }: Seen): boolean {
+function hasSequencer(info: LogletInfo, { live, servers }: MemberStates): boolean {
   if (live.some(({ state }) => state.sealed)) return false;
   const sequencers = sequencersOf(info);
   return (

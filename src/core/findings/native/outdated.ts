@@ -7,7 +7,7 @@ import type { Reconstruction } from '../../reconstruct/reconstruct.ts';
 import { listTrims } from '../../reconstruct/trim.ts';
 import { isTrimmedAhead } from '../../siblingCheck.ts';
 
-interface Outdated {
+interface OutdatedRegister {
   /**
    * `locked out`: servers accept changes only from a later recovery, even if this register holds the newest
    * chain.
@@ -26,7 +26,7 @@ export function outdated(
   register: Chain,
   { servers, chains }: Pick<Observation, 'servers' | 'chains'>,
   { branching, chain }: Pick<Reconstruction, 'branching' | 'chain'>,
-): Outdated | undefined {
+): OutdatedRegister | undefined {
   // Check for a lockout first. An old control plane that survived a recovery finds its own register locked
   // out, and must not take the cluster back.
   const locked = lockedOut(register, servers);
@@ -49,7 +49,7 @@ export function outdated(
 function lacksBeginning(
   { logId, segments }: Chain,
   found: Pick<Chain, 'segments' | 'trimPoint'>,
-): Outdated | undefined {
+): OutdatedRegister | undefined {
   const begins = segments[0]?.start ?? 0n;
   const from = largest(found.segments[0]?.start ?? begins, found.trimPoint);
   if (from >= begins) return undefined;
@@ -115,7 +115,10 @@ function remembered(
  * Detects that a recovery fenced the servers but did not reach this register, or that an older register was
  * restored afterwards.
  */
-function lockedOut({ logId, generation }: Chain, servers: Observation['servers']): Outdated | undefined {
+function lockedOut(
+  { logId, generation }: Chain,
+  servers: Observation['servers'],
+): OutdatedRegister | undefined {
   const later = servers.flatMap(({ serverId, answer }) => {
     if (answer.kind !== 'answered' || answer.offline || answer.status.generation === undefined) return [];
     const held = answer.status.generation;

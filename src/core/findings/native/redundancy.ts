@@ -27,7 +27,7 @@ import { type ClusterState, findLoglet, findVerdict, type LogState } from './clu
  * The plan that restores the copies of one ended segment, and the number of copies that are still missing
  * afterwards.
  */
-export interface Redundancy extends Ended {
+export interface Redundancy extends EndedSegment {
   /** The current start of the segment. Positions below it were trimmed. */
   readonly from: Position;
   /** The copies that can serve entries now. */
@@ -104,7 +104,7 @@ function combine(info: LogletInfo, stripes: readonly Redundancy[]): Redundancy {
   };
 }
 
-interface Planning {
+interface StripeInput {
   readonly state: ClusterState;
   readonly log: LogState;
   readonly register: Chain;
@@ -119,8 +119,8 @@ interface Planning {
  * nodesets.
  */
 function planStripe(
-  { state, log, register, replace, held, taken }: Planning,
-  ended: Ended & { readonly info: StripeInfo },
+  { state, log, register, replace, held, taken }: StripeInput,
+  ended: EndedSegment & { readonly info: StripeInfo },
   loglet: LogletInfo,
 ): Redundancy {
   const { info, end } = ended;
@@ -188,7 +188,7 @@ function byServer(a: NodesetMember, b: NodesetMember): number {
 function findCloseRecord(
   state: ClusterState,
   log: LogState,
-  { ended: { info, next, end }, register }: { readonly ended: Ended; readonly register: Chain },
+  { ended: { info, next, end }, register }: { readonly ended: EndedSegment; readonly register: Chain },
 ): CloseRecord | undefined {
   const inRegister = findSegment(register, info.logletId);
   if (next.descriptor !== undefined) return toCloseRecord(inRegister, next.descriptor);
@@ -289,7 +289,7 @@ function candidates(
  * Counts the segments that each server holds, so that an empty replacement disk takes over the copies of its
  * predecessor.
  */
-function copiesHeld(segments: readonly Ended[]): Map<ServerId, number> {
+function copiesHeld(segments: readonly EndedSegment[]): Map<ServerId, number> {
   const held = new Map<ServerId, number>();
   for (const { serverId } of segments.flatMap(({ info }) => liveCopies(info)))
     held.set(serverId, (held.get(serverId) ?? 0) + 1);
@@ -331,7 +331,7 @@ function locationOf({ servers }: ClusterState, serverId: ServerId): Location {
   return servers.get(serverId)?.server.location ?? '';
 }
 
-interface Ended {
+interface EndedSegment {
   readonly info: LogletInfo;
   readonly end: Position;
   readonly next: LogletInfo;
@@ -341,8 +341,8 @@ interface Ended {
  * Returns the segments that are not entirely trimmed and whose end is final. An end is final once the segment
  * or a later one was closed, or a later one was activated on a commit quorum.
  */
-export function endedSegments(log: LogState, { segments, trimPoint }: Chain): Ended[] {
-  const ended: Ended[] = [];
+export function endedSegments(log: LogState, { segments, trimPoint }: Chain): EndedSegment[] {
+  const ended: EndedSegment[] = [];
   let isFinal = false;
   for (let index = segments.length - 1; index > 0; index -= 1) {
     const [segment, before] = [segments[index], segments[index - 1]];

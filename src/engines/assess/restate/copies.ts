@@ -12,7 +12,7 @@ import type { RestateObservation } from '../../restate/observe/observe.ts';
 import { watchReplicas } from '../../restate/observe/replicaProgress.ts';
 import { findSnapshotDefects } from '../../restate/observe/snapshotHealth.ts';
 
-interface Observed {
+interface ObservedCluster {
   readonly observation: RestateObservation;
   readonly rebuilt: RebuiltSet;
   readonly logs: readonly AssessedLog[];
@@ -20,7 +20,7 @@ interface Observed {
 }
 
 /** Counts working copies, which can be fewer than the reachable nodes. */
-export async function assessCopies(context: RestateContext, observed: Observed): Promise<CopyInfo> {
+export async function assessCopies(context: RestateContext, observed: ObservedCluster): Promise<CopyInfo> {
   const { observation, rebuilt, settings } = observed;
   const { sets } = observation.evidence;
   const running = listRunning(observation.evidence);
@@ -43,7 +43,7 @@ export async function assessCopies(context: RestateContext, observed: Observed):
 
 async function countReplicas(
   context: RestateContext,
-  { observation: { evidence, store }, rebuilt: { nodes }, logs }: Observed,
+  { observation: { evidence, store }, rebuilt: { nodes }, logs }: ObservedCluster,
   running: ReadonlySet<number>,
   trimmed: ReadonlyMap<number, bigint>,
 ): Promise<PartitionCopies[]> {

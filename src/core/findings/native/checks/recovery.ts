@@ -62,12 +62,14 @@ const fork = eachLog(({ logId, rebuilt: { branching, problems } }) => {
       const loglets = sides.get(logletId) ?? [];
       return `${logletId} has ${loglets.map(positionsText).join(', then ')}`;
     });
+    const [readOne] = ties.map(({ logletId }) => exportCommand(logId, logletId));
     return {
       code: 'FORK',
       sides: ties.map(({ logletId }) => `${logId}=${logletId}`),
-      message: `${messages[index]} Both sides may hold acknowledged entries, so change nothing until you have decided which side to keep. The side of ${held.join('; the side of ')}. To read one side, run ${ties
-        .slice(0, 1)
-        .map(({ logletId }) => `\`${exportCommand(logId, logletId)}\``)}.`,
+      message:
+        `${messages[index]} Both sides may hold acknowledged entries, so change nothing until you have ` +
+        `decided which side to keep. The side of ${held.join('; the side of ')}. ` +
+        `To read one side, run \`${readOne}\`.`,
     };
   });
 });
@@ -165,7 +167,9 @@ const givenUpServed = eachLog((log) => {
     return liveMembers(info)
       .filter(({ state }) => state.close === undefined && state.knownCommitted > end)
       .map(({ serverId }) => ({
-        ...({ code: 'GIVEN_UP_SERVED', logletId, serverIds: [serverId] } as const),
+        code: 'GIVEN_UP_SERVED',
+        logletId,
+        serverIds: [serverId],
         message:
           `${serverId} does not know that segment ${index} of log ${logId} ends at ${end}, ` +
           'where a loss was accepted. It still serves its later entries to clients with an older chain, ' +

@@ -66,7 +66,8 @@ function others(log: LogState, info: LogletInfo, corrupt: readonly Span[]): stri
   const gaps = findVerdict(log, info.logletId)?.missing ?? [];
   const alone = positionsIn(corrupt.flatMap((span) => within(span, gaps)));
   if (alone === 0n) return 'They are not served, and reads use the other copies.';
-  return `No other reachable server has ${alone === positionsIn(corrupt) ? 'them' : `${alone} of them`}.`;
+  if (alone === positionsIn(corrupt)) return 'No other reachable server has them.';
+  return `No other reachable server has ${alone} of them.`;
 }
 
 /**

@@ -107,11 +107,18 @@ const recordsDamaged: Check<ClusterState> = (state) => {
     const [first] = answer.damaged;
     const isHealable = healable.has(serverId);
     const cure = nextCommand(state === 'stale' ? 'fence' : 'repair');
+    const others = answer.damaged.length > 1 ? ' and others' : '';
+    const noSource = isHealable
+      ? ''
+      : ` No reachable server has a copy to repair them from. If none returns, ${serverId} needs a new disk.`;
     return {
       code: 'RECORDS_DAMAGED',
       next: isHealable ? cure : null,
       serverIds: [serverId],
-      message: `${serverId} holds ${plural(answer.damaged.length, 'damaged record')}: ${first?.logletId} (${first?.detail})${answer.damaged.length > 1 ? ' and others' : ''}. They are not used, and they weaken every proof that depends on this server.${isHealable ? '' : ` No reachable server has a copy to repair them from. If none returns, ${serverId} needs a new disk.`}`,
+      message:
+        `${serverId} holds ${plural(answer.damaged.length, 'damaged record')}: ` +
+        `${first?.logletId} (${first?.detail})${others}. ` +
+        `They are not used, and they weaken every proof that depends on this server.${noSource}`,
     };
   });
 };
