@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { Chain } from './chain.ts';
-import { type Frozen, verdictSchema } from './codec/common.ts';
+import type { Frozen, verdictSchema } from './codec/common.ts';
 import type { Location } from './durability.ts';
 import type { Generation } from './generation.ts';
 import type { ClusterId, Interval, LogId, LogletId, Position, ServerId, StoreId } from './ids.ts';

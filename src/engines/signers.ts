@@ -15,7 +15,7 @@ import {
   type RetainedDocument,
   splitName,
 } from '../repository/signed/names.ts';
-import { type RepositoryKeys, SignedRepository } from '../repository/signed/signedRepository.ts';
+import type { RepositoryKeys, SignedRepository } from '../repository/signed/signedRepository.ts';
 import type { Reporter } from '../system/ports.ts';
 
 /** Two views of a repository: the raw objects, and the objects as verified with the trusted keys. */

@@ -4,7 +4,7 @@ import { omitUndefined } from '../core/compare.ts';
 import { ignoreDrError } from '../core/errors.ts';
 import type { NodesConfiguration } from '../core/restate/values.ts';
 import { clustersIn, loadConfig, type SavedConfig } from '../repository/identity.ts';
-import { SetBackups } from '../repository/restate/registerSets.ts';
+import type { SetBackups } from '../repository/restate/registerSets.ts';
 import { loadRestateConfig } from './restate/backup/savedConfig.ts';
 import { listCurrentClusters, readNewestRegisters } from './restate/observe/backedUp.ts';
 

@@ -22,7 +22,7 @@ import { storesOf } from '../../log/loglets/kinds.ts';
 import { readCopy } from '../../log/loglets/readCopy.ts';
 import { askStates, stopIfFenced } from '../../log/loglets/stores.ts';
 import type { LogServer, Refusal } from '../../log/logServer.ts';
-import { Pace } from '../../system/pace.ts';
+import type { Pace } from '../../system/pace.ts';
 import type { Cluster } from './cluster.ts';
 import { compareCopies } from './compareCopies.ts';
 import { changeChain } from './currentRegister.ts';

@@ -5,7 +5,7 @@ import { awaitState } from '../../../engines/restate/observe/replicaProgress.ts'
 import { awaitJoined } from '../../../engines/restate/registers/fill.ts';
 import { holdLogs } from '../../../engines/restate/registers/patch.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { type Step, StepResult } from '../../../plans/steps.ts';
+import type { Step, StepResult } from '../../../plans/steps.ts';
 import {
   type RegistersApplyInput,
   replanAndSave,
