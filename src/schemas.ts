@@ -68,7 +68,7 @@ import {
 } from './verbs/log/results.ts';
 import { rebuildResultSchema } from './verbs/rebuild-metastore/native/schema.ts';
 import { registersPlanSchema } from './verbs/rebuild-metastore/restate/schema.ts';
-import { repairResultSchema } from './verbs/repair/native/schema.ts';
+import { repairResultSchema } from './verbs/repair/native/plan.ts';
 import { restateRepairResultSchema } from './verbs/repair/restate/plan.ts';
 import { restoreResultSchema } from './verbs/restore/native/log/plan.ts';
 import { restorePointResultSchema } from './verbs/restore/native/point/plan.ts';

@@ -17,7 +17,7 @@ export type Durability = Frozen<z.infer<typeof durabilitySchema>>;
 /** A rule that a loglet imposes on its successor. */
 export type SuccessorRule = Frozen<z.infer<typeof successorRulesSchema>>[number];
 
-type Located = Pick<NodesetMember, 'serverId' | 'location'>;
+type LocatedMember = Pick<NodesetMember, 'serverId' | 'location'>;
 
 /** The kinds of failure domain: a node, a zone with all its nodes, or a region with all its zones. */
 export const SCOPES = ['node', 'zone', 'region'] as const;
@@ -35,7 +35,7 @@ export function zoneOf(location: Location): string {
 }
 
 /** Returns a member's failure domain at this scope, or `undefined` if its location does not specify one. */
-export function domainOf(scope: Scope, { serverId: id, location }: Located): string | undefined {
+export function domainOf(scope: Scope, { serverId: id, location }: LocatedMember): string | undefined {
   const [region = '', zone = ''] = location.split('/');
   switch (scope) {
     case 'node':
@@ -60,7 +60,7 @@ export function namedScopes(copies: ScopedCopies): { readonly scope: Scope; read
 /**
  * Groups members by their failure domain at this scope. A member whose location specifies none is omitted.
  */
-export function byDomain<M extends Located>(scope: Scope, members: readonly M[]): Map<string, M[]> {
+export function byDomain<M extends LocatedMember>(scope: Scope, members: readonly M[]): Map<string, M[]> {
   return grouped(members, (member) => domainOf(scope, member));
 }
 
@@ -214,12 +214,15 @@ export function ensembleOf({ durability, minNodesetSize }: SuccessorRule): Serve
 }
 
 /** Whether some subset of these servers may be the nodeset of a successor under one of the rules. */
-export function canHostSuccessor(rules: readonly SuccessorRule[], servers: readonly Located[]): boolean {
+export function canHostSuccessor(
+  rules: readonly SuccessorRule[],
+  servers: readonly LocatedMember[],
+): boolean {
   return rules.some((rule) => canHostUnder(rule, servers));
 }
 
 /** Every condition is monotone in the set of servers, so it is enough to check the full set. */
-function canHostUnder(rule: SuccessorRule, servers: readonly Located[]): boolean {
+function canHostUnder(rule: SuccessorRule, servers: readonly LocatedMember[]): boolean {
   if (servers.length < Math.max(1, rule.minNodesetSize)) return false;
   const zones = countZones(servers);
   if (zones < rule.minZones) return false;

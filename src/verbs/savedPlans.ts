@@ -21,7 +21,7 @@ import { emptyNodesPlanSchema } from './empty-nodes/plan.ts';
 import { forceNewClusterPlanSchema } from './force-new-cluster/schema.ts';
 import { planSchema } from './rebuild-metastore/native/schema.ts';
 import { registersPlanSchema } from './rebuild-metastore/restate/schema.ts';
-import { repairPlanSchema } from './repair/native/schema.ts';
+import { repairPlanSchema } from './repair/native/plan.ts';
 import { restateRepairPlanSchema } from './repair/restate/plan.ts';
 import { restorePlanSchema } from './restore/native/log/plan.ts';
 import { restorePointPlanSchema } from './restore/native/point/plan.ts';

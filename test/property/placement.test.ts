@@ -14,7 +14,7 @@ import {
   type Level,
   type Loss,
   minimalFatalLosses,
-  type Placed,
+  type ServerLocation,
 } from '../../src/core/placement/losses.ts';
 import { intolerableNodeset } from '../../src/core/placement/policy.ts';
 import {
@@ -68,7 +68,7 @@ const tolerances: fc.Arbitrary<Tolerance> = fc.record({
 /**
  * Lists every set of servers that a tolerated loss can take down, by enumerating all sets of failure domains.
  */
-function toleratedSets<T extends Placed>(all: readonly T[], tolerance: Tolerance): (readonly T[])[] {
+function toleratedSets<T extends ServerLocation>(all: readonly T[], tolerance: Tolerance): (readonly T[])[] {
   const some = (level: Level, most: number) => {
     const names = [...new Set(all.flatMap((one) => domainOf(level, one) ?? []))];
     return subsetsOf(names).filter((set) => set.length <= most);
@@ -91,7 +91,7 @@ function nodesetOf(servers: readonly Server[]): NodesetMember[] {
   return servers.map(({ id, location }) => ({ serverId: id, storeId: storeId(id), location }));
 }
 
-const idsOf = (servers: readonly Placed[]) => new Set(servers.map(({ id }) => id as ServerId));
+const idsOf = (servers: readonly ServerLocation[]) => new Set(servers.map(({ id }) => id as ServerId));
 const lossOf = (losses: readonly Loss[], all: readonly Server[]) =>
   all.filter((one) => isLost(one, losses) === true);
 
@@ -280,7 +280,7 @@ describe('members of the MetaStore', () => {
         const sets = subsetsOf(candidates).filter(
           (set) => set.length === count && set.includes(first as (typeof candidates)[number]),
         );
-        const survivesAny = (level: Level, set: readonly Placed[]) =>
+        const survivesAny = (level: Level, set: readonly ServerLocation[]) =>
           set.every((one) => quorumAfter(set, [{ level, names: [domainOf(level, one) ?? ''] }]) === 'kept');
         const chosen = chooseMembers(candidates, count, candidates.slice(0, 1));
         expect(chosen).toHaveLength(count);
@@ -293,7 +293,11 @@ describe('members of the MetaStore', () => {
   });
 
   test('make the quorum unknown when it depends on a member without a location', () => {
-    const members: Placed[] = [{ id: 'm1', location: 'eu/a' }, { id: 'm2', location: 'eu/b' }, { id: 'm3' }];
+    const members: ServerLocation[] = [
+      { id: 'm1', location: 'eu/a' },
+      { id: 'm2', location: 'eu/b' },
+      { id: 'm3' },
+    ];
     const zone = (...names: string[]): Loss[] => [{ level: 'zone', names }];
     expect(quorumAfter(members, zone('eu/c'))).toBe('kept');
     expect(quorumAfter(members, zone('eu/a'))).toBe('unknown');
@@ -302,7 +306,7 @@ describe('members of the MetaStore', () => {
   });
 
   test('are chosen in configuration order when they have no locations', () => {
-    const members: Placed[] = ['m1', 'm2', 'm3', 'm4'].map((id) => ({ id }));
+    const members: ServerLocation[] = ['m1', 'm2', 'm3', 'm4'].map((id) => ({ id }));
     expect(chooseMembers(members, 3, members.slice(2, 3)).map(({ id }) => id)).toEqual(['m3', 'm1', 'm2']);
   });
 });

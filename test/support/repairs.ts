@@ -6,7 +6,7 @@ import { observeCluster } from '../../src/engines/native/clusterState.ts';
 import { encodePlanFile } from '../../src/plans/file.ts';
 import type { LogArchive } from '../../src/repository/native/data/logArchive.ts';
 import { applyRepair, planRepair } from '../../src/verbs/repair/native/apply.ts';
-import type { RepairPlan } from '../../src/verbs/repair/native/schema.ts';
+import type { RepairPlan } from '../../src/verbs/repair/native/plan.ts';
 import { applyRestore, observeAndPlan } from '../../src/verbs/restore/native/log/apply.ts';
 import { decodePlanFile } from '../../src/verbs/savedPlans.ts';
 import { LOG, type TestCluster } from './cluster.ts';

@@ -9,7 +9,7 @@ export const LEVELS = ['region', 'zone', 'rack', 'server'] as const;
 export type Level = (typeof LEVELS)[number];
 
 /** A LogServer or a member of the MetaStore. If its location is not configured, it may be anywhere. */
-export interface Placed {
+export interface ServerLocation {
   readonly id: string;
   readonly location?: Location;
 }
@@ -21,7 +21,7 @@ export interface Loss {
 }
 
 /** Returns `undefined` if the location does not specify a domain at this level. */
-export function domainOf(level: Level, { id, location }: Placed): string | undefined {
+export function domainOf(level: Level, { id, location }: ServerLocation): string | undefined {
   if (level === 'server') return id;
   if (location === undefined) return undefined;
   const [region, , rack] = location.split('/');
@@ -36,12 +36,12 @@ export function domainOf(level: Level, { id, location }: Placed): string | undef
 }
 
 /** Groups items by their domain at this level, in order of first appearance. */
-export function byDomain<T extends Placed>(level: Level, all: readonly T[]): Map<string, T[]> {
+export function byDomain<T extends ServerLocation>(level: Level, all: readonly T[]): Map<string, T[]> {
   return grouped(all, (one) => domainOf(level, one));
 }
 
 /** Returns `unknown` if a region, zone or rack is lost and this server has no configured location. */
-export function isLost(one: Placed, losses: readonly Loss[]): boolean | 'unknown' {
+export function isLost(one: ServerLocation, losses: readonly Loss[]): boolean | 'unknown' {
   const names = losses.map((loss) => ({ loss, name: domainOf(loss.level, one) }));
   if (names.some(({ loss, name }) => name !== undefined && loss.names.includes(name))) return true;
   const isPlaceless =
@@ -73,7 +73,7 @@ export interface FatalLosses {
  * Finds the minimal sets of domains of one level whose loss is fatal. `isFatal` must be monotone: any
  * superset of a fatal loss is also fatal.
  */
-export function minimalFatalLosses<T extends Placed>(
+export function minimalFatalLosses<T extends ServerLocation>(
   level: Level,
   all: readonly T[],
   isFatal: (lost: readonly T[]) => boolean,

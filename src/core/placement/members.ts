@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema, logletIdSchema, positionSchema, serverIdSchema } from '../codec/common.ts';
-import { type FatalLosses, LEVELS, type Level, minimalFatalLosses, type Placed } from './losses.ts';
+import { type FatalLosses, LEVELS, type Level, minimalFatalLosses, type ServerLocation } from './losses.ts';
 import { chooseMembers, isMajority, logletOutcomeSchema } from './tolerance.ts';
 
 /** A member of the MetaStore, or one that might be added. */
-export interface PlacedMember extends Placed {
+export interface PlacedMember extends ServerLocation {
   readonly exists: boolean;
 }
 

@@ -15,7 +15,7 @@ import {
   type QuorumSystem,
   quorumSystem,
 } from '../quorum.ts';
-import { byDomain, domainOf, isLost, type Level, type Loss, type Placed } from './losses.ts';
+import { byDomain, domainOf, isLost, type Level, type Loss, type ServerLocation } from './losses.ts';
 
 /** The numbers of regions, zones and servers that may all be lost at the same time. */
 export interface Tolerance {
@@ -28,7 +28,7 @@ export interface Tolerance {
  * Yields each way to lose the tolerated number of whole regions and zones. Smaller losses are skipped,
  * because they are never worse. The caller chooses which of the servers in `left` are lost in addition.
  */
-export function* toleratedDomains<T extends Placed>(
+export function* toleratedDomains<T extends ServerLocation>(
   all: readonly T[],
   { region, zone }: Pick<Tolerance, 'region' | 'zone'>,
 ): Generator<{ readonly losses: readonly Loss[]; readonly left: readonly T[] }> {
@@ -44,7 +44,7 @@ export function* toleratedDomains<T extends Placed>(
   }
 }
 
-function isIn(level: Level, names: readonly string[], one: Placed): boolean {
+function isIn(level: Level, names: readonly string[], one: ServerLocation): boolean {
   const name = domainOf(level, one);
   return name !== undefined && names.includes(name);
 }
@@ -138,7 +138,7 @@ function smallestZonesFirst(servers: readonly PlacedServer[]): PlacedServer[] {
 
 /** Finds a tolerated loss after which a majority of the MetaStore's members is not certain to survive. */
 export function toleratedQuorumLoss(
-  members: readonly Placed[],
+  members: readonly ServerLocation[],
   tolerance: Tolerance,
 ): readonly Loss[] | undefined {
   for (const { losses, left } of toleratedDomains(members, tolerance)) {
@@ -163,7 +163,7 @@ export interface PlacedLoglet {
   readonly universe: readonly PlacedServer[];
 }
 
-export interface PlacedServer extends Placed {
+export interface PlacedServer extends ServerLocation {
   readonly id: ServerId;
   readonly location: string;
 }
@@ -233,7 +233,7 @@ export function isSegmentAtRisk(
 /** Whether a majority of the MetaStore's members is left. */
 type MemberQuorum = 'kept' | 'lost' | 'unknown';
 
-export function quorumAfter(members: readonly Placed[], losses: readonly Loss[]): MemberQuorum {
+export function quorumAfter(members: readonly ServerLocation[], losses: readonly Loss[]): MemberQuorum {
   const fates = members.map((member) => isLost(member, losses));
   const left = fates.filter((fate) => fate === false).length;
   const perhapsLeft = fates.filter((fate) => fate !== true).length;
@@ -250,7 +250,7 @@ export function isMajority(count: number, of: number): boolean {
  * possible. The members in `keep` are always chosen, wherever they are. Ties follow the order of
  * `candidates`.
  */
-export function chooseMembers<T extends Placed>(
+export function chooseMembers<T extends ServerLocation>(
   candidates: readonly T[],
   count: number,
   keep: readonly T[] = [],
@@ -268,7 +268,7 @@ export function chooseMembers<T extends Placed>(
 }
 
 /** Costs are compared lexicographically, and smaller is better. */
-function costOf(one: Placed, chosen: readonly Placed[], most: number): number[] {
+function costOf(one: ServerLocation, chosen: readonly ServerLocation[], most: number): number[] {
   const withIt = (level: 'region' | 'zone') => {
     const name = domainOf(level, one);
     return name === undefined ? 1 : chosen.filter((other) => domainOf(level, other) === name).length + 1;

@@ -241,7 +241,7 @@ function storeHistories({ path, servers, retired }: HiddenSiblingInput): StoreHi
 /**
  * The loglets that succeed one loglet without a mark of installation, and that may still have led to entries.
  */
-interface Undecided {
+interface UndecidedSiblings {
   /** The responders that hold them. */
   readonly holders: Set<ServerId>;
   /** The rules for their own successors. */
@@ -252,8 +252,8 @@ interface Undecided {
  * Finds loglets that have no mark of installation, keyed by their predecessor. Such a loglet may have been
  * activated on other members, or may have been extended without ever being activated.
  */
-function undecidedSiblings(witnesses: Witnesses): Map<LogletId, Undecided> {
-  const found = new Map<LogletId, Undecided>();
+function undecidedSiblings(witnesses: Witnesses): Map<LogletId, UndecidedSiblings> {
+  const found = new Map<LogletId, UndecidedSiblings>();
   for (const info of witnesses.loglets) {
     const { predecessor, installed, copies, descriptor } = info;
     if (predecessor === undefined || installed.length > 0 || isIncomplete(info, witnesses)) continue;

@@ -2,7 +2,7 @@ import type { AcceptedLoss } from '../chain.ts';
 import { ascending, largest, least, smallest } from '../compare.ts';
 import type { Interval, Position } from '../ids.ts';
 import { endAfterLoss } from '../tail.ts';
-import type { BeyondEnd } from './backedUp.ts';
+import type { BeyondEnd } from './beyondEnd.ts';
 import type { Branching } from './branch.ts';
 import { respondersSeal } from './candidates.ts';
 import type { EndOfChain } from './end.ts';

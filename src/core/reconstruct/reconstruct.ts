@@ -8,7 +8,7 @@ import type { LogletState } from '../logletState.ts';
 import { type RecordedLocations, recordedLocations } from '../pastLocations.ts';
 import { replicaGroups, separateStripes } from '../stripes.ts';
 import { byName } from '../text.ts';
-import { type BeyondEnd, backedUpOf, findBeyondEnd } from './backedUp.ts';
+import { type BeyondEnd, backedUpOf, findBeyondEnd, findTrimAboveTail } from './beyondEnd.ts';
 import { type BlindSpots, findBlindSpots } from './blindSpots.ts';
 import { type Branching, chooseBranch, isForkedOnServers } from './branch.ts';
 import { liveCopies, liveMembers, storesByServer } from './candidates.ts';
@@ -21,7 +21,6 @@ import { chainsOf, copiesOf, inOrder, once } from './order.ts';
 import { findProblems, type LogProblem } from './problems.ts';
 import { judgeSegment, type SegmentVerdict, toLaterCopy, uncovered } from './segments.ts';
 import { dismissedIn, findTrim, listTrims, retiredStores, type TrimFinding, versionSeen } from './trim.ts';
-import { findTrimAboveTail } from './trimAboveTail.ts';
 
 /** One log, rebuilt from evidence. */
 export interface Reconstruction {

@@ -120,7 +120,7 @@ export interface Change {
 }
 
 /** The changes of an object since a known state, oldest first, and the version to which they lead. */
-export interface Replayed {
+export interface ReplayResult {
   readonly changes: readonly Change[];
   readonly version: string;
   /**
@@ -130,7 +130,7 @@ export interface Replayed {
   readonly hasUnknownWriter: boolean;
 }
 
-interface Replaying {
+interface ReplayState {
   state: Map<string, Uint8Array>;
   readonly changes: Change[];
   /** The edits that wait for their turn. */
@@ -146,7 +146,7 @@ interface Replaying {
  * read may end early.
  */
 export class StateReplay {
-  readonly #objects = new Map<string, Replaying>();
+  readonly #objects = new Map<string, ReplayState>();
   readonly #tracker: CallTracker;
   readonly #unknownWriters = new Set<bigint>();
 
@@ -182,7 +182,7 @@ export class StateReplay {
   }
 
   /** Returns the outcome for each object, by label. Call it after the last record. */
-  finish(): Map<string, Replayed> {
+  finish(): Map<string, ReplayResult> {
     return new Map(
       [...this.#objects].map(([label, object]) => {
         while (object.queued.length > 0) applyNextEdit(object);
@@ -194,7 +194,7 @@ export class StateReplay {
   }
 }
 
-function applyNextEdit(object: Replaying): void {
+function applyNextEdit(object: ReplayState): void {
   const next = object.queued.shift();
   if (next === undefined) return;
   const { version, state } = next.edit;

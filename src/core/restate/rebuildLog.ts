@@ -191,9 +191,10 @@ class Walk {
     const reached = bounds.highest === undefined ? undefined : segment.base + bounds.highest - 1n;
     if (reached === undefined || reached >= end) return;
     this.#lost.push({ from: reached, to: end });
+    const held = exists ? `records only up to ${reached}` : 'none of its records';
     this.#report(
       'loss',
-      `Loglet ${name} ended at ${end}, but ${exists ? `its log-servers hold records only up to ${reached}` : 'its log-servers hold none of its records'}. The missing records were on lost disks.`,
+      `Loglet ${name} ended at ${end}, but its log-servers hold ${held}. The missing records were on lost disks.`,
     );
   }
 

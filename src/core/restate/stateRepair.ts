@@ -1,4 +1,4 @@
-import type { Change, Replayed } from './objectHistory.ts';
+import type { Change, ReplayResult } from './objectHistory.ts';
 
 /**
  * The operator's description of the changes that did the damage. A change must meet every criterion that is
@@ -38,7 +38,7 @@ export interface Diagnosis {
 /**
  * Decides what restoring an object would undo. `current` is the version of its state in the running cluster.
  */
-export function diagnoseObject(replayed: Replayed, current: string, criteria: DamageCriteria): Diagnosis {
+export function diagnoseObject(replayed: ReplayResult, current: string, criteria: DamageCriteria): Diagnosis {
   const isDamage = (change: Change, index: number): boolean =>
     hasCriteria(criteria) ? matchesCriteria(change, criteria) : index === 0;
   const damage = replayed.changes.filter(isDamage);
@@ -66,7 +66,7 @@ export type Outcome = (typeof OUTCOMES)[number];
  */
 export function judgeWrite(
   { before, after, found }: Readonly<Record<'before' | 'after' | 'found', string>>,
-  replayed?: Replayed,
+  replayed?: ReplayResult,
 ): Exclude<Outcome, 'rejected'> {
   if (found === after) return 'restored';
   const [first, ...later] = replayed?.hasUnknownWriter === false ? replayed.changes : [];

@@ -5,7 +5,7 @@ import { ignorePortError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { isEnsemble, LOGLET_TRAITS } from '../../core/logletKinds.ts';
-import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
+import { backedUpOf } from '../../core/reconstruct/beyondEnd.ts';
 import { findRolledBackTail, tailAnswers } from '../../core/tail.ts';
 import { openLoglet, storesOf } from '../../log/loglets/kinds.ts';
 import { TaskPool } from '../../system/concurrency.ts';

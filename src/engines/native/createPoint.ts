@@ -57,7 +57,7 @@ export async function createNativePoint(
   const seen = await observe(cluster, { useRepository: false });
   await assertCurrent(cluster, { seen });
   assertAllRegisters(seen);
-  const { ends, at, pauseMs, tries } = await untilShown(cluster);
+  const { ends, at, pauseMs, tries } = await findMoment(cluster);
   const logIds = [...ends.keys()];
   const copied = await backupData(deps, logIds);
   // The objects of such a log cover its positions, but with other entries than the log has now.
@@ -118,7 +118,7 @@ function assertAllRegisters({ registers, servers }: Observation): void {
   });
 }
 
-async function untilShown(cluster: Cluster): Promise<Moment> {
+async function findMoment(cluster: Cluster): Promise<Moment> {
   const stage = cluster.reporter.stage('pausing all logs');
   let refused: ReadonlySet<LogletId> = new Set();
   for (let tries = 1; ; tries += 1) {

@@ -10,7 +10,7 @@ import {
 import { NOTHING_CHANGED } from '../../core/errors.ts';
 import { findEntriesBeyondEnds } from '../../core/findings/native/checks/rollback.ts';
 import type { LogId, LogletId } from '../../core/ids.ts';
-import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
+import { backedUpOf } from '../../core/reconstruct/beyondEnd.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { exportCommand, holdingSchema, lostBeside } from '../../core/reconstruct/holdings.ts';
 import { findTrimmedOverruns } from '../../core/reconstruct/overrun.ts';

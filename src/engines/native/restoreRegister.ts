@@ -85,10 +85,10 @@ export async function installChain({ into }: RebuildInput, log: LogPlan): Promis
     chain = { ...current, generation: planned.generation, version, generationStart: version, frozen: true };
     expected = identityOf(current);
   }
+  const held = current === undefined ? 'nothing' : `version ${current.version}`;
   throw new DrError('E_REGISTER_TAKEN', {
     message:
-      `The register of log ${log.logId} holds ` +
-      `${current === undefined ? 'nothing' : `version ${current.version}`}, ` +
+      `The register of log ${log.logId} holds ${held}, ` +
       'which differs from the value that the plan was based on. It was not changed. ' +
       'The servers are fenced, and the last loglet is sealed if the plan included that step.',
     context: { logId: log.logId },

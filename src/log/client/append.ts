@@ -11,7 +11,7 @@ import { endIsFinal, isKnownActive } from './finality.ts';
 import { complete, reconfigure } from './reconfigure/reconfigure.ts';
 
 /** The outcome for one payload. */
-export type Placed =
+export type PayloadOutcome =
   | { readonly placed: 'acknowledged'; readonly position: Position }
   /** `position` is present if the sequencer assigned one. */
   | { readonly placed: 'unknown'; readonly position?: Position; readonly logletId: LogletId }
@@ -30,7 +30,7 @@ export interface AppendOptions {
   readonly mayReconfigure: boolean;
 }
 
-type Tried =
+type AttemptOutcome =
   | { readonly outcome: 'acknowledged'; readonly from: Position }
   | { readonly outcome: 'unknown'; readonly from?: Position; readonly reason: string }
   /** Certainly not stored. If `refusal` is absent, the server did not respond. */
@@ -45,10 +45,10 @@ export async function appendBatch(
   ctx: LogContext,
   payloads: readonly Uint8Array[],
   options: AppendOptions,
-): Promise<Placed[]> {
+): Promise<PayloadOutcome[]> {
   await ctx.view.usable();
   const deadline = ctx.clock.now() + ctx.patience.appendTimeoutMs;
-  const placed: Placed[] = [];
+  const placed: PayloadOutcome[] = [];
   for (;;) {
     const rest = payloads.slice(placed.length);
     if (rest.length === 0) return placed;
@@ -70,7 +70,7 @@ async function untilTaken(
   ctx: LogContext,
   payloads: readonly Uint8Array[],
   options: AppendOptions & { readonly deadline: number },
-): Promise<{ segment: Segment; tried: Tried }> {
+): Promise<{ segment: Segment; tried: AttemptOutcome }> {
   const suspicion: Suspicion = { since: new Map() };
   for (let tries = 0; ; tries += 1) {
     const segment = await activeSegment(ctx, options);
@@ -101,7 +101,11 @@ async function activeSegment(ctx: LogContext, { mayReconfigure }: AppendOptions)
   }
 }
 
-async function tryOnce(ctx: LogContext, segment: Segment, payloads: readonly Uint8Array[]): Promise<Tried> {
+async function tryOnce(
+  ctx: LogContext,
+  segment: Segment,
+  payloads: readonly Uint8Array[],
+): Promise<AttemptOutcome> {
   try {
     return await openLoglet(segment, ctx.logServers).append(payloads);
   } catch (error) {
@@ -166,9 +170,9 @@ async function isInTheWay(
 async function settle(
   ctx: LogContext,
   { logletId }: Segment,
-  tried: Extract<Tried, { outcome: 'unknown' }>,
+  tried: Extract<AttemptOutcome, { outcome: 'unknown' }>,
   options: AppendOptions & { readonly deadline: number; readonly count: number },
-): Promise<Placed[]> {
+): Promise<PayloadOutcome[]> {
   const { from } = tried;
   if (from === undefined)
     return Array.from({ length: options.count }, () => ({ placed: 'unknown', logletId }) as const);
@@ -181,14 +185,18 @@ async function settle(
   return acknowledged(from, Math.min(inLog, options.count));
 }
 
-function acknowledged(from: Position, count: number): Placed[] {
+function acknowledged(from: Position, count: number): PayloadOutcome[] {
   return Array.from({ length: count }, (_, index) => ({
     placed: 'acknowledged',
     position: from + BigInt(index),
   }));
 }
 
-function none(ctx: LogContext, tried: Exclude<Tried, { outcome: 'acknowledged' }>, count: number): Placed[] {
+function none(
+  ctx: LogContext,
+  tried: Exclude<AttemptOutcome, { outcome: 'acknowledged' }>,
+  count: number,
+): PayloadOutcome[] {
   const cause = tried.outcome === 'rejected' ? tried.cause : undefined;
   const error = new DrError('E_APPEND_FAILED', {
     message:
@@ -202,7 +210,7 @@ function none(ctx: LogContext, tried: Exclude<Tried, { outcome: 'acknowledged' }
   return Array.from({ length: count }, () => ({ placed: 'no', error }));
 }
 
-function whyNot(tried: Exclude<Tried, { outcome: 'acknowledged' }>): string {
+function whyNot(tried: Exclude<AttemptOutcome, { outcome: 'acknowledged' }>): string {
   if (tried.outcome === 'unknown') return `The loglet ended before the append (${tried.reason}).`;
   if (tried.cause instanceof DrError) return tried.cause.message;
   if (tried.cause !== undefined) return `A call failed (${tried.cause.message}).`;

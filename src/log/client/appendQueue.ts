@@ -2,7 +2,7 @@ import { takeBatch } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
-import { type AppendOptions, appendBatch, type Placed } from './append.ts';
+import { type AppendOptions, appendBatch, type PayloadOutcome } from './append.ts';
 import type { LogContext } from './context.ts';
 
 export type AppendResult =
@@ -24,9 +24,9 @@ export type AppendResult =
   /** The first payloads are in the log at `positions`. The remaining `missing` payloads are certainly not. */
   | { readonly outcome: 'partial'; readonly positions: readonly Position[]; readonly missing: number };
 
-interface Waiting {
+interface QueuedAppend {
   readonly payloads: readonly Uint8Array[];
-  readonly resolve: (placed: Placed[]) => void;
+  readonly resolve: (placed: PayloadOutcome[]) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -38,7 +38,7 @@ interface Waiting {
 export class AppendQueue {
   readonly #ctx: LogContext;
   readonly #options: AppendOptions;
-  #waiting: Waiting[] = [];
+  #waiting: QueuedAppend[] = [];
   #running = false;
 
   constructor(ctx: LogContext, options: AppendOptions) {
@@ -50,7 +50,7 @@ export class AppendQueue {
   async append(payloads: readonly Uint8Array[]): Promise<AppendResult> {
     assertFits(payloads);
     if (payloads.length === 0) return { outcome: 'acknowledged', positions: [] };
-    const placed = await new Promise<Placed[]>((resolve, reject) => {
+    const placed = await new Promise<PayloadOutcome[]>((resolve, reject) => {
       this.#waiting.push({ payloads, resolve, reject });
       if (!this.#running) void this.#run();
     });
@@ -65,7 +65,7 @@ export class AppendQueue {
     this.#running = false;
   }
 
-  #nextBatch(): Waiting[] {
+  #nextBatch(): QueuedAppend[] {
     let [bytes, entries] = [0, 0];
     return takeBatch(this.#waiting, ({ payloads }) => {
       bytes += sizeOf(payloads);
@@ -74,7 +74,7 @@ export class AppendQueue {
     });
   }
 
-  async #sendBatch(batch: readonly Waiting[]): Promise<void> {
+  async #sendBatch(batch: readonly QueuedAppend[]): Promise<void> {
     try {
       const payloads = batch.flatMap((one) => one.payloads);
       const placed = await appendBatch(this.#ctx, payloads, this.#options);
@@ -90,7 +90,7 @@ export class AppendQueue {
 }
 
 /** The outcomes are ordered: first those in the log, then the unknown ones, then those not in the log. */
-function toResult(placed: readonly Placed[]): AppendResult {
+function toResult(placed: readonly PayloadOutcome[]): AppendResult {
   const positions = placed.filter((one) => one.placed === 'acknowledged').map(({ position }) => position);
   const unknown = placed.filter((one) => one.placed === 'unknown');
   const first = unknown[0];

@@ -225,14 +225,14 @@ interface OfCluster {
 }
 
 /** What a server holds of a log whose register is empty. */
-interface Held {
+interface LogTraces {
   readonly serverId: ServerId;
   readonly states: readonly LogletState[];
   /** The store has recorded that the log exists. The log's data may be on other servers. */
   readonly isRecorded: boolean;
 }
 
-async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promise<Held> {
+async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promise<LogTraces> {
   const states: LogletState[] = [];
   let isRecorded = false;
   try {

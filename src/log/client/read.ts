@@ -10,7 +10,6 @@ import type { LogletRead } from '../loglets/readCopy.ts';
 import { type Unread, unreadFrom, unreadText } from './checkTail.ts';
 import type { LogContext } from './context.ts';
 import { commitBound, endIsFinal } from './finality.ts';
-import { SegmentPrefetch } from './readAhead.ts';
 
 export interface ReadOptions {
   /** Inclusive. Defaults to the start of the log. */
@@ -33,7 +32,7 @@ export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerat
   // was read.
   let isBegun = options.from !== undefined;
   let isFresh = false;
-  let ahead: Promise<Served> | undefined;
+  let ahead: Promise<ReadStep> | undefined;
   const prefetch = new SegmentPrefetch(ctx, options.to);
   while (options.to === undefined || next < options.to) {
     const segment = segmentAt(chain, next);
@@ -109,14 +108,14 @@ export async function* readWhole(ctx: LogContext, options: ReadOptions): AsyncGe
  * The result of one read: consecutive entries, or an empty list if no further position is determined. If the
  * requested position was trimmed, the result is the position at which the log now starts.
  */
-type Served = readonly Entry[] | Position;
+type ReadStep = readonly Entry[] | Position;
 
 async function readNext(
   ctx: LogContext,
   chain: Chain,
   segment: Segment | undefined,
   range: { readonly next: Position; readonly to?: Position },
-): Promise<Served> {
+): Promise<ReadStep> {
   if (range.next < chain.trimPoint) return chain.trimPoint;
   if (segment !== undefined) return await readSegment(ctx, chain, segment, range);
   assertNotBelow(chain, range.next);
@@ -128,7 +127,7 @@ async function readSegment(
   chain: Chain,
   segment: Segment,
   range: { readonly next: Position; readonly to?: Position },
-): Promise<Served> {
+): Promise<ReadStep> {
   const loglet = openLoglet(segment, ctx.logServers, sourceOf(ctx));
   const from = range.next;
   const end = least(endOfSegment(segment), range.to) ?? MAX_POSITION;
@@ -245,4 +244,45 @@ function mayReturn(
     retained.filter(({ storeId }) => !retired.includes(storeId)).map(({ serverId }) => serverId),
   );
   return replies.some((reply) => reply.kind === 'nothing' && mayReturn.has(reply.serverId));
+}
+
+/** Each prefetched segment holds at most one chunk in memory. */
+const SEGMENTS_AHEAD = 8;
+
+/**
+ * Prefetches the first chunk of the next few segments, so that a long chain of short segments does not cost
+ * one round trip after another. It requests only entries that a store knows to be committed. If that fails,
+ * the reader takes its ordinary path, which also reports the reason.
+ */
+class SegmentPrefetch {
+  readonly #servers: LogContext['logServers'];
+  readonly #to: Position | undefined;
+  /** Keyed by the segment object, so a refreshed chain never uses a result for a segment that has changed. */
+  #reads = new Map<Segment, Promise<LogletRead | undefined>>();
+
+  constructor({ logServers }: LogContext, to: Position | undefined) {
+    this.#servers = logServers;
+    this.#to = to;
+  }
+
+  /** Starts reading the segments that follow `current`. */
+  start({ segments }: Chain, current: Segment): void {
+    const from = current.index - (segments[0]?.index ?? 0) + 1;
+    const reads = new Map<Segment, Promise<LogletRead | undefined>>();
+    for (const segment of segments.slice(from, from + SEGMENTS_AHEAD)) {
+      const end = endOfSegment(segment);
+      const to = end === undefined ? undefined : least(end, this.#to);
+      if (to === undefined || to <= segment.start || segment.archive !== undefined) continue;
+      const read = () =>
+        openLoglet(segment, this.#servers).read({ from: segment.start, to, determined: false });
+      reads.set(segment, this.#reads.get(segment) ?? read().catch(() => undefined));
+    }
+    this.#reads = reads;
+  }
+
+  /** Returns the prefetched entries that start at `position`, if there are any. */
+  async take(segment: Segment | undefined, position: Position): Promise<readonly Entry[] | undefined> {
+    const found = segment?.start === position ? await this.#reads.get(segment) : undefined;
+    return found?.read === 'entries' ? found.entries : undefined;
+  }
 }

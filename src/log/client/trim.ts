@@ -9,7 +9,7 @@ import { determinedTail, endIsFinal } from './finality.ts';
 import { collectOrphans } from './orphans.ts';
 import { replaceChain, snapshotBestEffort } from './reconfigure/install.ts';
 
-export interface Trimmed {
+export interface TrimResult {
   readonly trimPoint: Position;
   /**
    * The servers that did not accept the trim point, and why; empty if all did. They still hold the trimmed
@@ -33,7 +33,7 @@ const MAX_ROUNDS = 16;
  *   3. Trim the stores, and drop the loglets that lie entirely below the trim point. This must follow step 2,
  *      or the register would refer to deleted data.
  */
-export async function trim(ctx: LogContext, trimPoint: Position): Promise<Trimmed> {
+export async function trim(ctx: LogContext, trimPoint: Position): Promise<TrimResult> {
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
     const chain = await assertTrimmable(ctx, trimPoint);
     if (trimPoint <= chain.trimPoint) return again(ctx, chain);
@@ -66,7 +66,7 @@ export async function assertTrimmable(ctx: LogContext, trimPoint: Position): Pro
  * Handles a register that already has the trim point: deletes any data that an interrupted trim left on the
  * stores.
  */
-async function again(ctx: LogContext, chain: Chain): Promise<Trimmed> {
+async function again(ctx: LogContext, chain: Chain): Promise<TrimResult> {
   const trimmed = await trimStores(ctx, chain, chain);
   await collectOrphans(ctx);
   return trimmed;
@@ -84,7 +84,7 @@ async function assertDetermined(ctx: LogContext, chain: Chain, trimPoint: Positi
   });
 }
 
-async function trimStores(ctx: LogContext, chain: Chain, before: Chain): Promise<Trimmed> {
+async function trimStores(ctx: LogContext, chain: Chain, before: Chain): Promise<TrimResult> {
   const { trimPoint } = chain;
   const segment = segmentAt(chain, trimPoint) ?? lastSegment(chain);
   const holders = storesOf(segment, ctx.logServers).holders();

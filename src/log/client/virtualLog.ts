@@ -19,11 +19,11 @@ import { collectOrphans } from './orphans.ts';
 import { type ReadOptions, read, readToEnd, readWhole } from './read.ts';
 import {
   complete,
-  type Reconfigured,
+  type Reconfiguration,
   type ReconfigureRequest,
   reconfigure,
 } from './reconfigure/reconfigure.ts';
-import { assertTrimmable, type Trimmed, trim } from './trim.ts';
+import { assertTrimmable, type TrimResult, trim } from './trim.ts';
 
 export interface VirtualLogOptions
   extends Omit<LogContext, 'reporter' | 'patience' | 'view' | 'knownActive'> {
@@ -136,14 +136,14 @@ export class VirtualLog {
     return assertTrimmable(this.#ctx, trimPoint);
   }
 
-  trim(trimPoint: Position): Promise<Trimmed> {
+  trim(trimPoint: Position): Promise<TrimResult> {
     return trim(this.#ctx, trimPoint);
   }
 
   /**
    * Seals the last loglet and continues the log in a new one. Each client runs one reconfiguration at a time.
    */
-  reconfigure(request: ReconfigureRequest = {}): Promise<Reconfigured> {
+  reconfigure(request: ReconfigureRequest = {}): Promise<Reconfiguration> {
     const next = this.#reconfiguring.then(() => reconfigure(this.#ctx, request));
     this.#reconfiguring = next.catch(() => undefined);
     return next;

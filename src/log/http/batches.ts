@@ -3,7 +3,7 @@ import { NotOffered } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 
 /** Describes how calls of one kind are batched into requests. */
-interface Sharing<Item, Result> {
+interface BatchRules<Item, Result> {
   /**
    * Sends all items in one request and returns their results in order. If it throws, every caller gets the
    * error.
@@ -46,7 +46,7 @@ const LINGER_MS = { least: 50, most: 500 };
  */
 const CROWD_DECAY = 0.8;
 
-interface Waiting<Item, Result> {
+interface QueuedCall<Item, Result> {
   readonly item: Item;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
@@ -58,15 +58,15 @@ interface Waiting<Item, Result> {
  * and the items of a request are in call order.
  */
 export class Batcher<Item, Result> {
-  readonly #sharing: Sharing<Item, Result>;
-  #waiting: Waiting<Item, Result>[] = [];
+  readonly #sharing: BatchRules<Item, Result>;
+  #waiting: QueuedCall<Item, Result>[] = [];
   #underWay = 0;
   #begun = false;
   #timer: NodeJS.Timeout | undefined;
   #crowd = { size: 0, until: 0 };
   #lingerMs = LINGER_MS.least;
 
-  constructor(sharing: Sharing<Item, Result>) {
+  constructor(sharing: BatchRules<Item, Result>) {
     this.#sharing = sharing;
   }
 
@@ -133,7 +133,7 @@ export class Batcher<Item, Result> {
     });
   }
 
-  #next(): Waiting<Item, Result>[] {
+  #next(): QueuedCall<Item, Result>[] {
     const { weigh, alike = () => true } = this.#sharing;
     const first = this.#waiting[0]?.item;
     let weight = 0;
@@ -143,7 +143,7 @@ export class Batcher<Item, Result> {
     });
   }
 
-  async #send(batch: readonly Waiting<Item, Result>[]): Promise<void> {
+  async #send(batch: readonly QueuedCall<Item, Result>[]): Promise<void> {
     try {
       const results = await this.#sharing.send(batch.map(({ item }) => item));
       batch.forEach(({ resolve, reject }, index) => {

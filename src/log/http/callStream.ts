@@ -81,7 +81,7 @@ export class StreamKeeper {
   }
 }
 
-interface Waiting {
+interface OpenCall {
   readonly resolve: (reply: Reply) => void;
   readonly reject: (error: Error) => void;
   readonly timer: NodeJS.Timeout;
@@ -91,7 +91,7 @@ interface Waiting {
 class CallStream {
   readonly #socket: Socket;
   readonly #reader = new MessageReader();
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<number, OpenCall>();
   readonly #idle: NodeJS.Timeout;
   #lastId = 0;
   #isRetired = false;
@@ -142,7 +142,7 @@ class CallStream {
     }
   }
 
-  #take(id: number): Waiting | undefined {
+  #take(id: number): OpenCall | undefined {
     const waiting = this.#waiting.get(id);
     this.#waiting.delete(id);
     clearTimeout(waiting?.timer);

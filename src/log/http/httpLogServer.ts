@@ -76,7 +76,7 @@ export class HttpLogServer implements LogServer {
     weigh: () => 0,
     lingers: true,
   });
-  readonly #seals = new Batcher<Sealing, SealedLoglet[]>({
+  readonly #seals = new Batcher<SealRequest, SealedLoglet[]>({
     send: (sealings) => this.#sealAll(sealings),
     weigh: ({ logletIds }) => logletIds.length / LOGLETS_PER_CALL,
     alike: (a, b) => sameGeneration(a.generation, b.generation),
@@ -289,7 +289,7 @@ export class HttpLogServer implements LogServer {
     return decode(call, serverStatusSchema, await this.#transport.ask(call));
   }
 
-  async #sealAll(sealings: readonly Sealing[]): Promise<SealedLoglet[][]> {
+  async #sealAll(sealings: readonly SealRequest[]): Promise<SealedLoglet[][]> {
     const asked = sealings.map(({ logletIds }) => logletIds);
     const generation = sealings[0]?.generation;
     const sealed = await this.#many(asked.flat(), (some) =>
@@ -353,7 +353,7 @@ interface PerLoglet<Value> {
   readonly answer: Answer<Value>;
 }
 
-interface Sealing {
+interface SealRequest {
   readonly generation: Generation;
   readonly logletIds: readonly LogletId[];
 }

@@ -3,7 +3,7 @@ import { isEnsemble } from '../../core/logletKinds.ts';
 import { plural } from '../../core/text.ts';
 import { type Candidate, chooseNodeset, type NodesetChoice, type NodesetOptions } from './nodeset.ts';
 
-type Chosen = Extract<NodesetChoice, { choice: 'nodeset' }>;
+type ChosenNodeset = Extract<NodesetChoice, { choice: 'nodeset' }>;
 
 /** Chooses the stores of a striped loglet, and one sequencer for each stripe. This function is pure. */
 export function chooseStripes(options: NodesetOptions): NodesetChoice {
@@ -41,7 +41,7 @@ function chooseSeparate(options: NodesetOptions, count: number): NodesetChoice {
       `${plural((servers ?? usable).length, 'server')} cannot be divided into ` +
         `${count} nodesets of equal size.`,
     );
-  const groups: Chosen[] = [];
+  const groups: ChosenNodeset[] = [];
   const isFree = ({ serverId }: Candidate) =>
     !groups.some(({ nodeset }) => nodeset.some((member) => member.serverId === serverId));
   for (let stripe = 0; stripe < count; stripe += 1) {

@@ -19,7 +19,7 @@ import {
 /** Called after each batch that was committed. */
 export type BatchObserver = (batch: { readonly commands: number; readonly writes: number }) => void;
 
-interface Waiting {
+interface QueuedCommand {
   readonly sizeBytes: number;
   /** Runs the command against the batch's view. The returned `settle` is called once the batch is durable. */
   readonly run: (view: Overlay) => { readonly writes: readonly Write[]; readonly settle: () => void };
@@ -44,7 +44,7 @@ export class GroupCommit {
   readonly #store: LogStore;
   readonly #recent: RecentRecords;
   readonly #observe: BatchObserver;
-  #queue: Waiting[] = [];
+  #queue: QueuedCommand[] = [];
   #running: Promise<void> | undefined;
   #failure: PortError | undefined;
 
@@ -93,7 +93,7 @@ export class GroupCommit {
     this.#running = undefined;
   }
 
-  #take(): Waiting[] {
+  #take(): QueuedCommand[] {
     let room = BATCH_BYTES;
     return takeBatch(this.#queue, ({ sizeBytes }, index) => {
       room -= sizeBytes;
@@ -101,7 +101,7 @@ export class GroupCommit {
     });
   }
 
-  async #commit(batch: readonly Waiting[]): Promise<void> {
+  async #commit(batch: readonly QueuedCommand[]): Promise<void> {
     if (this.#failure) {
       for (const waiting of batch) waiting.fail(this.#failure);
       return;
@@ -118,10 +118,10 @@ export class GroupCommit {
     }
   }
 
-  #runAll(batch: readonly Waiting[]) {
+  #runAll(batch: readonly QueuedCommand[]) {
     const view = new Overlay(this.#recent);
     const writes: Write[] = [];
-    const settled: { waiting: Waiting; settle: () => void }[] = [];
+    const settled: { waiting: QueuedCommand; settle: () => void }[] = [];
     for (const waiting of batch) {
       try {
         const ran = waiting.run(view);
@@ -140,12 +140,12 @@ export class GroupCommit {
    * Retries a batch that did not fit, one command at a time. A seal may still fit, and must not fail because
    * of entries in its batch.
    */
-  async #oneByOne(settled: readonly { waiting: Waiting }[], error: StoreFullError): Promise<void> {
+  async #oneByOne(settled: readonly { waiting: QueuedCommand }[], error: StoreFullError): Promise<void> {
     if (settled.length === 1) settled[0]?.waiting.full(error.message);
     else for (const { waiting } of settled) await this.#commit([waiting]);
   }
 
-  #failAll(settled: readonly { waiting: Waiting }[], cause: unknown): void {
+  #failAll(settled: readonly { waiting: QueuedCommand }[], cause: unknown): void {
     this.#recent.forget();
     const failed = { subject: 'LogServer store', cause };
     const unknown = new PortError('outcomeUnknown', {

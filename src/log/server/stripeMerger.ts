@@ -17,7 +17,7 @@ interface MergerOptions {
 }
 
 /** One stripe's entries and placeholders in [from, to). */
-interface Pending extends StoreRequest {
+interface PendingPart extends StoreRequest {
   readonly from: Position;
   readonly to: Position;
   readonly resolve: (reply: Promise<StoreReply> | StoreReply) => void;
@@ -26,7 +26,7 @@ interface Pending extends StoreRequest {
 /** The state of one loglet. It is dropped when the loglet is idle. */
 interface Merge {
   readonly stripes: number;
-  readonly pending: Map<number, Pending>;
+  readonly pending: Map<number, PendingPart>;
   readonly ended: AbortController;
   isWriting: boolean;
 }
@@ -106,7 +106,10 @@ export class StripeMerger {
     if (isStored) this.advance(logletId);
   }
 
-  #respond(merge: Merge, replyTo: (pending: Pending) => Promise<StoreReply> | StoreReply | undefined): void {
+  #respond(
+    merge: Merge,
+    replyTo: (pending: PendingPart) => Promise<StoreReply> | StoreReply | undefined,
+  ): void {
     for (const [stripe, pending] of merge.pending) {
       const reply = replyTo(pending);
       if (reply === undefined) continue;

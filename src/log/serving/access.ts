@@ -22,7 +22,7 @@ const SHORTEST_TOKEN = 16;
 const CERTIFICATE = 'certificate:';
 
 /** The credentials that a client presented. */
-interface Shown {
+interface ClientCredentials {
   /** The raw `Authorization` header. */
   readonly authorization?: string | undefined;
   /** The common name of a client certificate that a trusted authority signed. */
@@ -38,7 +38,7 @@ export interface Access {
    * Returns `unknown` if the client is not listed, and `weak` if it is listed but its roles do not allow the
    * call.
    */
-  check(shown: Shown, needed: Role): Verdict;
+  check(shown: ClientCredentials, needed: Role): Verdict;
 }
 
 interface Entry {

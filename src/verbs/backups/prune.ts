@@ -4,7 +4,7 @@ import { sameCommand } from '../../cli/typed.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DAY_MS } from '../../core/quantities.ts';
-import { truncateLines } from '../../core/text.ts';
+import { listOf, truncateLines } from '../../core/text.ts';
 import type { BackupsPruneResult } from '../../engines/backupReports.ts';
 import { requireBackups, requireRepository } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
@@ -51,13 +51,9 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   const objects = sumBy(plan.logs, (log) => log.data?.length ?? 0);
   const count = snapshots + objects;
   const isConfirmed = options.flag('confirm') && count > 0;
+  const summary = listOf(`${snapshots} snapshots`, objects > 0 && `${objects} data objects`).join(' and ');
   if (isConfirmed)
-    await confirmApply(
-      app,
-      connection.config.cluster,
-      `${snapshots} snapshots${objects > 0 ? ` and ${objects} data objects` : ''} ` +
-        'will be permanently deleted.',
-    );
+    await confirmApply(app, connection.config.cluster, `${summary} will be permanently deleted.`);
   if (options.flag('confirm')) await retention.store();
   const reasons = plan.logs.flatMap(({ logId, skipped, dataSkipped }) => [
     ...(skipped === undefined ? [] : [`SKIPPED log ${logId}: ${skipped}`]),

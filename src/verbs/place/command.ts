@@ -2,7 +2,7 @@ import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
-import { byDomain, LEVELS, type Level, type Loss, type Placed } from '../../core/placement/losses.ts';
+import { byDomain, LEVELS, type Level, type Loss, type ServerLocation } from '../../core/placement/losses.ts';
 import { grownTo } from '../../core/placement/members.ts';
 import { type PlaceInput, placeReport } from '../../core/placement/report.ts';
 import type { Connection } from '../../engines/connection.ts';
@@ -42,7 +42,7 @@ async function observePlacement(
 }
 
 /** Parses `--lose zone=eu/a,eu/b --lose server=s1`. All the losses happen at the same time. */
-function lossesIn(options: Options<'place'>, placed: readonly Placed[]): Loss[] {
+function lossesIn(options: Options<'place'>, placed: readonly ServerLocation[]): Loss[] {
   const names = new Map<Level, string[]>();
   for (const text of options.texts('lose')) {
     const [kind = '', list = ''] = text.split(/=(.*)/s);
@@ -56,7 +56,7 @@ function lossesIn(options: Options<'place'>, placed: readonly Placed[]): Loss[] 
 }
 
 /** Expands a short name such as `a` to `eu/a`, if it is unambiguous. */
-function wholeName(level: Level, name: string, placed: readonly Placed[]): string {
+function wholeName(level: Level, name: string, placed: readonly ServerLocation[]): string {
   const known = [...byDomain(level, placed).keys()];
   if (known.includes(name)) return name;
   const meant = known.filter((one) => one.endsWith(`/${name}`));

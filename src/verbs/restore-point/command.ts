@@ -132,15 +132,15 @@ export const restorePointVerifyCommand: Command<App> = async (app, names) => {
   return ok ? EXIT.done : EXIT.attention;
 };
 
-type Verified = Omit<VerifiedPoint, 'bytes'> & { readonly bytes?: number; readonly unchecked?: string };
+type PointVerdict = Omit<VerifiedPoint, 'bytes'> & { readonly bytes?: number; readonly unchecked?: string };
 
-function statusOf({ problems, unchecked }: Verified): 'ok' | 'damaged' | 'unknown' {
+function statusOf({ problems, unchecked }: PointVerdict): 'ok' | 'damaged' | 'unknown' {
   if (problems.length > 0) return 'damaged';
   return unchecked === undefined ? 'ok' : 'unknown';
 }
 
 /** Verifies every byte that the points need. */
-async function verifyNative(connection: Connection, names: readonly string[]): Promise<Verified[]> {
+async function verifyNative(connection: Connection, names: readonly string[]): Promise<PointVerdict[]> {
   const { cluster } = connection;
   const held = openPoints(connection);
   const refs = await held.list(names.length === 0 ? cluster.clusterId : undefined);
@@ -156,8 +156,11 @@ async function verifyNative(connection: Connection, names: readonly string[]): P
 }
 
 /** Reads each point's data in the repository. A point without any is checked against the reachable nodes. */
-async function verifyOfRestate(connection: RestateConnection, names: readonly string[]): Promise<Verified[]> {
-  const points: Verified[] = [];
+async function verifyOfRestate(
+  connection: RestateConnection,
+  names: readonly string[],
+): Promise<PointVerdict[]> {
+  const points: PointVerdict[] = [];
   for (const wanted of names.length === 0 ? ['latest'] : names) {
     // Like a restore, this also finds a named point of a branch that a restore has replaced.
     const named = wanted === 'latest' ? undefined : await findPoint(connection, wanted);

@@ -94,14 +94,14 @@ export function pointShownText(point: PointShown, table: Output['table']): strin
 export function pointsVerifiedText({ points, repository }: PointsVerified): string {
   if (points.length === 0) return `${repository} holds no restore point of this cluster.`;
   return points
-    .flatMap((point) => [
-      point.status === 'unknown'
-        ? `UNKNOWN: ${pointTitle(point)} could not be checked.\n  ${point.unchecked}`
-        : point.status === 'ok'
-          ? `OK: ${pointTitle(point)} could be restored ` +
-            `now${point.bytes === undefined ? '' : `; ${point.bytes} bytes were read and checked`}.`
-          : `DAMAGED: ${pointTitle(point)} cannot be restored completely.`,
-      ...point.problems.map((problem) => `  ${problem}`),
-    ])
+    .flatMap((point) => [statusText(point), ...point.problems.map((problem) => `  ${problem}`)])
     .join('\n');
+}
+
+function statusText(point: PointsVerified['points'][number]): string {
+  const title = pointTitle(point);
+  if (point.status === 'unknown') return `UNKNOWN: ${title} could not be checked.\n  ${point.unchecked}`;
+  if (point.status === 'damaged') return `DAMAGED: ${title} cannot be restored completely.`;
+  const read = point.bytes === undefined ? '' : `; ${point.bytes} bytes were read and checked`;
+  return `OK: ${title} could be restored now${read}.`;
 }

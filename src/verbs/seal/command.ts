@@ -4,7 +4,7 @@ import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logletId } from '../../core/ids.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import { observeSeal } from '../../engines/native/observeSeal.ts';
+import { observeSeal } from '../../engines/native/seal.ts';
 import { planForLogs, requireLogNames } from '../../engines/native/severalLogs/flow.ts';
 import { observeEnd } from '../../engines/restate/observe/logEnd.ts';
 import { finishPlan } from '../../plans/flow.ts';

@@ -8,7 +8,7 @@ import type { LogServer } from '../../../src/log/logServer.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
 import { encodePlanFile } from '../../../src/plans/file.ts';
 import { applyRepair, planRepair } from '../../../src/verbs/repair/native/apply.ts';
-import type { RepairPlan } from '../../../src/verbs/repair/native/schema.ts';
+import type { RepairPlan } from '../../../src/verbs/repair/native/plan.ts';
 import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';
 import { around, Killed, Life } from '../../support/faults.ts';

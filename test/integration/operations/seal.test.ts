@@ -3,7 +3,7 @@ import { lastSegment } from '../../../src/core/chain.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { logletId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import { observeSeal } from '../../../src/engines/native/observeSeal.ts';
+import { observeSeal } from '../../../src/engines/native/seal.ts';
 import { applySeal, planSeal } from '../../../src/verbs/seal/native/apply.ts';
 import type { SealConsent, SealPlan } from '../../../src/verbs/seal/native/plan.ts';
 import { LOG, payloads, TestCluster, texts, type World } from '../../support/cluster.ts';

@@ -1,13 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import type { Chain } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
-import type { Generation } from '../../../src/core/generation.ts';
-import { FIRST_GENERATION } from '../../../src/core/generation.ts';
+import { FIRST_GENERATION, type Generation } from '../../../src/core/generation.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { currentRegister } from '../../../src/engines/native/currentRegister.ts';
-import { observeSeal } from '../../../src/engines/native/observeSeal.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
+import { observeSeal } from '../../../src/engines/native/seal.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';

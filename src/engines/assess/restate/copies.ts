@@ -9,8 +9,8 @@ import { CHAINS, nodeName, PARTITIONS } from '../../../core/restate/values.ts';
 import { lastTrimmedLsn, listRunning } from '../../../core/restate/workingCopies.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
+import { findSnapshotDefects } from '../../restate/observe/partitionSnapshots.ts';
 import { watchReplicas } from '../../restate/observe/replicaProgress.ts';
-import { findSnapshotDefects } from '../../restate/observe/snapshotHealth.ts';
 
 interface ObservedCluster {
   readonly observation: RestateObservation;

@@ -3,7 +3,7 @@ import { describeDurability } from '../../../core/durability.ts';
 import { refusal } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
-import { type Reconfigured, reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
+import { type Reconfiguration, reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { recordLog } from '../../../log/client/recordLog.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { applier, checkStep, type Procedure, planner, stepResult } from '../../../plans/steps.ts';
@@ -81,7 +81,7 @@ const MAX_ATTEMPTS = 8;
  * A writer that meets our seal installs a successor of its own choice, and may win the race. That loglet is
  * then replaced in turn. A loglet that was installed before our seal is left alone.
  */
-async function moveLog(input: Applying<ReconfigurePlan>, planned: LogletId): Promise<Reconfigured> {
+async function moveLog(input: Applying<ReconfigurePlan>, planned: LogletId): Promise<Reconfiguration> {
   const { logId, wish } = input.plan;
   let chain = await requireRegister(input.cluster, logId);
   if (lastSegment(chain).logletId !== planned) return await run(input, { suspect: planned });
@@ -97,7 +97,7 @@ async function moveLog(input: Applying<ReconfigurePlan>, planned: LogletId): Pro
 async function run(
   { cluster, plan }: Applying<ReconfigurePlan>,
   request: Parameters<typeof reconfigure>[1],
-): Promise<Reconfigured> {
+): Promise<Reconfiguration> {
   const { durability } = plan.wish;
   const nextRules = durability === undefined ? cluster.policy.nextRules : rulesFor(cluster, durability);
   const ctx = logContext({ ...cluster, policy: { ...cluster.policy, nextRules } }, plan.logId);
@@ -109,7 +109,7 @@ async function run(
   return result;
 }
 
-function toStepResult({ outcome, chain }: Reconfigured): ReconfiguredStep {
+function toStepResult({ outcome, chain }: Reconfiguration): ReconfiguredStep {
   const last = lastSegment(chain);
   const { logletId, start } = last;
   const { version, segments } = chain;

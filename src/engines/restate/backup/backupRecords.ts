@@ -8,7 +8,7 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import { archiveNow } from '../archive/archiveNow.ts';
 import { repairArchive } from '../archive/repairArchive.ts';
 import type { BackedUpRestate } from '../context.ts';
-import { takeContinuedBase } from './continuedBase.ts';
+import { takeContinuedBase } from './base.ts';
 
 export const recordsBackupSchema = z.object({
   history: z.number(),

@@ -3,17 +3,15 @@ import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import { changedSince, standstill, withheld } from '../../../core/restate/atPoint.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { CHAINS, type Chains, type Replication } from '../../../core/restate/values.ts';
-import type { Runtime } from '../../../system/ports.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
+import type { BackedUpRestate } from '../context.ts';
 import { decodeChains } from '../format/decode.ts';
 import { patchLogReplication } from '../format/encode.ts';
 
-interface PausedCluster extends Runtime {
-  readonly cluster: RestateCluster;
-}
+type RunningCluster = Pick<BackedUpRestate, 'cluster' | 'clock' | 'reporter'>;
 
-export interface Barrier extends PausedCluster {
+export interface WatchedCluster extends RunningCluster {
   /**
    * Starts a watchdog that restores the settings if this process dies. Returns a function that stops the
    * watchdog.
@@ -54,15 +52,15 @@ const GOES_ON = { forMs: 60_000, everyMs: 10 };
  * watchdog process restores them. If both processes die, the original settings can be derived from the
  * withheld ones: `resumeLogs` restores them, and so does the next call of this function.
  */
-export async function pauseLogs(deps: Barrier): Promise<Standstill> {
-  const endWatch = await deps.watch();
+export async function pauseLogs(context: WatchedCluster): Promise<Standstill> {
+  const endWatch = await context.watch();
   if (endWatch === undefined)
-    deps.reporter.warn(
+    context.reporter.warn(
       'No watchdog process is running. If this command is killed now, ' +
         'logs may reject records until you run `vlog-dr restore-point release`.',
     );
   try {
-    return await untilShown(deps);
+    return await findStandstill(context);
   } finally {
     endWatch?.();
   }
@@ -72,19 +70,19 @@ export async function pauseLogs(deps: Barrier): Promise<Standstill> {
  * Restores the settings that an interrupted restore point withheld. Returns whether there was anything to
  * restore.
  */
-export async function resumeLogs(deps: PausedCluster): Promise<boolean> {
-  const { logs, defaultReplication: usual, isWithheld } = await readChains(deps.cluster);
+export async function resumeLogs(context: RunningCluster): Promise<boolean> {
+  const { logs, defaultReplication: usual, isWithheld } = await readChains(context.cluster);
   if (usual === undefined || !isWithheld) return false;
-  await release(deps, usual);
-  await resume(deps, [...logs.keys()]);
+  await release(context, usual);
+  await resume(context, [...logs.keys()]);
   return true;
 }
 
-async function untilShown(deps: Barrier): Promise<Standstill> {
+async function findStandstill(context: WatchedCluster): Promise<Standstill> {
   for (let tries = 1; tries <= TRIES; tries += 1) {
-    const found = await tryOnce(deps);
+    const found = await tryOnce(context);
     if ('ends' in found) return { ...found, tries };
-    deps.reporter.note(`No consistent point yet: ${found.problem}. Retrying.`);
+    context.reporter.note(`No consistent point yet: ${found.problem}. Retrying.`);
   }
   throw new DrError('E_NO_INSTANT', {
     message:
@@ -93,9 +91,11 @@ async function untilShown(deps: Barrier): Promise<Standstill> {
   });
 }
 
-async function tryOnce(deps: Barrier): Promise<Omit<Standstill, 'tries'> | { readonly problem: string }> {
-  const { cluster, clock } = deps;
-  await releaseLeftBehind(deps);
+async function tryOnce(
+  context: WatchedCluster,
+): Promise<Omit<Standstill, 'tries'> | { readonly problem: string }> {
+  const { cluster, clock } = context;
+  await releaseLeftBehind(context);
   const before = await cluster.registers.readAll();
   const { logs, defaultReplication: usual } = chainsIn(before.get(CHAINS));
   if (usual === undefined)
@@ -106,7 +106,7 @@ async function tryOnce(deps: Barrier): Promise<Omit<Standstill, 'tries'> | { rea
   let found: { readonly at: number; readonly chains: Chains; readonly registers: RegisterSet };
   try {
     await cluster.setReplication({ log: withheld(usual) });
-    await everyNodeHeard(deps);
+    await everyNodeHeard(context);
     sealedFrom = clock.now();
     // Errors are ignored here, because a failed seal is visible in the chains.
     const seal = (logId: number) => attempt(() => cluster.seal({ logId, reason: 'restore point' }));
@@ -118,9 +118,9 @@ async function tryOnce(deps: Barrier): Promise<Omit<Standstill, 'tries'> | { rea
     const registers = register === undefined ? before : new Map([...before, [CHAINS, register]]);
     found = { at, chains: chainsIn(registers.get(CHAINS)), registers };
   } finally {
-    await release(deps, usual);
+    await release(context, usual);
   }
-  const pauseMs = (await resume(deps, [...logs.keys()])) - sealedFrom;
+  const pauseMs = (await resume(context, [...logs.keys()])) - sealedFrom;
   const ends = standstill(found.chains);
   if (ends === undefined) return { problem: 'one log resumed before the last log was sealed' };
   const changed = changedSince(before, await cluster.registers.versions());
@@ -139,23 +139,23 @@ function asConfigured(registers: RegisterSet, usual: Replication): RegisterSet {
  * If the settings are withheld, another process is either still working or was killed. Waits for it, then
  * releases them.
  */
-export async function releaseLeftBehind(deps: PausedCluster): Promise<void> {
+export async function releaseLeftBehind(context: RunningCluster): Promise<void> {
   const { defaultReplication: usual, isWithheld } = await pollUntil(
-    deps.clock,
+    context.clock,
     OTHERS,
-    () => readChains(deps.cluster),
+    () => readChains(context.cluster),
     (chains) => !chains.isWithheld,
   );
   if (usual === undefined || !isWithheld) return;
-  deps.reporter.warn(
+  context.reporter.warn(
     'An earlier restore point was interrupted, which prevented logs from getting new segments. ' +
       'This is now fixed.',
   );
-  await release(deps, usual);
+  await release(context, usual);
 }
 
 /** The logs stay paused until this succeeds, so it retries for as long as an operator would wait. */
-async function release({ cluster, clock }: PausedCluster, log: Replication): Promise<void> {
+async function release({ cluster, clock }: RunningCluster, log: Replication): Promise<void> {
   const outcome = await attempt(() => retry(clock, GOES_ON, () => cluster.setReplication({ log })));
   if (isPortError(outcome)) throw notReleased(log, outcome);
 }
@@ -180,7 +180,7 @@ function notReleased(log: Replication, cause: Error): DrError {
 export async function everyNodeHeard({
   cluster,
   clock,
-}: Pick<PausedCluster, 'cluster' | 'clock'>): Promise<void> {
+}: Pick<RunningCluster, 'cluster' | 'clock'>): Promise<void> {
   const { version } = await readChains(cluster);
   const hasHeard = ({ answer }: NodeEvidence) =>
     answer.kind !== 'answered' || (answer.ident.versions.get(CHAINS) ?? 0) >= version;
@@ -192,7 +192,7 @@ export async function everyNodeHeard({
  * record, so a no-op call appends one.
  */
 async function resume(
-  { cluster, clock, reporter }: PausedCluster,
+  { cluster, clock, reporter }: RunningCluster,
   logIds: readonly number[],
 ): Promise<number> {
   const calls = Promise.all(logIds.map((id) => cluster.answers(id)));

@@ -1,18 +1,15 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { DrError, isPortError, PortError } from '../../../core/errors.ts';
+import { findExtent, type History } from '../../../core/restate/history.ts';
 import type { PartitionTable } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
-import {
-  type Base,
-  type BaseFile,
-  type BaseSnapshot,
-  CHUNK_BYTES,
-  listFiles,
-} from '../../../repository/restate/bases/format.ts';
-import { readSnapshotTime } from '../../../repository/restate/records/moments.ts';
+import type { Base, BaseFile, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
+import { CHUNK_BYTES, listFiles } from '../../../repository/restate/bases/format.ts';
+import { isTakenDuring, readSnapshotTime } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { continuesBase } from '../../../repository/restate/records/restorable.ts';
 import { encodeRegisters } from '../../../repository/restate/registerSet.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
@@ -37,12 +34,12 @@ const COPY_TRIES = 3;
  * log from `from` on. `confirm` runs before the base is written, and may throw to prevent that.
  */
 export async function takeBase(
-  deps: BackedUpRestate & { readonly history?: number },
+  context: BackedUpRestate & { readonly history?: number },
   id: string,
   confirm?: (base: Omit<Base, 'digest'>) => Promise<void>,
 ): Promise<Base> {
-  const { cluster, expected, history, writtenBy } = deps;
-  const clock = new ClusterClock(deps);
+  const { cluster, expected, history, writtenBy } = context;
+  const clock = new ClusterClock(context);
   const { owner, set, source, because } = await takeSet(cluster, expected);
   const partitions = decodeSet('store', 'the store', set).set.table?.partitions ?? [];
   if (source !== 'store' || partitions.length === 0)
@@ -52,9 +49,9 @@ export async function takeBase(
         'No base was written.',
       hint: 'Run `vlog-dr assess`.',
     });
-  const bases = new Bases(deps.repository, owner.fingerprint);
+  const bases = new Bases(context.repository, owner.fingerprint);
   const begunAt = await clock.read();
-  const snapshots = await copySnapshots({ ...deps, clock }, bases, { partitions, begunAt });
+  const snapshots = await copySnapshots({ ...context, clock }, bases, { partitions, begunAt });
   const readTails = (): Promise<bigint[]> =>
     Promise.all(
       partitions.map(async ({ logId }) => (await retry(clock, RETRYING, () => cluster.findTail(logId))).lsn),
@@ -88,11 +85,11 @@ export async function takeBase(
   };
   await confirm?.(base);
   const written = await bases.write(base);
-  await deps.snapshotCache?.fill(deps, bases, written);
+  await context.snapshotCache?.fill(context, bases, written);
   return written;
 }
 
-interface Copying {
+interface SnapshotTransfer {
   readonly source: Repository;
   readonly bases: Bases;
   readonly stored: Set<string>;
@@ -115,11 +112,11 @@ interface SnapshotRequest {
 
 /** Returns a copy of a snapshot of each partition, or none if Restate has no snapshot destination. */
 export async function copySnapshots(
-  deps: BackedUpRestate,
+  context: BackedUpRestate,
   bases: Bases,
   { partitions, begunAt, reuseWithin }: SnapshotRequest,
 ): Promise<BaseSnapshot[]> {
-  const { partitionSnapshots: source, cluster, clock, signal } = deps;
+  const { partitionSnapshots: source, cluster, clock, signal } = context;
   if (source === undefined) return [];
   const newest = (await bases.list()).at(-1);
   if (newest === undefined) await publishOrigins(source, bases.repository);
@@ -127,7 +124,7 @@ export async function copySnapshots(
   const files = previous !== undefined && 'base' in previous ? listFiles(previous.base) : [];
   const known = new Map(files.map((file) => [file.identity, file]));
   const stored = await bases.storedChunks();
-  const guard = new RollbackGuard(deps);
+  const guard = new RollbackGuard(context);
   const archive = new RecordArchive(bases.repository, bases.fingerprint);
   const snapshots = await TaskPool.each(partitions, PARTITIONS_AT_A_TIME, async ({ id, logId }) => {
     const existing = reuseWithin === undefined ? undefined : await readNewest(source, id);
@@ -144,7 +141,7 @@ export async function copySnapshots(
     }
   });
   const total = sumBy(snapshots, (snapshot) => sumBy(snapshot.files, ({ bytes }) => bytes));
-  return await withProgress(deps, { title: 'copying the snapshots', total, unit: 'bytes' }, (advance) =>
+  return await withProgress(context, { title: 'copying the snapshots', total, unit: 'bytes' }, (advance) =>
     TaskPool.each(snapshots, PARTITIONS_AT_A_TIME, (snapshot) =>
       copySnapshot({ source, bases, stored, known, advance, signal }, snapshot),
     ),
@@ -179,7 +176,7 @@ async function describeNewest(source: Repository, partitionId: number): Promise<
 }
 
 /** If Restate replaces the snapshot while it is being copied, this continues with the newer one. */
-async function copySnapshot(copying: Copying, first: SourceSnapshot): Promise<BaseSnapshot> {
+async function copySnapshot(copying: SnapshotTransfer, first: SourceSnapshot): Promise<BaseSnapshot> {
   const known = new Map(copying.known);
   let snapshot = first;
   for (let tries = 1; ; tries += 1) {
@@ -200,7 +197,7 @@ async function copySnapshot(copying: Copying, first: SourceSnapshot): Promise<Ba
   }
 }
 
-async function copyFile(copying: Copying, key: string, file: SnapshotFile): Promise<BaseFile> {
+async function copyFile(copying: SnapshotTransfer, key: string, file: SnapshotFile): Promise<BaseFile> {
   const { bases, stored, advance } = copying;
   const known = copying.known.get(file.identity);
   if (known?.chunks.every((digest) => stored.has(digest))) {
@@ -244,4 +241,48 @@ function throwPruned(key: string): never {
 
 function wasPruned(error: unknown): boolean {
   return isPortError(error, 'notFound');
+}
+
+/**
+ * Takes a base, and writes it only if the record archive is still in the history `number` afterwards, and
+ * continues it. `awaitArchive` returns the current history once that history is complete up to the given
+ * time.
+ *
+ * A base must not be written before the archive has caught up with it. Otherwise a recovery could end a log
+ * between the end of the archive and the end of the base, and the history would then continue with records
+ * that do not match the base.
+ */
+export async function takeContinuedBase(
+  context: BackedUpRestate,
+  { id, history: number }: { readonly id: string; readonly history: number },
+  awaitArchive: (at: number) => Promise<History | undefined>,
+): Promise<Base> {
+  return await takeBase({ ...context, history: number }, id, async (base) => {
+    const confirm = async (): Promise<void> => {
+      const history = await awaitArchive(base.at);
+      if (history === undefined || !continuesBase(history, base)) throw explainMismatch(base, history);
+    };
+    if (!(await new RollbackGuard(context).keepsEnds(base.logs, confirm, base.at)))
+      throw new DrError('E_BAD_DATA', { message: 'A log went back in time while the base was being taken.' });
+  });
+}
+
+function explainMismatch(base: Omit<Base, 'digest'>, history: History | undefined): DrError {
+  if (history === undefined || !isTakenDuring(base, history))
+    return new DrError('E_BAD_DATA', {
+      message: 'The record archive fell behind or began a new history while the base was being taken.',
+    });
+  const log = base.logs.find(({ logId, from }) => (findExtent(history, logId)?.from ?? from + 1n) > from);
+  if (log !== undefined && log.snapshot === undefined)
+    return new DrError('E_CONFIG', {
+      message:
+        `The first records of log ${log.logId} are no longer available, ` +
+        'so a restore needs a snapshot of its partition.',
+      hint:
+        'Give Restate a `worker.snapshots.destination`, ' +
+        'and set `partitionSnapshots` to the same location.',
+    });
+  return new DrError('E_BAD_DATA', {
+    message: 'The archived records do not continue the snapshots yet, because a partition is behind its log.',
+  });
 }

@@ -1,8 +1,10 @@
 import { sumBy } from '../../../core/compare.ts';
 import { DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
-import { listJoined } from '../../../core/restate/evidence.ts';
-import type { PartitionTable } from '../../../core/restate/values.ts';
+import { copiesIn } from '../../../core/restate/endLog.ts';
+import { listJoined, type NodeSettings } from '../../../core/restate/evidence.ts';
+import type { FoundSet } from '../../../core/restate/sets.ts';
+import { nodeName, type PartitionTable, toServerId } from '../../../core/restate/values.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import type { Base, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
 import { encodeRegisters } from '../../../repository/restate/registerSet.ts';
@@ -13,15 +15,15 @@ import { withProgress } from '../../../system/progress.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import { describeUnusable, usableAdmins } from '../client/adminApi.ts';
 import { ClusterClock } from '../client/clusterClock.ts';
+import type { RestateCluster } from '../cluster.ts';
 import type { BackedUpRestate } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
 import { readNewest } from '../observe/partitionSnapshots.ts';
-import { type Barrier, pauseLogs } from './barrier.ts';
+import { pauseLogs, type WatchedCluster } from './barrier.ts';
 import { copySnapshots } from './base.ts';
-import { setOf, type UnwrittenPoint } from './pointCopies.ts';
+import { askForCopies, lackingText, setOf, type UnwrittenPoint } from './pointCopies.ts';
 import { copyRecords } from './pointRecords.ts';
 import { saveSet, takeSet } from './registerSets.ts';
-import { checkSettings, findMissingRecords, missingRecordsError } from './restorable.ts';
 
 interface CreateRequest
   extends Pick<BackedUpRestate, 'backups' | 'expected' | 'writtenBy' | 'partitionSnapshots'> {
@@ -38,9 +40,12 @@ interface CreateRequest
  * size of the data. Every later copy of the volumes also contains the records, because sealed segments do not
  * change.
  */
-export async function createRestatePoint(deps: Barrier, request: CreateRequest): Promise<CreatedPoint> {
+export async function createRestatePoint(
+  context: WatchedCluster,
+  request: CreateRequest,
+): Promise<CreatedPoint> {
   const { points, expected, id, name, writtenBy, copying } = request;
-  const taken = await takeSet(deps.cluster, expected);
+  const taken = await takeSet(context.cluster, expected);
   const { owner, source, because } = taken;
   if (source !== 'store')
     throw new DrError('E_METASTORE_UNAVAILABLE', {
@@ -49,12 +54,12 @@ export async function createRestatePoint(deps: Barrier, request: CreateRequest):
         'No log was sealed, and no restore point was written.',
       hint: 'Run `vlog-dr assess`.',
     });
-  const { cluster } = deps;
-  await assertAdminReachable(deps);
+  const { cluster } = context;
+  await assertAdminReachable(context);
   const { set } = decodeSet('store', 'the store', taken.set);
   const settingWarnings = checkSettings(await cluster.settings(), set);
   // The point is dated by the nodes' clocks, like the records that a restore compares it with.
-  const clock = new ClusterClock(deps);
+  const clock = new ClusterClock(context);
   const tryPoint = async () => {
     // Back up first, so that an unwritable repository is detected before the logs are paused.
     await saveSet(request, taken);
@@ -63,10 +68,10 @@ export async function createRestatePoint(deps: Barrier, request: CreateRequest):
     const completeBase =
       copying &&
       (await orVolumesOnly(() => beginPointBase({ ...copying, clock }, owner.fingerprint, partitions)));
-    const { partitionSnapshots, warnings } = await snapshotsBefore(deps, request, set.table);
+    const { partitionSnapshots, warnings } = await snapshotsBefore(context, request, set.table);
     await ignorePortError(() => clock.read());
     const { at, ends, pauseMs, registers, tries } = await pauseLogs({
-      ...deps,
+      ...context,
       clock: { now: () => clock.estimate(), sleep: (ms, signal) => clock.sleep(ms, signal) },
     });
     const point: UnwrittenPoint = {
@@ -88,7 +93,7 @@ export async function createRestatePoint(deps: Barrier, request: CreateRequest):
   const hasSnapshots = request.partitionSnapshots !== undefined;
   let made = await tryPoint();
   if (made.missing.length > 0 && hasSnapshots) {
-    deps.reporter.note(
+    context.reporter.note(
       'The newest snapshots do not cover all records that were trimmed or lost. Taking new ones.',
     );
     for (const partition of set.table?.partitions ?? []) await cluster.snapshotPartition(partition.id);
@@ -107,7 +112,7 @@ export async function createRestatePoint(deps: Barrier, request: CreateRequest):
 }
 
 /** An idle log gets its next segment only when its partition is called, which needs the admin API. */
-async function assertAdminReachable({ cluster }: Barrier): Promise<void> {
+async function assertAdminReachable({ cluster }: WatchedCluster): Promise<void> {
   const admins = await cluster.admins();
   if (usableAdmins(admins).length > 0) return;
   throw new DrError('E_UNREACHABLE', {
@@ -121,11 +126,11 @@ async function assertAdminReachable({ cluster }: Barrier): Promise<void> {
  * without state starts from Restate's newest snapshot, which at restore time is later than the point.
  */
 async function snapshotsBefore(
-  deps: Barrier,
+  context: WatchedCluster,
   { partitionSnapshots: repository }: CreateRequest,
   table: PartitionTable | undefined,
 ): Promise<{ partitionSnapshots?: RestatePoint['partitionSnapshots']; warnings: string[] }> {
-  const retained = repository === undefined ? await keepsSnapshots(deps) : 'configured';
+  const retained = repository === undefined ? await keepsSnapshots(context) : 'configured';
   if (repository === undefined && retained === 'configured')
     throw new DrError('E_CONFIG', {
       message:
@@ -153,7 +158,7 @@ const UNKNOWN_SNAPSHOTS =
   'If it does, add `partitionSnapshots` to the configuration and create another restore point, ' +
   'because partitions restored to this one would start from later snapshots.';
 
-function keepsSnapshots({ cluster, clock }: Barrier): Promise<'configured' | 'none' | 'unknown'> {
+function keepsSnapshots({ cluster, clock }: WatchedCluster): Promise<'configured' | 'none' | 'unknown'> {
   const ask = () => cluster.snapshotRepository();
   return pollUntil(clock, { attempts: 5, everyMs: 500 }, ask, (retained) => retained !== 'unknown');
 }
@@ -171,24 +176,24 @@ const LOGS_AT_A_TIME = 4;
  * afterwards.
  */
 export async function beginPointBase(
-  deps: BackedUpRestate & { readonly clock: ClusterClock },
+  context: BackedUpRestate & { readonly clock: ClusterClock },
   fingerprint: bigint,
   partitions: PartitionTable['partitions'],
 ): Promise<(point: UnwrittenPoint) => Promise<Base>> {
-  const bases = new Bases(deps.repository, fingerprint);
-  const begunAt = await deps.clock.read();
-  const snapshots = await copySnapshots(deps, bases, { partitions, begunAt, reuseWithin: REUSE_WITHIN });
+  const bases = new Bases(context.repository, fingerprint);
+  const begunAt = await context.clock.read();
+  const snapshots = await copySnapshots(context, bases, { partitions, begunAt, reuseWithin: REUSE_WITHIN });
   const byLog = new Map(partitions.map(({ logId }, index) => [logId, snapshots[index]]));
-  return (point) => completeBase(deps, bases, { ...point, begunAt }, byLog);
+  return (point) => completeBase(context, bases, { ...point, begunAt }, byLog);
 }
 
 async function completeBase(
-  deps: BackedUpRestate,
+  context: BackedUpRestate,
   bases: Bases,
   point: UnwrittenPoint & { readonly begunAt: number },
   snapshots: ReadonlyMap<number, BaseSnapshot | undefined>,
 ): Promise<Base> {
-  const { cluster } = deps;
+  const { cluster } = context;
   const { chains } = setOf(point);
   const logServers = new Map(listJoined(await cluster.observe()).map(({ id, address }) => [id, address]));
   const spans = point.logs.map(({ logId, end }) => {
@@ -198,12 +203,15 @@ async function completeBase(
   });
   const stored = await bases.storedChunks();
   const total = sumBy(spans, ({ from, end }) => Number(end - from));
-  const logs = await withProgress(deps, { title: 'copying the records', total, unit: 'records' }, (advance) =>
-    TaskPool.each(spans, LOGS_AT_A_TIME, async (log) => {
-      const copying = { records: cluster.records, logServers, bases, stored, advance };
-      const segments = chains?.logs.get(log.logId) ?? [];
-      return { ...log, records: await copyRecords(copying, { ...log, segments }) };
-    }),
+  const logs = await withProgress(
+    context,
+    { title: 'copying the records', total, unit: 'records' },
+    (advance) =>
+      TaskPool.each(spans, LOGS_AT_A_TIME, async (log) => {
+        const copying = { records: cluster.records, logServers, bases, stored, advance };
+        const segments = chains?.logs.get(log.logId) ?? [];
+        return { ...log, records: await copyRecords(copying, { ...log, segments }) };
+      }),
   );
   const { id, at, begunAt, registers, writtenBy } = point;
   const head = { schemaVersion: 1, kind: 'restate-base' } as const;
@@ -224,4 +232,95 @@ async function orVolumesOnly<T>(copy: () => Promise<T>): Promise<T | string> {
       `because its data could not be copied into the repository: ${error.message}`
     );
   }
+}
+
+/**
+ * A restore discards the partitions' state, because it is later than the point, and rebuilds it from a
+ * snapshot and the log. So a point is restorable only if every record between the snapshot and the point is
+ * on the nodes, and stays there.
+ */
+
+const SNAPSHOTS_NEEDED =
+  'Set `worker.snapshots.destination` in Restate’s configuration, ' +
+  'and the same location as `partitionSnapshots` in the vlog-dr configuration.';
+
+/**
+ * Refuses a cluster whose settings discard the records that a point needs. Returns warnings about the other
+ * settings.
+ */
+export function checkSettings(settings: readonly NodeSettings[], set: FoundSet): string[] {
+  const nameOf = ({ nodeId }: NodeSettings) => nodeName(set.nodes?.nodes ?? [], nodeId);
+  const inMemory = settings.filter(({ isLogInMemory }) => isLogInMemory).map(nameOf);
+  if (inMemory.length > 0)
+    throw new DrError('E_NOT_RESTORABLE', {
+      message:
+        `The log-server of ${inMemory.join(', ')} keeps its records in memory only, ` +
+        'so a copy of the volume holds none. No restore point was written.',
+      hint: 'Turn off `log-server.in-memory` in Restate’s configuration.',
+    });
+  if (trimsWithoutSnapshots(settings, set))
+    throw new DrError('E_NOT_RESTORABLE', {
+      message:
+        'Restate trims these logs as soon as the partitions have written their state to disk, ' +
+        'without waiting for a snapshot. That is its default on a single node. ' +
+        'A point would stop being restorable within minutes, so none was written.',
+      hint:
+        'Set `worker.durability-mode = "balanced"` in Restate’s configuration. ' +
+        `${SNAPSHOTS_NEEDED} Then restart Restate. ` +
+        'A copy of a single node’s volume also works without a restore point: start the node on it.',
+    });
+  return settings.flatMap((node) =>
+    node.logWalDir === undefined
+      ? []
+      : [
+          `${nameOf(node)} keeps its newest records in ${node.logWalDir}. ` +
+            'Copy that directory at the same moment as the node’s volume.',
+        ],
+  );
+}
+
+function trimsWithoutSnapshots(settings: readonly NodeSettings[], { nodes, table }: FoundSet): boolean {
+  const workers = (nodes?.nodes ?? []).filter(({ roles }) => roles.includes('worker'));
+  const isCluster = workers.length > 1 || copiesIn(table?.replication ?? {}) > 1;
+  return workers.some(({ id }) => {
+    const mode = settings.find(({ nodeId }) => nodeId === id)?.durabilityMode;
+    return mode === undefined ? !isCluster : mode === 'replica-set-only';
+  });
+}
+
+/** The records that this point needs and that no running node holds, as `log 0: 12 to 40`. */
+async function findMissingRecords(cluster: RestateCluster, point: UnwrittenPoint): Promise<string[]> {
+  const copies = listJoined(await cluster.observe()).flatMap(({ id, address, ident }) =>
+    ident.roles.includes('log-server') ? { id: toServerId(id), address } : [],
+  );
+  const logs = point.logs.map(({ logId }) => {
+    const snapshot = point.partitionSnapshots?.find(
+      ({ partitionId }) => partitionId === Number(logId),
+    )?.newest;
+    return { logId, from: (snapshot?.lsn ?? 0n) + 1n };
+  });
+  // Listing every record is slow on a large log. Apart from trimming, records go missing only if a node loses
+  // its data.
+  const { nodes, chains } = setOf(point);
+  const isIntact = (id: number): boolean =>
+    copies.some((copy) => copy.id === toServerId(id)) &&
+    nodes?.nodes.some((node) => node.id === id && node.storageState !== 'data-loss') === true;
+  const toList = [...(chains?.logs.values() ?? [])]
+    .flat()
+    .flatMap((segment) =>
+      segment.kind === 'replicated' && !segment.nodeset.every(isIntact) ? [segment.logletId] : [],
+    );
+  return lackingText((await askForCopies(cluster, { point, copies, logs, toList: new Set(toList) })).logs);
+}
+
+function missingRecordsError(missing: readonly string[], hasSnapshots: boolean): DrError {
+  return new DrError('E_NOT_RESTORABLE', {
+    message:
+      'The point could not be restored, because records were trimmed or lost and no snapshot covers them ' +
+      `(${missing.join('; ')}). No restore point was written, and all logs accept records again.`,
+    hint: hasSnapshots
+      ? 'Run `vlog-dr assess` to check that every node answers, ' +
+        'and check that `partitionSnapshots` is the location of Restate’s snapshots.'
+      : `${SNAPSHOTS_NEEDED} Then restart the nodes, and create the point again.`,
+  });
 }

@@ -15,7 +15,7 @@ import type { RecordAccess } from '../cluster.ts';
  * base.
  */
 
-export interface RecordCopying {
+export interface RecordTransfer {
   readonly records: RecordAccess;
   /** The address of each reachable log-server, by node id. */
   readonly logServers: ReadonlyMap<number, string>;
@@ -33,7 +33,7 @@ const CHUNK_BYTES = 4 * 1024 * 1024;
  * cannot be read.
  */
 export async function copyRecords(
-  copying: RecordCopying,
+  copying: RecordTransfer,
   { logId, segments, from }: { logId: number; segments: readonly Segment[]; from: bigint },
 ): Promise<RecordChunk[]> {
   const chunks: RecordChunk[] = [];
@@ -71,7 +71,7 @@ export async function copyRecords(
  * Returns consecutive records from the start of the span. A record is only on a write quorum, so the first
  * reply fixes the size of the window, and the other log-servers fill its holes.
  */
-async function readWindow(copying: RecordCopying, loglet: Loglet, span: Span): Promise<ArchivedRecord[]> {
+async function readWindow(copying: RecordTransfer, loglet: Loglet, span: Span): Promise<ArchivedRecord[]> {
   const { logletId, base, nodeset } = loglet;
   const first = span.from - base + 1n;
   const found = new Map<bigint, StoredRecord>();

@@ -207,7 +207,7 @@ export async function* answering(
 ): AsyncGenerator<string, void> {
   const asked = addresses.map((address) => askedAt(client, address));
   const late = someoneAnswered(asked).then(() => sleep(LATER_MS, undefined, { ref: false }));
-  const slow: Promise<Asked>[] = [];
+  const slow: Promise<IdentOutcome>[] = [];
   const failures: PortError[] = [];
   let hasAnswered = false;
   for (const order of [asked, slow]) {
@@ -245,7 +245,7 @@ export async function askFirstAble<Reply extends object>(
   throw failure;
 }
 
-interface Asked {
+interface IdentOutcome {
   readonly address: string;
   readonly failure?: unknown;
 }
@@ -254,11 +254,11 @@ interface Asked {
  * The `GetIdent` requests in flight. Hundreds of registers are read concurrently, and each read would
  * otherwise ask every node first.
  */
-const underWay = new WeakMap<RestateClient, Map<string, Promise<Asked>>>();
+const underWay = new WeakMap<RestateClient, Map<string, Promise<IdentOutcome>>>();
 
 /** Never rejects, because a caller that has found a working node does not await the other answers. */
-function askedAt(client: RestateClient, address: string): Promise<Asked> {
-  const own = underWay.get(client) ?? new Map<string, Promise<Asked>>();
+function askedAt(client: RestateClient, address: string): Promise<IdentOutcome> {
+  const own = underWay.get(client) ?? new Map<string, Promise<IdentOutcome>>();
   underWay.set(client, own);
   const asked =
     own.get(address) ??
@@ -273,7 +273,7 @@ function askedAt(client: RestateClient, address: string): Promise<Asked> {
 }
 
 /** Resolves when one node has answered, or when all have failed. */
-function someoneAnswered(asked: readonly Promise<Asked>[]): Promise<unknown> {
+function someoneAnswered(asked: readonly Promise<IdentOutcome>[]): Promise<unknown> {
   const answers = asked.map(async (one) => ('failure' in (await one) ? Promise.reject() : one));
   return Promise.any(answers).catch(() => undefined);
 }

@@ -7,7 +7,7 @@ import { applyBranchesPrune, planBranchesPrune } from '../../../repository/resta
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { backOffMs, pollUntil } from '../../../system/retry.ts';
 import { runTask, type TaskContext } from '../../follow/loop.ts';
-import { takeContinuedBase } from '../backup/continuedBase.ts';
+import { takeContinuedBase } from '../backup/base.ts';
 import type { BackedUpRestate } from '../context.ts';
 import type { RecordFollower } from './recordFollower.ts';
 import { type ContinuedBase, RestoreForecast } from './restoreForecast.ts';

@@ -4,6 +4,7 @@ import type { Decoded } from '../../../core/codec/chain.ts';
 import { firstProblem } from '../../../core/codec/common.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import type { Value } from '../../../core/restate/values.ts';
+import type { SetOwner } from '../../../repository/restate/registerSets.ts';
 import { formatJson, parseJson, recordIn } from './flexbuffers.ts';
 
 /**
@@ -86,18 +87,13 @@ export function decodeSnapshotFiles(bytes: Uint8Array): Decoded<SnapshotFile[]> 
   return { ok: true, value };
 }
 
-export interface SnapshotOwner {
-  readonly name: string;
-  readonly fingerprint: bigint;
-}
-
 /**
  * Returns the `metadata.json` and the `latest.json` under which another cluster accepts a copy of a snapshot.
  */
 export function encodeAdopted(
   original: string,
   { id, lsn, path }: PartitionSnapshot,
-  owner: SnapshotOwner,
+  owner: SetOwner,
 ): { readonly metadata: Uint8Array; readonly latest: Uint8Array } {
   // The copy has all files in its own directory, even if the original was incremental.
   const { file_keys: _shared, ...fields } = recordIn(parseJson(original));

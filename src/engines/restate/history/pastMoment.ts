@@ -2,13 +2,9 @@ import { inlineCommand } from '../../../core/commandLine.ts';
 import { grouped } from '../../../core/compare.ts';
 import { DrError, refusal } from '../../../core/errors.ts';
 import { formatTime } from '../../../core/moment.ts';
-import { type Replayed, StateReplay } from '../../../core/restate/objectHistory.ts';
-import {
-  labelObject,
-  listObjects,
-  type ObjectDifference,
-  type ObjectId,
-} from '../../../core/restate/objectState.ts';
+import { type ReplayResult, StateReplay } from '../../../core/restate/objectHistory.ts';
+import type { ObjectDifference, ObjectId } from '../../../core/restate/objectState.ts';
+import { labelObject, listObjects } from '../../../core/restate/objectState.ts';
 import type { Selection } from '../../../core/restate/selection.ts';
 import type { RestateConnection } from '../../connection.ts';
 import type { ClusterView } from '../archive/clusterWatch.ts';
@@ -92,7 +88,10 @@ export async function findChanges(
   connection: RestateConnection,
   { selection, node, admin }: OpenMoment,
   { service, differences, view, until }: ChangeRequest,
-): Promise<{ readonly replayed: ReadonlyMap<string, Replayed>; readonly incompleteLogs: readonly number[] }> {
+): Promise<{
+  readonly replayed: ReadonlyMap<string, ReplayResult>;
+  readonly incompleteLogs: readonly number[];
+}> {
   if (differences.length === 0) return { replayed: new Map(), incompleteLogs: [] };
   const states = new Map(differences.map(({ id, from }) => [labelObject(id), from]));
   const replay = new StateReplay(service, states, await listOpenCalls(admin, service));

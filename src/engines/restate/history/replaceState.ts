@@ -1,5 +1,5 @@
 import { ignorePortError } from '../../../core/errors.ts';
-import { type Replayed, StateReplay } from '../../../core/restate/objectHistory.ts';
+import { type ReplayResult, StateReplay } from '../../../core/restate/objectHistory.ts';
 import { findState, hashState, labelObject, type ObjectId } from '../../../core/restate/objectState.ts';
 import { judgeWrite, type Outcome } from '../../../core/restate/stateRepair.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -89,7 +89,7 @@ async function replaySince(
   connection: AdminConnection,
   { service, positions }: ReadBack,
   writes: readonly Replacement[],
-): Promise<Map<string, Replayed>> {
+): Promise<Map<string, ReplayResult>> {
   const replay = new StateReplay(service, new Map(writes.map(({ id, before }) => [labelObject(id), before])));
   const view = await ignorePortError(() => viewCluster(connection));
   await replayRecords(connection, replay, { from: positions, view });

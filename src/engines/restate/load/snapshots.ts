@@ -6,11 +6,12 @@ import { listed, type Repository } from '../../../repository/repository.ts';
 import { listFileParts } from '../../../repository/restate/bases/fileParts.ts';
 import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
 import type { SnapshotCache } from '../../../repository/restate/bases/snapshotCache.ts';
+import type { SetOwner } from '../../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
-import { encodeAdopted, type PartitionSnapshot, type SnapshotOwner } from '../format/partitionSnapshots.ts';
+import { encodeAdopted, type PartitionSnapshot } from '../format/partitionSnapshots.ts';
 import {
   countSnapshotBytes,
   type Progress,
@@ -105,7 +106,7 @@ async function copyFile(
  */
 export async function publishSnapshots(
   { source, destination, runId }: Staging,
-  owner: SnapshotOwner,
+  owner: SetOwner,
 ): Promise<void> {
   await TaskPool.each(source.base.logs, FILES_AT_A_TIME, async (log) => {
     const { logId, snapshot } = log;

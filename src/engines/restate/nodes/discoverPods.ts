@@ -3,7 +3,7 @@ import type { V1Container, V1Pod, V1StatefulSet } from '@kubernetes/client-node'
 import type { KubernetesTarget } from '../../../config/config.ts';
 import { hostName, normalAddress } from '../../../config/restateAddresses.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Reporter, Runtime } from '../../../system/ports.ts';
 import { KubernetesApi } from '../../hosts/kubernetes/api.ts';
 import * as pods from '../../hosts/kubernetes/pods.ts';
 import { PortForwards } from '../../hosts/kubernetes/portForward.ts';
@@ -35,10 +35,7 @@ interface Member {
   readonly node: NodeLocation & { readonly pod: string };
 }
 
-export async function discover(
-  request: DiscoveryRequest,
-  { clock, reporter }: { readonly clock: Clock; readonly reporter: Reporter },
-): Promise<Discovery> {
+export async function discover(request: DiscoveryRequest, { clock, reporter }: Runtime): Promise<Discovery> {
   const api = new KubernetesApi(request);
   const members = await listMembers(api, request);
   const nodes = members.map(({ node }) => node);

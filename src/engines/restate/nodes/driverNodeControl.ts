@@ -26,7 +26,7 @@ const STOPPING = { forMs: 5 * GRACE_SECONDS * 1_000, everyMs: 250 };
 /** A node may have to be scheduled and attach its volume before it starts. */
 const STARTING = { forMs: 10 * 60_000, everyMs: 100 };
 
-type Located = HostedServer & scripts.RemoteDirectory;
+type LocatedServer = HostedServer & scripts.RemoteDirectory;
 
 /** Stops, changes and starts nodes on other machines through a driver. */
 export class DriverNodeControl implements NodeControl {
@@ -123,14 +123,17 @@ export class DriverNodeControl implements NodeControl {
   }
 
   /** A resumed run skips the step that stopped the node, and the node may have been started since. */
-  #change<T>(node: NodeLocation, act: (run: scripts.RunScript, node: Located) => Promise<T>): Promise<T> {
+  #change<T>(
+    node: NodeLocation,
+    act: (run: scripts.RunScript, node: LocatedServer) => Promise<T>,
+  ): Promise<T> {
     return this.#attempt(`change the directory of ${node.name}`, node, async (located) => {
       await this.#assertStopped(located);
       return await act(this.#shell(located), located);
     });
   }
 
-  async #assertStopped(node: Located): Promise<void> {
+  async #assertStopped(node: LocatedServer): Promise<void> {
     const { driver, watch } = this.#context;
     if ((await driver.state(node)) !== 'stopped') throw failure(node, 'it is not reported as stopped');
     if (await watch.answers(node)) throw this.#wrongTarget(node);
@@ -144,16 +147,16 @@ export class DriverNodeControl implements NodeControl {
     );
   }
 
-  #shell(node: Located): scripts.RunScript {
+  #shell(node: LocatedServer): scripts.RunScript {
     return (script) => this.#context.driver.runScript(node, script);
   }
 
-  #locate(node: NodeLocation): Located {
+  #locate(node: NodeLocation): LocatedServer {
     const dataDir = node.dataDir ?? this.#context.defaultDataDir(node.name);
     return { ...node, dataDir, lastingDirs: [ownDirectory(dataDir, node.name)] };
   }
 
-  async #attempt<T>(task: string, node: NodeLocation, act: (node: Located) => Promise<T>): Promise<T> {
+  async #attempt<T>(task: string, node: NodeLocation, act: (node: LocatedServer) => Promise<T>): Promise<T> {
     try {
       return await act(this.#locate(node));
     } catch (cause) {

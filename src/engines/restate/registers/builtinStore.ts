@@ -24,7 +24,7 @@ interface StatusReply {
   } | null;
 }
 
-interface Asked {
+interface MemberStatus {
   readonly address: string;
   readonly reply?: StatusReply;
   /** Why there is no reply. */
@@ -102,7 +102,7 @@ export class BuiltinStore extends NodeRegisters {
   /**
    * Members that all advertise addresses which their nodes configuration lacks can never reach each other.
    */
-  async #haveAllMoved(statuses: readonly Asked[]): Promise<boolean> {
+  async #haveAllMoved(statuses: readonly MemberStatus[]): Promise<boolean> {
     for (const { address } of statuses.filter(({ reply }) => reply !== undefined)) {
       const { answer } = await observeNode(this.client, address);
       if (answer.kind !== 'answered' || answer.ident.node !== undefined) return false;
@@ -112,11 +112,11 @@ export class BuiltinStore extends NodeRegisters {
     return true;
   }
 
-  #statuses(addresses = this.addresses()): Promise<Asked[]> {
+  #statuses(addresses = this.addresses()): Promise<MemberStatus[]> {
     return Promise.all(addresses.map((address) => this.#statusAt(address)));
   }
 
-  async #statusAt(address: string): Promise<Asked> {
+  async #statusAt(address: string): Promise<MemberStatus> {
     const reply = await attempt(() => this.#askStatus(address));
     if (isPortError(reply)) return { address, failure: reply.message };
     return { address, reply: { ...reply, status: reply.status.replace(/^MetadataServerStatus_/, '') } };
@@ -157,7 +157,7 @@ function cannotFill(failure: PortError['failure'], message: string): PortError {
 }
 
 /** Whether a majority of the members is running, or is still opening its part of the store. */
-function isElecting(asked: readonly Asked[]): boolean {
+function isElecting(asked: readonly MemberStatus[]): boolean {
   const members = asked.flatMap(({ reply }) =>
     reply !== undefined && [MEMBER, 'STARTING_UP'].includes(reply.status) ? [reply] : [],
   );
@@ -171,10 +171,11 @@ function isElecting(asked: readonly Asked[]): boolean {
  * no list, every address counts unless it replies that it is not a member.
  */
 function listMembers(
-  asked: readonly Asked[],
+  asked: readonly MemberStatus[],
   nodes: readonly ClusterNode[] | undefined,
 ): MetaStoreHealth['members'] {
-  const isVoting = ({ reply }: Asked): boolean => !/^(STANDBY|DISABLED|UNKNOWN)/.test(reply?.status ?? '');
+  const isVoting = ({ reply }: MemberStatus): boolean =>
+    !/^(STANDBY|DISABLED|UNKNOWN)/.test(reply?.status ?? '');
   const [newest] = asked
     .flatMap(({ reply }) => (reply?.status === MEMBER && reply.configuration ? reply.configuration : []))
     .sort((a, b) => (b.version?.value ?? 0) - (a.version?.value ?? 0));
@@ -193,7 +194,7 @@ function listMembers(
   return [...counted, ...removed].map(toMember);
 }
 
-function toMember({ address, reply, failure }: Asked): MetaStoreHealth['members'][number] {
+function toMember({ address, reply, failure }: MemberStatus): MetaStoreHealth['members'][number] {
   const its = { id: address, endpoint: address };
   if (reply === undefined)
     return { ...its, state: 'unreachable', ...(failure !== undefined && { detail: failure }) };

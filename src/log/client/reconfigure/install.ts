@@ -23,13 +23,17 @@ import { type LogContext, type LogSnapshots, pause } from '../context.ts';
 import { SEALED } from './provision.ts';
 
 /** The outcome of an attempt to install a chain. `current` is the register's value afterwards. */
-interface Installed {
+interface InstallOutcome {
   readonly installed: boolean;
   readonly current: Chain;
 }
 
 /** Step 3. Only the register decides which client won. */
-export async function install(ctx: LogContext, chain: Chain, descriptor: Descriptor): Promise<Installed> {
+export async function install(
+  ctx: LogContext,
+  chain: Chain,
+  descriptor: Descriptor,
+): Promise<InstallOutcome> {
   const next = extendChain(chain, toSegment(descriptor), descriptor);
   const settled = await replaceChain(ctx, { from: chain, to: next, effect: SEALED });
   if (settled.installed) return settled;
@@ -48,7 +52,7 @@ export async function install(ctx: LogContext, chain: Chain, descriptor: Descrip
 export async function replaceChain(
   ctx: LogContext,
   { from, to, effect }: { from: Chain | undefined; to: Chain; effect: Effect },
-): Promise<Installed> {
+): Promise<InstallOutcome> {
   const deadline = ctx.clock.now() + ctx.patience.installTimeoutMs;
   let mayBeWritten = false;
   for (let tries = 0; ; tries += 1) {
@@ -81,7 +85,7 @@ function isForGood(error: PortError): boolean {
   return error.failure === 'denied' || error.failure === 'corrupt';
 }
 
-function settle(to: Chain, current: Chain | undefined): Installed {
+function settle(to: Chain, current: Chain | undefined): InstallOutcome {
   if (current === undefined)
     throw new DrError('E_METASTORE_LOST', {
       message:

@@ -37,7 +37,7 @@ export interface SuccessorRequest {
   readonly retire?: readonly StoreId[];
 }
 
-type Chosen = Extract<NodesetChoice, { choice: 'nodeset' }> & { readonly kind: LogletKind };
+type ChosenNodeset = Extract<NodesetChoice, { choice: 'nodeset' }> & { readonly kind: LogletKind };
 
 /** Describes the state of a log whose reconfiguration stopped between the seal and the install. */
 export const SEALED = 'The log is sealed and accepts no appends until it is reconfigured; no entry is lost.';
@@ -51,7 +51,7 @@ export function chooseSuccessor(
   chain: Chain,
   live: LiveServers,
   { request, effect }: { request: SuccessorRequest; effect: Effect },
-): Chosen {
+): ChosenNodeset {
   const retired = new Set([...chain.retired, ...(request.retire ?? [])]);
   const excluded = new Set(request.exclude);
   const options = {
@@ -111,7 +111,11 @@ export async function provisionSuccessor(
   ctx: LogContext,
   chain: Chain,
   start: Position,
-  { request, first, stores }: { request: SuccessorRequest; first: Chosen; stores: Descriptor['stores'] },
+  {
+    request,
+    first,
+    stores,
+  }: { request: SuccessorRequest; first: ChosenNodeset; stores: Descriptor['stores'] },
 ): Promise<Descriptor> {
   const failed = new Set<ServerId>(request.exclude);
   let chosen = first;

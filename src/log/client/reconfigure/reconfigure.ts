@@ -9,7 +9,7 @@ import { recordLog } from '../recordLog.ts';
 import { completeLast, completeOwn } from './activate.ts';
 import { install } from './install.ts';
 import { chooseSuccessor, provisionSuccessor, type SuccessorRequest } from './provision.ts';
-import { prove, type Sealed, sealLast } from './seal.ts';
+import { prove, type SealOutcome, sealLast } from './seal.ts';
 import { checkSiblings } from './siblings.ts';
 
 /**
@@ -40,7 +40,7 @@ export interface ReconfigureRequest extends SuccessorRequest {
   readonly isEndDecided?: boolean;
 }
 
-export interface Reconfigured {
+export interface Reconfiguration {
   /**
    * `superseded` means that another client's loglet won. This client completed that loglet, and added none of
    * its own to the chain.
@@ -48,7 +48,7 @@ export interface Reconfigured {
   readonly outcome: 'installed' | 'superseded';
   readonly chain: Chain;
   /** Present when this client sealed the predecessor. */
-  readonly sealed?: Extract<Sealed, { sealed: 'yes' }>;
+  readonly sealed?: Extract<SealOutcome, { sealed: 'yes' }>;
 }
 
 /**
@@ -57,7 +57,7 @@ export interface Reconfigured {
  */
 const MAX_ROUNDS = 16;
 
-export async function reconfigure(ctx: LogContext, request: ReconfigureRequest): Promise<Reconfigured> {
+export async function reconfigure(ctx: LogContext, request: ReconfigureRequest): Promise<Reconfiguration> {
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
     const chain = await ctx.view.fromRegister();
     if (request.suspect !== undefined && lastSegment(chain).logletId !== request.suspect)
@@ -107,9 +107,9 @@ async function installAndComplete(
   step: {
     readonly chain: Chain;
     readonly descriptor: Descriptor;
-    readonly sealed: Extract<Sealed, { sealed: 'yes' }>;
+    readonly sealed: Extract<SealOutcome, { sealed: 'yes' }>;
   },
-): Promise<Reconfigured | 'again'> {
+): Promise<Reconfiguration | 'again'> {
   const { chain, descriptor, sealed } = step;
   const { installed, current } = await install(ctx, chain, descriptor);
   // The view learns the chain immediately. The activation does not wait for the cache write, because appends
@@ -130,7 +130,7 @@ async function installAndComplete(
   return { ...adopted, sealed };
 }
 
-async function superseded(ctx: LogContext, chain: Chain): Promise<Reconfigured> {
+async function superseded(ctx: LogContext, chain: Chain): Promise<Reconfiguration> {
   await completeLast(ctx, chain);
   return { outcome: 'superseded', chain };
 }

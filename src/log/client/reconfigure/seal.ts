@@ -13,7 +13,7 @@ import { isKnownActive } from '../finality.ts';
 import { writeRequired } from './install.ts';
 import { type LiveServers, probeServers, stopIfLater } from './provision.ts';
 
-export type Sealed =
+export type SealOutcome =
   | {
       readonly sealed: 'yes';
       /** T, the position at which the successor starts. */
@@ -32,7 +32,7 @@ export type Sealed =
   | { readonly sealed: 'closed'; readonly successor: LogletId };
 
 /** Step 1. Seals the last loglet on a seal quorum, infers T, and repairs every responder up to T. */
-export async function sealLast(ctx: LogContext, chain: Chain): Promise<Sealed> {
+export async function sealLast(ctx: LogContext, chain: Chain): Promise<SealOutcome> {
   const segment = lastSegment(chain);
   const answers = await openLoglet(segment, ctx.logServers).seal(chain.generation);
   // An accepted loss in the chain takes precedence, even if a close record names a successor that was lost
@@ -64,7 +64,7 @@ export async function sealLast(ctx: LogContext, chain: Chain): Promise<Sealed> {
 async function acceptedEnd(
   ctx: LogContext,
   accepted: { chain: Chain; segment: Segment; answers: Responses; end: Position },
-): Promise<Sealed> {
+): Promise<SealOutcome> {
   const { chain, segment, answers, end } = accepted;
   const whole = await storesOf(segment, ctx.logServers).repair(chain.generation, answers.copies, end);
   return { sealed: 'yes', tail: end, committed: segment.start, whole, underReplicated: true };

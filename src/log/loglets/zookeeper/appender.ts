@@ -22,7 +22,7 @@ interface Head {
   readonly turn: number;
 }
 
-interface Waiting {
+interface QueuedAppend {
   readonly payloads: readonly Uint8Array[];
   readonly resolve: (outcome: AppendOutcome) => void;
   readonly reject: (error: unknown) => void;
@@ -52,7 +52,7 @@ export class Appender {
   readonly #deps: TransactionsOptions;
   readonly #pauses: Pauses;
   readonly #logletId: LogletId;
-  readonly #queue: Waiting[] = [];
+  readonly #queue: QueuedAppend[] = [];
   #isRunning = false;
   #head: Head | undefined;
 
@@ -89,7 +89,7 @@ export class Appender {
   }
 
   /** Takes as many calls as fit in one request, and at least one. */
-  #take(): Waiting[] {
+  #take(): QueuedAppend[] {
     let [bytes, entries] = [0, 0];
     return takeBatch(this.#queue, ({ payloads }) => {
       entries += payloads.length;
@@ -219,7 +219,7 @@ function asNotStored(error: unknown): never {
   throw new PortError('unavailable', { subject: error.subject, message: error.detail, cause: error });
 }
 
-function settle(calls: readonly Waiting[], result: Position | Refusal): void {
+function settle(calls: readonly QueuedAppend[], result: Position | Refusal): void {
   let offset = 0n;
   for (const { payloads, resolve } of calls) {
     resolve(

@@ -14,7 +14,7 @@ import { holds } from '../sameCluster.ts';
 import { EtcdError, translate, translated } from './failures.ts';
 import { EtcdGateway, type GatewayOptions, MAX_REQUEST_BYTES } from './gateway.ts';
 import { checkHealth } from './health.ts';
-import { EtcdRegisters, type Written } from './registers.ts';
+import { EtcdRegisters, type KeyRevision } from './registers.ts';
 
 export interface EtcdMetaStoreOptions extends GatewayOptions {
   /**
@@ -205,7 +205,7 @@ async function compareAndSet(
  */
 async function writtenSince(
   registers: EtcdRegisters,
-  before: Written | undefined,
+  before: KeyRevision | undefined,
   chain: Chain,
 ): Promise<Chain | 'ours' | undefined> {
   const ours = identityOf(chain);

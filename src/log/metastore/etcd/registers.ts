@@ -13,15 +13,15 @@ const PAGE = 5_000;
  * One value of a register's key. `place` is the etcd revision that wrote it, and `count` is the number of
  * writes to the key up to then.
  */
-export interface Written {
+export interface KeyRevision {
   readonly place: bigint;
   readonly count: bigint;
   readonly text: string;
 }
 
 /** The state that a compare-and-set is based on, read at one revision. */
-export interface Before {
-  readonly written: Written | undefined;
+export interface ChangeBasis {
+  readonly written: KeyRevision | undefined;
   /** The raw value of the register's small identity key, which is written with every value. See `change`. */
   readonly identity: string | undefined;
   readonly cluster: string | undefined;
@@ -44,7 +44,7 @@ function keysUnder(prefix: string) {
  * Accesses the keys of one cluster's registers. Reads are linearizable. Throws `EtcdError` if a request
  * fails, and other errors if a value is invalid.
  */
-export class EtcdRegisters extends RegisterCodec<Written> {
+export class EtcdRegisters extends RegisterCodec<KeyRevision> {
   readonly keys: Keys;
   readonly #gateway: EtcdGateway;
   readonly #batches: EtcdBatches;
@@ -63,7 +63,7 @@ export class EtcdRegisters extends RegisterCodec<Written> {
    * Reads the register, at revision `at` if given. Throws with the reason `compacted` if etcd no longer has
    * that revision.
    */
-  async read(logId: LogId, at?: bigint): Promise<Written | undefined> {
+  async read(logId: LogId, at?: bigint): Promise<KeyRevision | undefined> {
     const key = this.keys.register(logId);
     if (at === undefined) return writtenIn((await this.#batches.read([key]))[0]);
     const reply = await this.#gateway.read(RANGE, { key: encodeText(key), revision: String(at) });
@@ -71,13 +71,13 @@ export class EtcdRegisters extends RegisterCodec<Written> {
   }
 
   /** The value written at exactly this revision; `undefined` if etcd no longer keeps it. */
-  async writtenAt(logId: LogId, place: bigint): Promise<Written | undefined> {
+  async writtenAt(logId: LogId, place: bigint): Promise<KeyRevision | undefined> {
     const written = await this.read(logId, place).catch(ignoreCompacted);
     return written?.place === place ? written : undefined;
   }
 
   /** The values that etcd keeps, newest first. */
-  async *newestFirst(logId: LogId): AsyncIterable<Written> {
+  async *newestFirst(logId: LogId): AsyncIterable<KeyRevision> {
     let written = await this.read(logId);
     while (written !== undefined) {
       yield written;
@@ -91,7 +91,7 @@ export class EtcdRegisters extends RegisterCodec<Written> {
    * Reads the register, its identity key and the cluster key at one revision, as the basis of a
    * compare-and-set.
    */
-  async readForChange(logId: LogId): Promise<Before> {
+  async readForChange(logId: LogId): Promise<ChangeBasis> {
     const keys = [this.keys.register(logId), this.keys.identity(logId), this.keys.cluster];
     const [register, identity, cluster] = await this.#batches.read(keys);
     return { written: writtenIn(register), identity: identity?.value, cluster: cluster?.value };
@@ -103,7 +103,7 @@ export class EtcdRegisters extends RegisterCodec<Written> {
    * another value. The content is compared through the small identity key, so that the request does not carry
    * two chains.
    */
-  async change(before: Before, chain: Chain, text: string): Promise<boolean> {
+  async change(before: ChangeBasis, chain: Chain, text: string): Promise<boolean> {
     if (before.cluster !== undefined) return await this.#change(before, chain, text);
     // Of all concurrent changes that found no cluster key, only one can succeed. The others need not be sent.
     if (this.#firstChange !== undefined && (await this.#firstChange.catch(() => false))) return false;
@@ -113,7 +113,7 @@ export class EtcdRegisters extends RegisterCodec<Written> {
     return await this.#firstChange;
   }
 
-  #change(before: Before, chain: Chain, text: string): Promise<boolean> {
+  #change(before: ChangeBasis, chain: Chain, text: string): Promise<boolean> {
     const { register, identity, cluster } = this.keys;
     const { clusterId, logId } = chain;
     const key = encodeText(register(logId));
@@ -161,7 +161,7 @@ export class EtcdRegisters extends RegisterCodec<Written> {
     }
   }
 
-  protected locate(logId: LogId, { place }: Written): string {
+  protected locate(logId: LogId, { place }: KeyRevision): string {
     return `${this.keys.register(logId)} at revision ${place}`;
   }
 
@@ -196,7 +196,7 @@ function unchanged(key: string, value: string | undefined): Compare {
     : { key: encodeText(key), target: 'VALUE', result: 'EQUAL', value: encodeText(value) };
 }
 
-function writtenIn(kv: KeyValue | undefined): Written | undefined {
+function writtenIn(kv: KeyValue | undefined): KeyRevision | undefined {
   return kv && { place: kv.mod_revision, count: kv.version, text: kv.value };
 }
 

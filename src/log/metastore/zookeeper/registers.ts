@@ -33,7 +33,7 @@ export interface Receipt {
   readonly version: number;
 }
 
-export interface Stored {
+export interface StoredValue {
   readonly text: string;
   /** The version of the znode, which is unrelated to the version of the chain. */
   readonly version: number;
@@ -45,7 +45,7 @@ const HISTORY = { values: 32, bytes: 512 * 1024 } as const;
 const MAX_PRUNED = 8;
 
 /** Accesses the znodes of one cluster's registers. Reads are linearizable only after `session.sync()`. */
-export class ZooKeeperRegisters extends RegisterCodec<Pick<Stored, 'text'>> {
+export class ZooKeeperRegisters extends RegisterCodec<Pick<StoredValue, 'text'>> {
   readonly session: ZooKeeperSession;
 
   constructor(session: ZooKeeperSession, clusterId: ClusterId | undefined) {
@@ -55,7 +55,7 @@ export class ZooKeeperRegisters extends RegisterCodec<Pick<Stored, 'text'>> {
     this.session = session;
   }
 
-  async read(logId: LogId): Promise<Stored | undefined> {
+  async read(logId: LogId): Promise<StoredValue | undefined> {
     const found = await this.session.get(PATHS.register(logId));
     return found && { text: found.data.toString(), version: found.stat.version };
   }

@@ -17,7 +17,7 @@ import {
 } from './journalFile.ts';
 import { readEpoch, readOwner } from './owner.ts';
 import type { Databases } from './records.ts';
-import type { Recovered } from './recovery.ts';
+import type { JournalRecovery } from './recovery.ts';
 import { addNeeds, estimateNeed, type Need, NO_NEED, type Reserve } from './reserve.ts';
 import { LmdbLogStore } from './store.ts';
 
@@ -79,7 +79,7 @@ export class JournaledStore extends LmdbLogStore {
   }
 
   /** Applies the backlog of the previous process. This must precede any other use of the store. */
-  async recover({ backlog, damage }: Recovered): Promise<void> {
+  async recover({ backlog, damage }: JournalRecovery): Promise<void> {
     this.#backlog = backlog;
     this.#mark = readOwner(this.databases).journal;
     this.#epoch = readEpoch(this.databases);

@@ -9,7 +9,7 @@ import { readEpoch, readOwner } from './owner.ts';
 import { type Databases, LmdbView } from './records.ts';
 
 /** The changes that the LMDB file lacks, because a process ended without its last checkpoint. */
-export interface Recovered {
+export interface JournalRecovery {
   readonly backlog: Backlog;
   /** Why the journal could not be read to its end. */
   readonly damage?: string;
@@ -24,7 +24,7 @@ export interface Recovered {
  *
  * If the journal is newer than the LMDB file, that file may lack anything, so this throws `E_CORRUPT`.
  */
-export function recoverJournal(databases: Databases, dataDir: string): Recovered {
+export function recoverJournal(databases: Databases, dataDir: string): JournalRecovery {
   const { journal: mark } = readOwner(databases);
   const journal = new JournalReader(dataDir);
   const { records, damage } = mark === undefined ? { records: [] } : journal.replay(mark);

@@ -21,10 +21,18 @@ import {
   type Write,
 } from '../store.ts';
 
-type Called = 'adopt' | 'admit' | 'pledge' | 'retire' | 'provision' | 'provisionCopy' | 'activate' | 'seal';
+type ControlCall =
+  | 'adopt'
+  | 'admit'
+  | 'pledge'
+  | 'retire'
+  | 'provision'
+  | 'provisionCopy'
+  | 'activate'
+  | 'seal';
 
 /** Every command that may write, by name; `protocol.md` §1, §3 and §5 say what each must check. */
-export type Commands = { [Call in Called | 'close' | 'trim' | 'drop']: Frozen<JsonBody<Call>> } & {
+export type Commands = { [Call in ControlCall | 'close' | 'trim' | 'drop']: Frozen<JsonBody<Call>> } & {
   repair: {
     readonly generation: Generation;
     readonly logletId: LogletId;
@@ -164,7 +172,7 @@ export function putLoglet(record: LogletRecord): Write {
  * Creates a copy under a new copy number. It also increments `pledged`, because a loglet now relies on this
  * store.
  */
-export function begun(
+export function createCopy(
   server: ServerRecord,
   descriptor: Descriptor,
   own: Omit<LogletRecord, 'logletId' | 'logId' | 'copy' | 'start'>,

@@ -9,8 +9,8 @@ import { isOwn, separateStripes, storedStripes } from '../../../core/stripes.ts'
 import type { Refusal } from '../../logServer.ts';
 import { intactEntry, type LogletRecord, type View, type Write } from '../store.ts';
 import {
-  begun,
   type Commands,
+  createCopy,
   discarded,
   done,
   enterControl,
@@ -68,7 +68,7 @@ export function repair(view: View, command: Commands['repair']): Step<Replies['r
   return done(stateOf(view, record), [...entered.writes, ...placed.writes, putLoglet(record)]);
 }
 
-interface Placed {
+interface EntryPlacement {
   readonly writes: readonly Write[];
   readonly localTail: Position;
   readonly healed: ReadonlySet<Position>;
@@ -83,7 +83,7 @@ function place(
   held: LogletRecord,
   entries: readonly Entry[],
   options: { readonly heal?: boolean; readonly isVerified?: boolean | undefined } = {},
-): Placed | Refusal {
+): EntryPlacement | Refusal {
   const writes: Write[] = [];
   const healed = new Set<Position>();
   let { localTail } = held;
@@ -178,7 +178,7 @@ export function provisionCopy(
   if (held?.close !== undefined && held.close.end !== close.end)
     return refuse({ code: 'closeDiffers', held: held.close }, writes);
   if (isInUse) return done(stateOf(view, held), writes);
-  const { reply, writes: begins } = begun(server, descriptor, {
+  const { reply, writes: begins } = createCopy(server, descriptor, {
     descriptorDigest: digest,
     firstHeld: from,
     localTail: behind(from, lost),

@@ -9,9 +9,9 @@ import type { Refusal, SealedLoglet } from '../../logServer.ts';
 import type { LogletRecord, View, Write } from '../store.ts';
 import {
   answerFor,
-  begun,
   type CommandKind,
   type Commands,
+  createCopy,
   discarded,
   done,
   enterControl,
@@ -196,7 +196,7 @@ function provision(view: View, command: Commands['provision']): Step<Replies['pr
   if (member?.storeId !== server.storeId) return refuse({ code: 'wrongStore', held: server.storeId }, writes);
   const { start } = descriptor;
   const stripe = storedStripes(descriptor.nodeset).find((one) => one?.index === member.stripe);
-  return begun(server, descriptor, {
+  return createCopy(server, descriptor, {
     ...(stripe && { stripe }),
     descriptorDigest: digest,
     firstHeld: start,

@@ -221,17 +221,12 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
   const isOpen = rebuilt.verdict !== 'contradiction' && hasLoglets(rebuilt);
   const needs = isOpen ? consentNeeded(rebuilt, observation, recordedLocations(observation)) : [];
   const missing = needs.length === 0 ? [] : missingFlags({ needs, given: listGiven(consent) });
+  const isRefused = rebuilt.verdict === 'contradiction' || chain === undefined || missing.length > 0;
+  const decision = isRefused || tooLarge !== undefined ? 'refuse' : 'install';
   return {
     logId: rebuilt.logId,
     verdict: rebuilt.verdict,
-    decision: !hasLoglets(rebuilt)
-      ? 'nothing left'
-      : rebuilt.verdict === 'contradiction' ||
-          chain === undefined ||
-          missing.length > 0 ||
-          tooLarge !== undefined
-        ? 'refuse'
-        : 'install',
+    decision: hasLoglets(rebuilt) ? decision : 'nothing left',
     version,
     segments: describeSegments(rebuilt.segments),
     lastSegment: rebuilt.end?.last.state ?? 'none',

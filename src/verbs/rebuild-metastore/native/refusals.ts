@@ -3,7 +3,7 @@ import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError, type Effect, refusal } from '../../../core/errors.ts';
 import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
 import { settleText } from '../../../core/reconstruct/text.ts';
-import { capital, logsText } from '../../../core/text.ts';
+import { capital, listOf, logsText } from '../../../core/text.ts';
 import type { RebuildPlan } from './schema.ts';
 
 /**
@@ -24,9 +24,13 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
   const others = refused.slice(1).map((log) => log.logId);
   const unsealable = refused.find((log) => log.lastSegment === 'unsealable');
   const holdsUp = plan.logs.some(({ decision }) => decision === 'install');
-  const because = holdsUp ? ' Fencing the servers for the other logs would lock out its register.' : '';
+  const message = listOf(
+    `Log ${first.logId} is ${first.verdict}: ${reasons}${settleText(first.wouldSettle)}`,
+    others.length > 0 && `${capital(logsText(others))} cannot be rebuilt in the current state either.`,
+    holdsUp && 'Fencing the servers for the other logs would lock out its register.',
+  ).join(' ');
   throw refusal(unsealable === undefined ? 'E_CONSENT_MISSING' : 'E_UNSEALABLE', {
-    message: `Log ${first.logId} is ${first.verdict}: ${reasons}${settleText(first.wouldSettle)}${others.length === 0 ? '' : ` ${capital(logsText(others))} cannot be rebuilt in the current state either.`}${because}`,
+    message,
     hint:
       needs.length > 0
         ? `Bring back the servers that can resolve this, or accept the risk with ${needs.join(' ')}.`

@@ -338,13 +338,17 @@ export function nextAfterRebuild({ logs, consent }: RebuildPlan): string {
 function sidesText({ logId, sides, setAsideIn }: LogPlan): string[] {
   return sides.flatMap((side, index) =>
     listOf(
-      `  Side ${index + 1}, ${side.logletId}` +
-        `${side.kept === undefined ? '' : side.kept ? ': KEPT' : ': set aside'}`,
+      `  Side ${index + 1}, ${side.logletId}${sideMark(side.kept)}`,
       ...side.loglets.map((one) => `     ${holdingText(one)}`),
       side.kept === undefined && `     to keep it: --choose-side ${logId}=${side.logletId}`,
       side.kept === false && `     its entries go to ${setAsideIn}`,
     ),
   );
+}
+
+function sideMark(isKept: boolean | undefined): string {
+  if (isKept === undefined) return '';
+  return isKept ? ': KEPT' : ': set aside';
 }
 
 /** Describes what happened to the discarded side, and how to append its entries to the log again. */

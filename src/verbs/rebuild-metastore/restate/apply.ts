@@ -1,20 +1,37 @@
+import { z } from 'zod';
+import { refusal } from '../../../core/errors.ts';
 import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
-import { NODES } from '../../../core/restate/values.ts';
+import { CHAINS, NODES } from '../../../core/restate/values.ts';
+import { listOf } from '../../../core/text.ts';
+import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
+import {
+  copyStep,
+  membersThatServe,
+  type NewClusterRun,
+  newEtcdSteps,
+  VERIFY_MEMBERS,
+} from '../../../engines/metastore/newCluster/steps.ts';
+import { startNodeStep, stopNodeStep } from '../../../engines/restate/nodes/steps.ts';
 import { disableLostNodes } from '../../../engines/restate/observe/corrections.ts';
+import { awaitState } from '../../../engines/restate/observe/replicaProgress.ts';
+import { assertAllReachable, awaitJoined, fillStore } from '../../../engines/restate/registers/fill.ts';
+import { holdLogs } from '../../../engines/restate/registers/patch.ts';
+import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import {
   completePlan,
   ifNeeded,
   type Procedure,
+  runSteps,
   type Step,
   StepResult,
   type Steps,
 } from '../../../plans/steps.ts';
-import { inspectionSteps } from './inspect.ts';
-import { etcdSteps } from './newEtcd.ts';
+import { silentReporter } from '../../../system/ports.ts';
 import { draftRegisters, type RegistersPlanInput } from './plan.ts';
+import type { SavedInput } from './replan.ts';
 import { type RegistersApplyInput, replanAndSave, type SavedRebuild, withSaved } from './replan.ts';
-import { type RegistersPlan, savedStepSchema } from './schema.ts';
+import { type NewEtcd, type RegistersPlan, savedStepSchema } from './schema.ts';
 import { type RegistersOutcome, restartSteps, settleSteps } from './settle.ts';
 import { describeFill, fillSteps, prepareStoreSteps } from './write.ts';
 
@@ -125,4 +142,133 @@ function whyRestarted({ stated, releasesHeldLogs }: Draft<RegistersPlan>): strin
 export function planRegisters(input: RegistersPlanInput) {
   const { plan, values } = draftRegisters(input);
   return { plan: completePlan(plan, registersSteps), values };
+}
+
+/**
+ * Starts the cluster with its shortened logs held (see `core/restate/inspection.ts`), waits until the
+ * surviving workers report their state, and plans again into `saved`. The new plan gives up no more than the
+ * reviewed one. The first step stores the plan of the inspection itself in `holding`.
+ */
+function inspectionSteps(
+  plan: Draft<RegistersPlan>,
+  saved: StepResult<SavedRebuild>,
+  holding: StepResult<SavedRebuild>,
+): Step<RegistersApplyInput>[] {
+  // A controller remembers the leaders that it has chosen, even if elections are frozen. All survivors must
+  // therefore be down at the same time, unless moving their parts of the store aside has already ensured
+  // that.
+  const stopped = liveNodes(plan).every(({ setAside }) => setAside) ? [] : liveNodes(plan);
+  const partitions = plan.inspection?.partitions ?? [];
+  const steps: Step<RegistersApplyInput>[] = [
+    holding.from({
+      name: 'keep',
+      describe:
+        'Prepare registers under which the affected partitions elect no leader. ' +
+        'No node and no record is given up.',
+      run: (input) =>
+        replanAndSave({ ...withSaved(input, saved), extra: { ...input.extra, isInspection: true } }),
+    }),
+    ...prepareStoreSteps(plan),
+    ...fillSteps(holding, { describe: 'Write those registers.', isInspection: true }),
+    ...stopped.map(({ name }) =>
+      stopNodeStep(name, `Stop ${name}, so that none of its partitions leads.`, 'in order'),
+    ),
+    ...stopped.map(({ name }) => startNodeStep(name, `Start ${name}.`, `start ${name} again`)),
+    {
+      name: 'hold the logs',
+      describe: 'Hold the affected logs with a temporary seal, so that their partitions can start.',
+      run: async (input) => {
+        await awaitJoined(withSaved(input, holding));
+        await holdLogs(input, holding.value.plan.inspection?.heldLogs ?? []);
+      },
+    },
+    {
+      name: 'await the state',
+      describe: listOf(
+        'Wait until the surviving nodes report how far their partitions have applied the logs.',
+        partitions.length > 0 &&
+          `Each of them looks for an old state or a snapshot of partition ${partitions.join(', ')}.`,
+      ).join(' '),
+      run: (input) => awaitState(withSaved(input, holding)),
+    },
+  ];
+  return [
+    ...steps.map((step) => ({ ...step, name: `inspection: ${step.name}` })),
+    saved.from({
+      name: 'plan again',
+      describe: 'Plan again with that state, and continue only if no more is lost than this plan states.',
+      run: (input) => planAgain(withSaved(input, saved)),
+    }),
+  ];
+}
+
+function planAgain(input: SavedInput): Promise<SavedRebuild> {
+  const { clock, extra, plan } = input;
+  // The versions of the final registers must be higher than those of the inspection, and must not run ahead
+  // of the clock.
+  const stated = { ...plan.stated, plannedAt: Math.floor(clock.now() / 1_000) };
+  const reviewed = { ...plan, stated, store: { kind: plan.store.kind, state: 'serves' as const } };
+  return replanAndSave(
+    { ...input, plan: reviewed, extra: { ...extra, stated } },
+    'The metadata store serves, and no record was given up. ' +
+      'The logs are held until `vlog-dr rebuild-metastore` is applied again.',
+  );
+}
+
+type NewEtcdApply = SavedInput &
+  NewClusterRun<RegisterStore> & { readonly admin: RegisterStoreAdmin; readonly made: NewEtcd };
+
+/**
+ * Creates an etcd with a majority again. The nodes keep running on their caches meanwhile, and see either all
+ * of its registers or none.
+ */
+function etcdSteps(
+  plan: Draft<RegistersPlan>,
+  made: NewEtcd,
+  saved: StepResult<SavedRebuild>,
+): Steps<RegistersApplyInput> {
+  const fill: Step<NewEtcdApply & { readonly into: RegisterStore }> = {
+    name: 'fill',
+    describe: describeFill(plan),
+    run: async ({ into, plan, keep, keptAs, clock }) =>
+      fillStore(into, { plan, values: await keep.load(keptAs), clock }),
+  };
+  const etcd = newEtcdSteps(made, {
+    steps: [fill],
+    schema: z.void().optional(),
+    run: (input: NewEtcdApply, into: RegisterStore) => runSteps([fill], { ...input, into }),
+  });
+  const verify = async (input: NewEtcdApply): Promise<void> => {
+    await membersThatServe(input.admin, etcd.result(input));
+    await assertAllReachable(input.cluster.registers);
+    await input.cluster.registers.proveWritable();
+  };
+  const steps = [copyStep(made, copySurvivors), ...etcd.steps, { ...VERIFY_MEMBERS, run: verify }];
+  const run = async (input: RegistersApplyInput): Promise<void> => {
+    const { admin, reporter = silentReporter } = input;
+    if (admin === undefined)
+      throw refusal('E_USAGE', {
+        message: 'This plan makes a new etcd, but the configuration names no etcd members.',
+      });
+    const now = withSaved(input, saved);
+    await runSteps(steps, { ...now, admin, reporter, made: now.plan.newEtcd ?? made });
+  };
+  return [{ inner: steps, run }];
+}
+
+/** Copies the survivors, and checks that they still hold the registers on which the plan was based. */
+async function copySurvivors({ admin, made, journal }: NewEtcdApply): Promise<void> {
+  for (const { origin, name, registers, engine } of made.survivors) {
+    // This survivor was unreadable at planning time, so the plan does not depend on it.
+    if (engine === undefined) continue;
+    const found = await admin.read({ origin, name }, { runId: journal.runId });
+    const version = found.registers.get(CHAINS)?.version;
+    if (version === registers[CHAINS] && found.registers.size === Object.keys(registers).length) continue;
+    throw refusal('E_PLAN_OUT_OF_DATE', {
+      message:
+        `The registers in ${name} have changed since the plan was made, ` +
+        'so something is still writing to it.',
+      context: { survivor: name },
+    });
+  }
 }

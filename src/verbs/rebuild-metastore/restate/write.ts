@@ -7,13 +7,8 @@ import { assertAllReachable, writeSaved } from '../../../engines/restate/registe
 import { storeArchived, storeFillers } from '../../../engines/restate/registers/newLoglets.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Step, type StepResult } from '../../../plans/steps.ts';
-import {
-  type RegistersApplyInput,
-  replanAndSave,
-  type SavedInput,
-  type SavedRebuild,
-  withSaved,
-} from './replan.ts';
+import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
+import { replanAndSave, withSaved } from './replan.ts';
 import type { RegistersPlan } from './schema.ts';
 
 type WriteStep = Step<RegistersApplyInput>;

@@ -37,8 +37,7 @@ import {
 } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
 import { Pace } from '../../../system/pace.ts';
-import { draftRepair } from './plan.ts';
-import type { RepairPlan, RepairResult } from './schema.ts';
+import { draftRepair, type RepairPlan, type RepairResult } from './plan.ts';
 
 type Input = Applying<RepairPlan>;
 

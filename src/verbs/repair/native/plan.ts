@@ -1,4 +1,6 @@
+import { z } from 'zod';
 import { type Chain, findSegment } from '../../../core/chain.ts';
+import { type Frozen, logIdSchema, logletIdSchema, serverIdSchema } from '../../../core/codec/common.ts';
 import type { NodesetMember } from '../../../core/durability.ts';
 import { damagedDescriptors } from '../../../core/findings/native/checks/servers.ts';
 import {
@@ -13,9 +15,56 @@ import type { ClusterId, ServerId } from '../../../core/ids.ts';
 import { liveMembers } from '../../../core/reconstruct/candidates.ts';
 import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
 import type { CopyRepair, NewCopy, SegmentRepair } from '../../../core/repair.ts';
+import { damagedDescriptorSchema, logRepairSchema, repairStepSchema } from '../../../core/repair.ts';
 import { copiesOf } from '../../../core/stripes.ts';
-import type { Draft } from '../../../plans/plan.ts';
-import type { RepairPlan } from './schema.ts';
+import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
+
+/** `repair`: restores all copies of the ended segments. */
+export const repairPlanSchema = z.strictObject({
+  ...planHead,
+  kind: z.literal('repair'),
+  /** Servers whose copies are recreated elsewhere, even though they may return. */
+  replace: z.array(serverIdSchema),
+  /** The maximum copy rate, in MiB per second. */
+  bandwidthMiB: z.number().positive().exactOptional(),
+  /**
+   * Descriptors are repaired first, in a plan of their own, because less may have to be copied afterwards.
+   */
+  descriptors: z.array(damagedDescriptorSchema),
+  logs: z.array(logRepairSchema),
+  /** The copies that remain incomplete, with the reasons. */
+  left: z.array(
+    z.strictObject({
+      logId: logIdSchema,
+      index: z.number().int().min(0),
+      logletId: logletIdSchema,
+      server: serverIdSchema,
+      because: z.enum([
+        'it does not answer',
+        'its disk was replaced',
+        'it was retired',
+        'it does not hold the loglet',
+        'no server that answers has what it lacks',
+      ]),
+    }),
+  ),
+});
+
+export type RepairPlan = Frozen<z.infer<typeof repairPlanSchema>>;
+
+const outcomeSchema = z.object({
+  ...repairStepSchema.shape,
+  /** The steps that failed, with the reasons. All other steps succeeded. */
+  failed: z.array(z.object({ step: z.string(), message: z.string() })),
+  /** The copies that were still incomplete when the cluster was observed after the repair. */
+  left: repairPlanSchema.shape.left,
+  /** Whether another repair would find work that this one did not do. */
+  again: z.boolean(),
+});
+
+export type RepairResult = Frozen<z.infer<typeof outcomeSchema>>;
+
+export const repairResultSchema = plannedResult(repairPlanSchema.shape, { result: outcomeSchema });
 
 interface RepairInput {
   readonly cluster: { readonly id: ClusterId; readonly name: string };
@@ -133,19 +182,24 @@ function explainShortfall({ logId }: LogState, segment: Redundancy, state: Clust
   const { index, logletId } = info;
   const beyondHelp = live
     .filter((copy) => !becomesWhole(copy, segment))
-    .map(({ serverId }): Left => ({ server: serverId, because: 'no server that answers has what it lacks' }));
+    .map(
+      ({ serverId }): IncompleteCopy => ({
+        server: serverId,
+        because: 'no server that answers has what it lacks',
+      }),
+    );
   return [...absentMembers(info, state), ...beyondHelp].map((one) => ({ logId, index, logletId, ...one }));
 }
 
-type Left = Pick<RepairPlan['left'][number], 'server' | 'because'>;
+type IncompleteCopy = Pick<RepairPlan['left'][number], 'server' | 'because'>;
 
-function absentMembers(info: LogletInfo, { servers }: ClusterState): Left[] {
+function absentMembers(info: LogletInfo, { servers }: ClusterState): IncompleteCopy[] {
   const live = new Set(liveMembers(info).map((copy) => copy.serverId));
   return info.nodeset
     .filter(({ serverId }) => !live.has(serverId))
     .map(({ serverId, storeId }) => {
       const seen = servers.get(serverId);
-      const because = (): Left['because'] => {
+      const because = (): IncompleteCopy['because'] => {
         if (seen === undefined || seen.state === 'unreachable') return 'it does not answer';
         if (seen.state === 'retired') return 'it was retired';
         const { answer } = seen.server;

@@ -88,11 +88,7 @@ export function planNodeChanges(state: CopiesState, request: NodeRequest): NodeC
       ),
     ...restarted
       .filter(({ storageState }) => storageState === 'disabled' || storageState === 'data-loss')
-      .map(
-        ({ name, storageState }) =>
-          `Restate will not start ${name} under its old id. Use \`--rejoin ${name}\`` +
-          `${storageState === 'data-loss' ? `, or \`--readmit ${name}\` if it still has its data` : ''}.`,
-      ),
+      .map(describeBarredStart),
     ...find(readmit).flatMap((node) => objectToReturn(state, node) ?? []),
     ...controlled
       .filter((name) => controlledBy === 'tool' && locations.every((place) => place.name !== name))
@@ -160,4 +156,11 @@ function findUnrecoverablePartitions(state: CopiesState): string | false {
     `Partition ${stuck.join(', ')} has no working replica that could take a snapshot, ` +
       'and its log is incomplete. The partition store that would be set aside may hold its only state.'
   );
+}
+
+function describeBarredStart({ name, storageState }: ClusterNode): string {
+  const advice = `Restate will not start ${name} under its old id. Use \`--rejoin ${name}\``;
+  return storageState === 'data-loss'
+    ? `${advice}, or \`--readmit ${name}\` if it still has its data.`
+    : `${advice}.`;
 }

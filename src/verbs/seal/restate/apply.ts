@@ -107,13 +107,13 @@ function endLogText(plan: EndLogPlan): string {
     'with risk': 'an f-majority only with nodes that lost data',
     no: 'NO f-majority',
   };
+  const unreachable = last.silent.length > 0 ? ` Unreachable: ${names(last.silent)}.` : '';
   return listOf(
     titleOf(plan, `${plan.command} log ${plan.logId}`),
     `Its last loglet is ${last.logletId}, segment ${last.index}, ` +
       `from ${last.start} on, on ${names(last.nodeset)} ${last.replication}` +
       `${last.sealedInChain ? '; the chain marks it as sealed' : ''}.`,
-    `Answering: ${names(last.responders)}: ${majority[last.majority]}.` +
-      `${last.silent.length > 0 ? ` Unreachable: ${names(last.silent)}.` : ''}`,
+    `Answering: ${names(last.responders)}: ${majority[last.majority]}.${unreachable}`,
     last.wouldSettle.length > 0 && `To resolve this, bring back any of these: ${anyOfText(last.wouldSettle)}`,
     extension !== undefined &&
       `The log will continue on ${names(extension.nodeset)} with ` +

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { MessageReader } from '../../../../src/engines/restate/client/fabric/messageReader.ts';
+import { MessageReader } from '../../../../src/engines/restate/client/fabric/streams.ts';
 
 function frame(message: Buffer): Buffer {
   const prefix = Buffer.alloc(5);

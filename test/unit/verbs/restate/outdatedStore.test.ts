@@ -12,7 +12,7 @@ import {
 } from '../../../../src/engines/restate/format/encode.ts';
 import { observeEnd } from '../../../../src/engines/restate/observe/logEnd.ts';
 import { planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
-import { verifyRestate } from '../../../../src/verbs/verify/restate.ts';
+import { verifyRestate } from '../../../../src/verbs/verify/command.ts';
 import { realClock } from '../../../support/realClock.ts';
 import { REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';

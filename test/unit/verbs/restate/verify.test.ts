@@ -3,7 +3,7 @@ import { toJson } from '../../../../src/core/codec/common.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { verificationSchema } from '../../../../src/core/verification.ts';
 import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
-import { verifyRestate } from '../../../../src/verbs/verify/restate.ts';
+import { verifyRestate } from '../../../../src/verbs/verify/command.ts';
 import { exists, type Standing, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 

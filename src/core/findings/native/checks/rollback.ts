@@ -4,7 +4,7 @@ import { nextCommand } from '../../../commandLine.ts';
 import { largest } from '../../../compare.ts';
 import type { BackedUpLoglet } from '../../../evidence.ts';
 import type { LogId, LogletId, Position } from '../../../ids.ts';
-import { backedUpOf } from '../../../reconstruct/backedUp.ts';
+import { backedUpOf } from '../../../reconstruct/beyondEnd.ts';
 import { exportCommand } from '../../../reconstruct/holdings.ts';
 import { findTrimmedOverruns } from '../../../reconstruct/overrun.ts';
 import { findRolledBackTail, tailAnswers } from '../../../tail.ts';

@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../../../core/compare.ts';
 import { planConsents } from '../../../../core/consent.ts';
-import type { Replayed } from '../../../../core/restate/objectHistory.ts';
+import type { ReplayResult } from '../../../../core/restate/objectHistory.ts';
 import { describeChange } from '../../../../core/restate/objectSchemas.ts';
 import {
   ALL_OBJECTS,
@@ -31,7 +31,7 @@ export interface Candidates {
 interface Comparison {
   /** `from` is the state at the moment, and `to` the current one. */
   readonly differences: readonly ObjectDifference[];
-  readonly replayed: ReadonlyMap<string, Replayed>;
+  readonly replayed: ReadonlyMap<string, ReplayResult>;
   readonly unchanged: number;
   /** The labels of the objects whose past state may lack an edit. */
   readonly doubtful: ReadonlySet<string>;
