@@ -74,16 +74,7 @@ function segmentChange(
   return [{ change: 'segmentChanged', index, message }];
 }
 
-export function describe({
-  logletId,
-  start,
-  end,
-  nodeset,
-  durability,
-  loss,
-  archive,
-  copies,
-}: Segment): string {
+function describe({ logletId, start, end, nodeset, durability, loss, archive, copies }: Segment): string {
   const servers = nodeset.map(({ serverId }) => serverId).join(', ');
   const range = `[${start}, ${end ?? '…'})`;
   const lost = loss === undefined ? '' : `, loss accepted from ${loss.from}`;
@@ -96,6 +87,6 @@ export function describe({
   );
 }
 
-export function same(a: unknown, b: unknown): boolean {
+function same(a: unknown, b: unknown): boolean {
   return canonicalJson(a) === canonicalJson(b);
 }

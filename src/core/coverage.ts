@@ -72,7 +72,10 @@ function isAsOld(store: StoreId, { oldStores, retired }: CoverageInput): boolean
 }
 
 /** `admit` never readmits a retired server, so a server whose stores are all retired is permanently gone. */
-function isRetired(serverId: ServerId, input: CoverageInput): boolean {
-  const stores = input.storesOf.get(serverId);
-  return stores !== undefined && stores.size > 0 && [...stores].every((store) => input.retired.has(store));
+export function isRetired(
+  serverId: ServerId,
+  { storesOf, retired }: Pick<CoverageInput, 'storesOf' | 'retired'>,
+): boolean {
+  const stores = storesOf.get(serverId);
+  return stores !== undefined && stores.size > 0 && [...stores].every((store) => retired.has(store));
 }

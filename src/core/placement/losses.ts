@@ -40,10 +40,14 @@ export function byDomain<T extends ServerLocation>(level: Level, all: readonly T
   return grouped(all, (one) => domainOf(level, one));
 }
 
+export function isIn(level: Level, names: readonly string[], one: ServerLocation): boolean {
+  const name = domainOf(level, one);
+  return name !== undefined && names.includes(name);
+}
+
 /** Returns `unknown` if a region, zone or rack is lost and this server has no configured location. */
 export function isLost(one: ServerLocation, losses: readonly Loss[]): boolean | 'unknown' {
-  const names = losses.map((loss) => ({ loss, name: domainOf(loss.level, one) }));
-  if (names.some(({ loss, name }) => name !== undefined && loss.names.includes(name))) return true;
+  if (losses.some(({ level, names }) => isIn(level, names, one))) return true;
   const isPlaceless =
     one.location === undefined && losses.some((loss) => loss.level !== 'server' && loss.names.length > 0);
   return isPlaceless ? 'unknown' : false;

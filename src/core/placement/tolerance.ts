@@ -15,7 +15,7 @@ import {
   type QuorumSystem,
   quorumSystem,
 } from '../quorum.ts';
-import { byDomain, domainOf, isLost, type Level, type Loss, type ServerLocation } from './losses.ts';
+import { byDomain, domainOf, isIn, isLost, type Loss, type ServerLocation } from './losses.ts';
 
 /** The numbers of regions, zones and servers that may all be lost at the same time. */
 export interface Tolerance {
@@ -44,11 +44,6 @@ export function* toleratedDomains<T extends ServerLocation>(
   }
 }
 
-function isIn(level: Level, names: readonly string[], one: ServerLocation): boolean {
-  const name = domainOf(level, one);
-  return name !== undefined && names.includes(name);
-}
-
 /** Yields every combination of `count` names, or all names if there are no more than `count`. */
 function* choices(names: readonly string[], count: number): Generator<readonly string[]> {
   if (names.length <= count || count === 0) {
@@ -66,7 +61,7 @@ function* choices(names: readonly string[], count: number): Generator<readonly s
  * lost servers.
  */
 export function toleratedDataLoss(
-  { nodeset, durability }: { readonly nodeset: readonly NodesetMember[]; readonly durability: Durability },
+  { nodeset, durability }: Pick<PlacedLoglet, 'nodeset' | 'durability'>,
   tolerance: Tolerance,
 ): readonly Loss[] | undefined {
   const system = quorumSystem(durability, nodeset);

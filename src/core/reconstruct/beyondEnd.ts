@@ -1,4 +1,4 @@
-import { grouped, largest } from '../compare.ts';
+import { largest } from '../compare.ts';
 import type { BackedUpLoglet, ChainEvidence, Observation } from '../evidence.ts';
 import { compareGenerations } from '../generation.ts';
 import type { LogId, LogletId, Position } from '../ids.ts';
@@ -8,7 +8,7 @@ import type { Branching } from './branch.ts';
 import { liveMembers, type Witnesses } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
 import { highestTail, type LogletInfo } from './logletInfo.ts';
-import { once } from './order.ts';
+import { byLog } from './order.ts';
 import type { LogProblem } from './problems.ts';
 import type { Claim } from './trim.ts';
 
@@ -35,13 +35,13 @@ interface BeyondEndInput {
   readonly chains: readonly ChainEvidence[];
 }
 
-const byLog = once((all: readonly BackedUpLoglet[]) => grouped(all, ({ logId }) => logId));
+const backedUpIn = byLog(({ logId }: BackedUpLoglet) => logId);
 
 export function backedUpOf(
   { backedUp }: Pick<Observation, 'backedUp'>,
   logId: LogId,
 ): readonly BackedUpLoglet[] {
-  return (backedUp && byLog(backedUp).get(logId)) ?? [];
+  return backedUp === undefined ? [] : backedUpIn(backedUp, logId);
 }
 
 /**

@@ -23,8 +23,8 @@ export interface Witnesses {
   readonly damagedServers: ReadonlySet<ServerId>;
   readonly locations: RecordedLocations;
   /**
-   * The greatest generation number in the evidence. Recoveries up to it may have made decisions that we have
-   * not seen.
+   * The greatest generation number in the evidence, excluding the fence of the current recovery. Recoveries up
+   * to it may have made decisions that we have not seen.
    */
   readonly latestGeneration: number;
 }
@@ -85,6 +85,12 @@ export function isUnsealed(info: LogletInfo): boolean {
     return false;
   const unsealed = liveMembers(info).filter((copy) => !copy.state.sealed);
   return containsCommitQuorum(quorumSystem(info.durability, info.nodeset), serversOf(unsealed));
+}
+
+export function isActiveOnQuorum(info: LogletInfo): boolean {
+  if (info.durability === undefined) return false;
+  const active = liveMembers(info).filter((copy) => copy.state.activatedAt !== undefined);
+  return containsCommitQuorum(quorumSystem(info.durability, info.nodeset), serversOf(active));
 }
 
 /**

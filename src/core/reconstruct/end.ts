@@ -3,17 +3,16 @@ import type { NonWitness } from '../coverage.ts';
 import type { ChainEvidence, RepositoryEvidence } from '../evidence.ts';
 import { compareMoments } from '../generation.ts';
 import type { LogletId, Position, ServerId } from '../ids.ts';
-import { containsCommitQuorum, quorumSystem } from '../quorum.ts';
 import { type Contradiction, foreseenAtSeal, inferTail, tailAcceptingLoss, tailAnswers } from '../tail.ts';
 import {
   coverageAfter,
+  isActiveOnQuorum,
   isDeadOnArrival,
   isIncomplete,
   isUnsealed,
   liveMembers,
   partialTails,
   respondersSeal,
-  serversOf,
   type UnseenSuccessor,
   unseenDecisions,
   unseenSuccessors,
@@ -90,14 +89,9 @@ export function endOfChain(input: EndInput): EndOfChain | undefined {
 }
 
 function isActive(info: LogletInfo): boolean {
-  if (info.durability === undefined) return false;
-  const active = liveMembers(info).filter((copy) => copy.state.activatedAt !== undefined);
   // Every member that answers must accept appends, or the log would run degraded until the next
   // reconfiguration.
-  return (
-    active.length === liveMembers(info).length &&
-    containsCommitQuorum(quorumSystem(info.durability, info.nodeset), serversOf(active))
-  );
+  return liveMembers(info).every(({ state }) => state.activatedAt !== undefined) && isActiveOnQuorum(info);
 }
 
 /**
@@ -115,7 +109,7 @@ function endByRepository(input: EndInput): EndOfChain | { readonly staleReposito
   const tip = input.path[index];
   if (tip === undefined) return {};
   const beyond = input.path.slice(index + 1);
-  const staleRepository = whyStale({ ...input, newest, repository, beyond });
+  const staleRepository = whyStale(input, newest, beyond);
   if (staleRepository !== undefined) return { staleRepository };
   const dropped = [...beyond, ...input.candidates];
   const proof: EndProof = { kind: 'repository fence', notListed: dropped.map((info) => info.logletId) };
@@ -164,33 +158,21 @@ function sealedState(tip: LogletInfo): LastLoglet {
   return { state: 'sealed', tail, committed, repairable, ...(contradiction && { contradiction }) };
 }
 
-interface RepositoryState {
-  /** The repository's newest snapshot of the log. */
-  readonly newest: Chain;
-  readonly repository: RepositoryEvidence;
-  /** Loglets that were installed after the last one that the repository lists. */
-  readonly beyond: readonly LogletInfo[];
-  readonly chains: readonly ChainEvidence[];
-  /** The greatest generation number in the evidence, excluding the fence of the current recovery. */
-  readonly latestGeneration: number;
-}
-
 /**
  * Returns evidence that the repository has lost data, or is an older copy of the repository that was last in
  * use. A loglet's absence from such a repository proves nothing. No probe can detect a stale repository, so
- * `undefined` means only that no evidence contradicts this one.
+ * `undefined` means only that no evidence contradicts this one. `beyond` lists the loglets that were
+ * installed after the last one in `newest`, the repository's newest snapshot of the log.
  */
-function whyStale({
-  newest,
-  repository,
-  beyond,
-  chains,
-  latestGeneration,
-}: RepositoryState): string | undefined {
+function whyStale(
+  { repository, chains, latestGeneration }: EndInput,
+  newest: Chain,
+  beyond: readonly LogletInfo[],
+): string | undefined {
   const unlisted = beyond.find(mustBeListed);
   if (unlisted !== undefined)
     return `it does not list loglet ${unlisted.logletId}, which came after its newest snapshot`;
-  const known = Math.max(repository.greatestClaim?.number ?? 1, newest.generation.number);
+  const known = Math.max(repository?.greatestClaim?.number ?? 1, newest.generation.number);
   const reported = chains
     .filter(({ source }) => source !== 'snapshot')
     .map(({ chain }) => chain.generation.number)

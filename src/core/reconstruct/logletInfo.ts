@@ -10,13 +10,10 @@ import type { CloseRecord } from '../logletState.ts';
 import { once } from './order.ts';
 
 /** Why we believe that a loglet was installed in the register at some time (protocol §5). */
-export type InstallEvidence =
-  | { readonly kind: 'activated'; readonly by: string }
-  | { readonly kind: 'entries'; readonly by: string }
-  | { readonly kind: 'closed'; readonly by: string }
-  | { readonly kind: 'named by a close record'; readonly by: string }
-  | { readonly kind: 'listed'; readonly by: string }
-  | { readonly kind: 'extended by'; readonly by: string };
+export interface InstallEvidence {
+  readonly kind: 'activated' | 'entries' | 'closed' | 'named by a close record' | 'listed' | 'extended by';
+  readonly by: string;
+}
 
 /** Everything known about one loglet, from all sources. */
 export interface LogletInfo {

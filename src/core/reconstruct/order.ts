@@ -18,7 +18,7 @@ export const inOrder = once(
 );
 
 /** Indexes a list by log, once. Scanning the whole list for each of thousands of logs would take minutes. */
-function byLog<T extends object>(
+export function byLog<T extends object>(
   logOf: (one: T) => LogId,
 ): (all: readonly T[], logId: LogId) => readonly T[] {
   const sortedOut = once((all: readonly T[]) => grouped(all, logOf));

@@ -2,14 +2,13 @@ import type { NonWitness } from '../coverage.ts';
 import { compareGenerations, describeGeneration } from '../generation.ts';
 import type { LogId, Position, ServerId } from '../ids.ts';
 import { type Contradiction, contradictionText } from '../tail.ts';
-import { capital, listed, logsText } from '../text.ts';
+import { capital, inflect, listed, listOf, logsText } from '../text.ts';
 import type { Branching } from './branch.ts';
 import { hostsOfOtherSide, mayBeTrimmedPast, setsThatWouldDecide, type Witnesses } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
 import type { HiddenSibling } from './hiddenSiblings.ts';
 import { highestCommitted, type LogletInfo, type MergedLoglets } from './logletInfo.ts';
 import { findOverruns, isDecidedLater, isTrimmedUpTo } from './overrun.ts';
-import type { SegmentVerdict } from './segments.ts';
 import type { TrimFinding } from './trim.ts';
 
 /**
@@ -40,8 +39,7 @@ type ProblemKind =
   | 'successor may exist'
   | 'successor undecided'
   | 'successor named, not found'
-  | 'not sealable'
-  | 'boundary of a silent close';
+  | 'not sealable';
 
 interface ProblemInput {
   readonly logId: LogId;
@@ -49,7 +47,6 @@ interface ProblemInput {
   readonly branching: Branching;
   readonly end: EndOfChain | undefined;
   readonly path: readonly LogletInfo[];
-  readonly segments: readonly SegmentVerdict[];
   readonly trim: TrimFinding;
   readonly witnesses: Witnesses;
   readonly forked: readonly LogId[];
@@ -108,12 +105,10 @@ function hiddenForkProblems({ logId, forked, witnesses, hiddenSibling }: Problem
 }
 
 function hiddenSiblingProblem({ of, unchecked, replaced }: HiddenSibling): LogProblem {
-  const places = [
-    ...(unchecked.length > 0 ? [listed(unchecked)] : []),
-    ...(replaced.length > 0
-      ? [`the replaced ${replaced.length === 1 ? 'disk' : 'disks'} of ${listed(replaced)}`]
-      : []),
-  ];
+  const places = listOf(
+    unchecked.length > 0 && listed(unchecked),
+    replaced.length > 0 && `the replaced ${inflect(replaced.length, 'disk')} of ${listed(replaced)}`,
+  );
   const count = unchecked.length + replaced.length;
   return {
     kind: 'fork may be hidden',
@@ -130,14 +125,11 @@ function hiddenSiblingProblem({ of, unchecked, replaced }: HiddenSibling): LogPr
 function forkText(sides: readonly LogletInfo[]): string {
   const [first] = sides;
   const ids = sides.map((info) => info.logletId).join(' and ');
+  const generation = first?.generation === undefined ? 'unknown' : describeGeneration(first.generation);
   return (
-    `Segment ${first?.index} was installed ${sides.length} times in generation ${describe(first)}: ${ids}. ` +
+    `Segment ${first?.index} was installed ${sides.length} times in generation ${generation}: ${ids}. ` +
     'Two control planes were running.'
   );
-}
-
-function describe(info: LogletInfo | undefined): string {
-  return info?.generation === undefined ? 'unknown' : describeGeneration(info.generation);
 }
 
 function disagreementProblems({ merged, path }: ProblemInput): LogProblem[] {
@@ -164,7 +156,7 @@ function boundaryProblems({ path, end, trim }: ProblemInput): LogProblem[] {
     const boundary = next?.start ?? (end?.last.state === 'sealed' ? end.last.tail : undefined);
     if (boundary === undefined || isDecidedLater(info, next)) return [];
     const gap = next === undefined && end?.last.state === 'sealed' ? end.last.contradiction : undefined;
-    const beyond = committedBeyond(info, { boundary, next, gap });
+    const beyond = committedBeyond(info, boundary, next, gap);
     return [...(isTrimmedUpTo(next, trim) ? beyond.map(mayBeAccepted) : beyond), ...closeAgainst(info, next)];
   });
 }
@@ -182,18 +174,12 @@ function isEndedLater({ descriptor, lastIn }: LogletInfo): boolean {
   );
 }
 
+/** For the last loglet, `gap` is the contradiction between the members that answer. */
 function committedBeyond(
   info: LogletInfo,
-  {
-    boundary,
-    next,
-    gap,
-  }: {
-    readonly boundary: Position;
-    readonly next: LogletInfo | undefined;
-    /** For the last loglet, the contradiction between the members that answer. */
-    readonly gap: Contradiction | undefined;
-  },
+  boundary: Position,
+  next: LogletInfo | undefined,
+  gap: Contradiction | undefined,
 ): LogProblem[] {
   const beyond = findOverruns(info, boundary, next);
   const highest = highestCommitted(beyond, 0n);
@@ -246,42 +232,22 @@ function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
   const by = isConfirmed ? '' : `, according to ${trim.claimedBy} alone`;
   const to = isConfirmed ? trim.confirmed : trim.claimed;
   const message = `The log was trimmed to ${to}${by}, but segment ${tip.index} ends at ${last.tail}`;
+  const report = (weighs: LogProblem['weighs'], ending: string): LogProblem[] => [
+    { kind: 'trim beyond the tail', weighs, message: `${message}${ending}` },
+  ];
   // A recovery ended the log at this loglet with an operator's consent, and that decision is final.
   if (isEndedLater(tip))
-    return [
-      {
-        kind: 'trim beyond the tail',
-        weighs: 'unproven',
-        message:
-          `${message}. An earlier recovery decided this, ` +
-          'and left out the segment that contained the trim point.',
-      },
-    ];
-  if (proof.kind === 'none')
-    return [
-      {
-        kind: 'trim beyond the tail',
-        weighs: 'unproven',
-        message: `${message}, so it must have a successor.`,
-      },
-    ];
-  if (isConfirmed)
-    return [
-      {
-        kind: 'trim beyond the tail',
-        weighs: 'contradiction',
-        message: `${message}, and nothing follows it.`,
-      },
-    ];
-  return [
-    {
-      kind: 'trim beyond the tail',
-      weighs: 'unproven',
-      message:
-        `${message}, and nothing follows it. If the trim point is right, entries are lost, ` +
-        `and the log continues at ${to}. If it is wrong, leave its source out of the evidence.`,
-    },
-  ];
+    return report(
+      'unproven',
+      '. An earlier recovery decided this, and left out the segment that contained the trim point.',
+    );
+  if (proof.kind === 'none') return report('unproven', ', so it must have a successor.');
+  if (isConfirmed) return report('contradiction', ', and nothing follows it.');
+  return report(
+    'unproven',
+    ', and nothing follows it. If the trim point is right, entries are lost, ' +
+      `and the log continues at ${to}. If it is wrong, leave its source out of the evidence.`,
+  );
 }
 
 function headProblems({ path, trim, logId }: ProblemInput): LogProblem[] {
@@ -309,8 +275,7 @@ function headProblems({ path, trim, logId }: ProblemInput): LogProblem[] {
   ];
 }
 
-function endProblems(input: ProblemInput): LogProblem[] {
-  const { end, witnesses } = input;
+function endProblems({ end, witnesses }: ProblemInput): LogProblem[] {
   if (end === undefined) return [];
   return [...successorProblems(end, witnesses), ...sealProblems(end)];
 }

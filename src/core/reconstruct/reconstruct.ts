@@ -1,4 +1,6 @@
 import { type Chain, chainProblems, type Segment, segmentsAfterTrim } from '../chain.ts';
+import { largest } from '../compare.ts';
+import { isRetired } from '../coverage.ts';
 import { knownKind, type LogletKind, toSegment } from '../descriptor.ts';
 import type { ChainEvidence, Observation, ObservedServer, RejectedEvidence, Verdict } from '../evidence.ts';
 import { decideVerdict } from '../evidence.ts';
@@ -96,7 +98,7 @@ export function reconstructLog(
   const retired = retiredStores(path, chains);
   const { servers } = observation;
   const trim = findTrim(logId, { servers, chains }, { path, retired: new Set(retired) });
-  const segments = judgeAll(path, end, trim, { servers, retired });
+  const segments = judgeAll(path, end, trim, { servers, retired: new Set(retired) });
   const backedUp = backedUpOf(observed, logId);
   const inBackup = findBeyondEnd({ backedUp, path, branching, end, trimPoint: trim.trimPoint, chains });
   const inTrim = inBackup.found === undefined ? findTrimAboveTail(end, trim.confirmed, witnesses) : undefined;
@@ -115,7 +117,6 @@ export function reconstructLog(
     branching,
     end,
     path,
-    segments,
     trim,
     witnesses,
     forked,
@@ -195,11 +196,11 @@ function judgeAll(
   path: readonly LogletInfo[],
   end: EndOfChain | undefined,
   { trimPoint, claimed }: TrimFinding,
-  { servers, retired }: { servers: readonly ObservedServer[]; retired: readonly StoreId[] },
+  { servers, retired }: { servers: readonly ObservedServer[]; retired: ReadonlySet<StoreId> },
 ): SegmentVerdict[] {
   const context = {
     servers: new Map(servers.map((one) => [one.serverId, one])),
-    retired: new Set(retired),
+    retired,
     inService: serversInService(servers, path, retired),
   };
   return path.map((info, index) => {
@@ -294,9 +295,10 @@ function fallbackTerms(tip: LogletInfo): Pick<Chain, 'nextRules' | 'snapshots'> 
 
 function segmentFrom(info: LogletInfo, end: Position | undefined): Segment {
   const { index, logletId, start, nodeset, durability = { kind: 'all' } } = info;
+  const sequencer = info.segment?.sequencer;
   const base: Segment = info.descriptor
     ? toSegment(info.descriptor)
-    : { index, logletId, kind: kindIn(info), start, nodeset, durability, ...sequencerIn(info) };
+    : { index, logletId, kind: kindIn(info), start, nodeset, durability, ...(sequencer && { sequencer }) };
   const { lost } = info;
   const loss = findAcceptedLoss(info, end);
   const fields = { ...(end !== undefined && { end }), ...(loss && { loss }), ...(lost && { lost }) };
@@ -332,11 +334,6 @@ function inheritDuty(
   return terms?.snapshots.mode === 'required' ? { snapshotRequired: true } : {};
 }
 
-function sequencerIn(info: LogletInfo): Pick<Segment, 'sequencer'> {
-  const sequencer = info.segment?.sequencer;
-  return sequencer === undefined ? {} : { sequencer };
-}
-
 /**
  * Records the accepted loss. The unreachable members of the nodeset could still acknowledge entries by
  * themselves, so the record includes the operator's statement that they are cut off.
@@ -366,7 +363,7 @@ function laterCopiesIn(
 ): Pick<Segment, 'copies'> {
   if (end === undefined) return {};
   if (info.laterCopies === undefined && !info.copies.some(({ state }) => state.later === true)) return {};
-  const from = info.start > trimPoint ? info.start : trimPoint;
+  const from = largest(info.start, trimPoint);
   const byId = new Map(servers.map((server) => [server.serverId, server]));
   const found = liveCopies(info)
     .filter((copy) => copy.state.later === true && uncovered({ from, to: end }, [copy]).length === 0)
@@ -385,13 +382,12 @@ function laterCopiesIn(
 function serversInService(
   servers: readonly ObservedServer[],
   path: readonly LogletInfo[],
-  retired: readonly StoreId[],
+  retired: ReadonlySet<StoreId>,
 ): number {
   const storesOf = storesByServer(path);
   const isOut = ({ serverId, answer }: ObservedServer): boolean => {
     if (answer.kind === 'answered') return answer.status.retired;
-    const stores = [...(storesOf.get(serverId) ?? [])];
-    return answer.kind === 'silent' && stores.length > 0 && stores.every((store) => retired.includes(store));
+    return answer.kind === 'silent' && isRetired(serverId, { storesOf, retired });
   };
   return servers.filter((server) => server.kind === undefined && !isOut(server)).length;
 }

@@ -1,3 +1,4 @@
+import type { Span } from '../archive.ts';
 import { decideVerdict } from '../evidence.ts';
 import { containsCommitQuorum } from '../quorum.ts';
 import { listed } from '../text.ts';
@@ -57,10 +58,7 @@ function withProblem(log: RebuiltLog, problem: Problem | false): RebuiltLog {
 }
 
 /** Returns `undefined` if the log is long enough, or if unreachable nodes could hold the rest of it. */
-function findMissing(
-  { segments }: RebuiltLog,
-  ends: readonly BackedUpEnd[],
-): { readonly from: bigint; readonly to: bigint } | undefined {
+function findMissing({ segments }: RebuiltLog, ends: readonly BackedUpEnd[]): Span | undefined {
   const last = segments.at(-1);
   const highest = last?.observed?.bounds.highest;
   if (last === undefined || highest === undefined) return undefined;

@@ -1,4 +1,5 @@
 import { listOf } from '../text.ts';
+import { copiesIn } from './endLog.ts';
 import { findHeldLogs, HOLD_REASON } from './inspection.ts';
 import { fMajority, membersOf } from './loglets.ts';
 import type { RebuiltSet, Unknown } from './rebuildSet.ts';
@@ -103,7 +104,8 @@ function replaceRegisters(
 function findSurvivors({ nodes }: RebuiltSet, evidence: SetEvidence): Survivors {
   const lost = silentAmong(nodes, evidence);
   const left = nodes.filter(({ id, roles }) => !lost.has(id) && roles.includes('log-server'));
-  const copies = Math.max(1, Math.min(usualCopies(evidence), left.length));
+  const usual = newestCopy(CHAINS, evidence.sets)?.set.chains?.defaultReplication ?? {};
+  const copies = Math.max(1, Math.min(copiesIn(usual), left.length));
   const partitions = newestCopy(PARTITIONS, evidence.sets)?.set.table?.partitions.length ?? 0;
   const probes = left.every(({ version }) => readsOurRecords(version)) ? partitions : 0;
   return { evidence, left, lost, nodes, replication: { node: copies }, probes };
@@ -167,15 +169,10 @@ function isWhole({ logId, segments }: RebuiltLog, survivors: Survivors): boolean
   );
 }
 
-function usualCopies({ sets }: SetEvidence): number {
-  const usual = newestCopy(CHAINS, sets)?.set.chains?.defaultReplication ?? {};
-  return Math.max(1, ...Object.values(usual));
-}
-
 function contradictionsIn({ evidence, left, lost, nodes }: Survivors, isNeeded: boolean): Problem[] {
   const known = new Set(nodes.flatMap(({ id, name }) => [name, `N${id}`]));
-  const unknown = (evidence.stated.lost ?? []).filter((name) => !known.has(name));
   const named = evidence.stated.lost ?? [];
+  const unknown = named.filter((name) => !known.has(name));
   const answering = nodes.filter(
     ({ id, name }) => !lost.has(id) && (named.includes(name) || named.includes(`N${id}`)),
   );
@@ -260,12 +257,10 @@ function buildEpoch(survivors: Survivors, partitionId: number, holders: readonly
   const guessed = guessedVersion(evidence.stated.plannedAt);
   const seen = evidence.sets.flatMap(({ epochs }) => epochs.filter((one) => one.partitionId === partitionId));
   const live = (evidence.partitions ?? []).filter((one) => one.partitionId === partitionId);
+  const replicas = (evidence.replicas ?? []).filter((one) => one.partitionId === partitionId);
   const shown = [
     ...seen.map(({ epoch }) => epoch),
-    ...live.map(({ leaderEpoch }) => leaderEpoch),
-    ...(evidence.replicas ?? []).flatMap((one) =>
-      one.partitionId === partitionId && one.leaderEpoch !== undefined ? [one.leaderEpoch] : [],
-    ),
+    ...[...live, ...replicas].flatMap(({ leaderEpoch }) => leaderEpoch ?? []),
   ];
   const aboveAll = (versions: readonly number[]) =>
     versionAbove(Math.max(0, ...versions, ...live.map(({ currentVersion }) => currentVersion)), guessed);

@@ -2,7 +2,7 @@ import { canonicalJson } from '../canonical.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import type { SetEvidence } from './setEvidence.ts';
 import { newestCopy } from './sets.ts';
-import { NODES, PARTITIONS, type PartitionTable, type Problem } from './values.ts';
+import { contradiction, NODES, PARTITIONS, type PartitionTable, type Problem } from './values.ts';
 
 /**
  * The choices that Restate makes once, when a cluster is provisioned: its features and the key ranges of its
@@ -81,5 +81,5 @@ export function findContradictedFlags(evidence: SetEvidence, logs: readonly Rebu
     if (known === undefined && partitions < seen)
       messages.push(`--partitions ${partitions} is too low: the nodes hold data of partition ${seen - 1}.`);
   }
-  return messages.map((message) => ({ weighs: 'contradiction', message }));
+  return messages.map(contradiction);
 }

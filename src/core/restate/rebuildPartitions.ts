@@ -51,17 +51,10 @@ export function rebuildEpochs(
     source === 'store' ? [...registers.keys()] : [],
   );
   const isBegunAnew = keys.length > 0 && keys.every((key) => key.startsWith(EPOCH_PREFIX));
-  const rebuilt = table.partitions.map(({ id }) => {
-    const epoch = rebuildEpoch({
-      ...epochEvidence(evidence, { partitionId: id, nodes, table, logs }),
-      isBegunAnew,
-    });
-    return { epoch, register: registerOf(evidence, `${EPOCH_PREFIX}${id}`, epoch) };
-  });
-  return {
-    epochs: rebuilt.map(({ epoch }) => epoch),
-    registers: rebuilt.map(({ register }) => register),
-  };
+  const epochs = table.partitions.map(({ id }) =>
+    rebuildEpoch({ ...epochEvidence(evidence, { partitionId: id, nodes, table, logs }), isBegunAnew }),
+  );
+  return { epochs, registers: epochs.map((epoch) => registerOf(evidence, epoch)) };
 }
 
 /**
@@ -84,7 +77,7 @@ export function isLeaderKnown(
 function epochEvidence(
   { sets, partitions = [], replicas = [], answers, unverified, observed, stated }: SetEvidence,
   { partitionId, nodes, table, logs }: RebuiltParts & { partitionId: number },
-): Parameters<typeof rebuildEpoch>[0] {
+): EpochEvidence {
   const key = `${EPOCH_PREFIX}${partitionId}`;
   const epochIn = (source: 'store' | 'backup') =>
     newestIn(source, key, sets)?.set.epochs.find((epoch) => epoch.partitionId === partitionId);
@@ -134,8 +127,9 @@ const FROM: Readonly<Record<Exclude<RebuiltEpoch['from'], 'kept'>, string>> = {
   guessed: 'a guess, with a high epoch',
 };
 
-function registerOf(evidence: SetEvidence, key: string, { epoch, from }: RebuiltEpoch): RebuiltRegister {
+function registerOf(evidence: SetEvidence, { epoch, from }: RebuiltEpoch): RebuiltRegister {
   if (from !== 'kept') return asEpoch(evidence, epoch, FROM[from]);
+  const key = `${EPOCH_PREFIX}${epoch.partitionId}`;
   const stored = newestIn('store', key, evidence.sets);
   if (stored === undefined) throw new Error(`${key} is kept and not there`);
   return asCopy(key, stored);

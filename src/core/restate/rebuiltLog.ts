@@ -5,6 +5,7 @@ import { containsCommitQuorum, isSealQuorum, type QuorumSystem, setsThatWouldSea
 import type { ApplicationLoss } from './application.ts';
 import type { NodeIncarnation, ScatteredCopy } from './evidence.ts';
 import { membersOf, sealSystem, showsExistence, writeSystem } from './loglets.ts';
+import type { ArchivedTail } from './setEvidence.ts';
 import { type ClusterNode, type Loglet, type Problem, type Segment, toServerId } from './values.ts';
 
 /** A chain from a copy of the register. */
@@ -71,12 +72,7 @@ export interface RebuiltLog {
    * The LSNs [from, to) that the surviving nodes lack. `history` is the history of the record archive that
    * supplies them, and `logletId` is the new loglet that receives them.
    */
-  readonly archived?: {
-    readonly logletId: bigint;
-    readonly history: number;
-    readonly from: bigint;
-    readonly to: bigint;
-  };
+  readonly archived?: ArchivedTail & { readonly logletId: bigint };
   /**
    * The loglet after the cut: `count` records that use up sequence numbers, then one probe for each
    * partition.

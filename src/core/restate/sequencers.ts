@@ -51,16 +51,13 @@ export function withSequencers(
   { logs }: Chains,
   corrections: ReadonlyMap<bigint, NodeIncarnation>,
 ): Map<number, readonly Segment[]> {
-  const changed = [...logs].map(([logId, segments]) => {
-    const corrected = segments.map((segment) => {
-      const sequencer = segment.kind === 'replicated' ? corrections.get(segment.logletId) : undefined;
-      return sequencer === undefined || segment.kind !== 'replicated' ? segment : { ...segment, sequencer };
-    });
-    return [logId, corrected] as const;
-  });
-  return new Map(
-    changed.filter(([logId, segments]) => segments.some((one, at) => one !== logs.get(logId)?.[at])),
-  );
+  const correct = (segment: Segment): Segment => {
+    if (segment.kind !== 'replicated') return segment;
+    const sequencer = corrections.get(segment.logletId);
+    return sequencer === undefined ? segment : { ...segment, sequencer };
+  };
+  const changed = [...logs].filter(([, segments]) => segments.some((one) => correct(one) !== one));
+  return new Map(changed.map(([logId, segments]) => [logId, segments.map(correct)]));
 }
 
 /**

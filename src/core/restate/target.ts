@@ -1,7 +1,6 @@
 import { z } from 'zod';
 import type { Frozen } from '../codec/common.ts';
 import { listOf } from '../text.ts';
-import { PROVISIONING_ADVICE } from './autoProvision.ts';
 import type { Candidate } from './compatibility.ts';
 
 /** The nodes onto which a cluster is to be restored. */
@@ -43,6 +42,14 @@ export function listEmptyNodes({ nodes }: Target): EmptyNode[] {
     node.state === 'empty' ? [{ ...node, name: node.name ?? node.address }] : [],
   );
 }
+
+/**
+ * How to keep new nodes from becoming a cluster of their own before a restore reaches them. Restate's
+ * Kubernetes operator provisions a re-created cluster within seconds, whatever the nodes' own setting says.
+ */
+export const PROVISIONING_ADVICE =
+  'Set `auto-provision = false` in Restate’s configuration. If Restate’s Kubernetes operator runs ' +
+  'the nodes, also set `spec.cluster.autoProvision: false` in the RestateCluster.';
 
 const ROLES = ['log-server', 'worker', 'admin'] as const;
 

@@ -1,4 +1,4 @@
-import { SCOPES } from '../durability.ts';
+import { namedScopes, SCOPES, type ScopedCopies } from '../durability.ts';
 import { type ServerId, serverId } from '../ids.ts';
 import type { RegisterSet, RegisterValue } from '../registerSet.ts';
 import type { NodeIncarnation } from './evidence.ts';
@@ -81,11 +81,7 @@ export interface NodesConfiguration {
 }
 
 /** Copies by failure domain, as written: `{node: 2}`, `{zone: 2, node: 3}`. */
-export interface Replication {
-  readonly node?: number;
-  readonly zone?: number;
-  readonly region?: number;
-}
+export type Replication = ScopedCopies;
 
 export function sameReplication(a: Replication, b: Replication): boolean {
   return SCOPES.every((scope) => a[scope] === b[scope]);
@@ -191,10 +187,7 @@ export function contradiction(message: string): Problem {
 }
 
 export function formatReplication(replication: Replication): string {
-  const parts = SCOPES.flatMap((scope) => {
-    const copies = replication[scope];
-    return copies === undefined ? [] : [`${scope}: ${copies}`];
-  });
+  const parts = namedScopes(replication).map(({ scope, need }) => `${scope}: ${need}`);
   return `{${parts.join(', ')}}`;
 }
 

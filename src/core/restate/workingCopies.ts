@@ -1,6 +1,6 @@
 import { largest } from '../compare.ts';
+import { canExtend } from './endLog.ts';
 import type { NodeIdent, PartitionStatus, ReplicaStatus } from './evidence.ts';
-import { canWrite, membersOf } from './loglets.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import type { SetEvidence } from './setEvidence.ts';
 import { showsParticipation } from './signsOfLife.ts';
@@ -21,7 +21,7 @@ export function judgeAppends(
   const storing = observed.flatMap(({ ident }) => (ident?.isStorageFailed ? [] : (ident?.node?.id ?? [])));
   const suffice = (ids: readonly number[]): boolean => {
     const nodeset = segment.nodeset.filter((id) => ids.includes(id));
-    return canWrite(segment.replication, membersOf(nodeset, nodes));
+    return canExtend(segment.replication, nodeset, nodes);
   };
   if (last === 'active' && suffice(storing)) return 'yes';
   const hidden = signsOfLife.map(({ nodeId }) => nodeId).filter((id) => segment.nodeset.includes(id));

@@ -2,11 +2,12 @@ import type { DisplacedEntries } from '../../archive.ts';
 import type { Chain } from '../../chain.ts';
 import type { MetaStoreHealth } from '../../codec/chain.ts';
 import { grouped, omitUndefined } from '../../compare.ts';
+import { isRetired } from '../../coverage.ts';
 import type { EnsembleMember } from '../../ensemble.ts';
 import type { AccessFailure, Observation, ObservedServer } from '../../evidence.ts';
 import { compareGenerations, type Generation, greatestGeneration } from '../../generation.ts';
-import type { LogId, LogletId, ServerId, StoreId } from '../../ids.ts';
-import { liveCopies, liveMembers } from '../../reconstruct/candidates.ts';
+import type { LogId, LogletId, ServerId } from '../../ids.ts';
+import { liveCopies, liveMembers, storesByServer } from '../../reconstruct/candidates.ts';
 import { NO_CONSENT } from '../../reconstruct/consent.ts';
 import { newestSnapshot } from '../../reconstruct/end.ts';
 import { chainsOf, once, registerOf } from '../../reconstruct/order.ts';
@@ -74,9 +75,11 @@ export function deriveState(observed: ClusterObservation): ClusterState {
   const generation = greatestGeneration(generationsHeld(observation));
   const logs = logsIn(observation).map((logId) => deriveLogState(observation, logId));
   const retired = new Set(logs.flatMap((log) => log.rebuilt.retired));
+  const storesOf = storesByServer(retired.size > 0 ? logs.flatMap((log) => log.rebuilt.branching.path) : []);
   const servers = new Map<ServerId, ServerView>();
   for (const server of observation.servers) {
-    const cluster = { generation, isRetired: retired.size > 0 && isRetired(server, logs, retired) };
+    // A server whose stores are all retired is not reported as missing.
+    const cluster = { generation, isRetired: isRetired(server.serverId, { storesOf, retired }) };
     servers.set(server.serverId, { server, state: serverState(server, cluster) });
   }
   return { ...observed, ...(generation && { generation }), servers, logs };
@@ -173,21 +176,6 @@ function serverState(
       return isBehind ? 'stale' : 'ok';
     }
   }
-}
-
-/** A server whose stores are all retired is not reported as missing. */
-function isRetired(
-  { serverId }: ObservedServer,
-  logs: readonly LogState[],
-  retired: ReadonlySet<StoreId>,
-): boolean {
-  const stores = logs.flatMap(({ rebuilt }) =>
-    rebuilt.branching.path.flatMap((info) => [
-      ...info.nodeset.filter((member) => member.serverId === serverId),
-      ...(info.descriptor?.stores ?? []).filter((seen) => seen.serverId === serverId),
-    ]),
-  );
-  return stores.length > 0 && stores.every((store) => retired.has(store.storeId));
 }
 
 const logletsById = once(

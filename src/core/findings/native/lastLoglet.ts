@@ -1,11 +1,11 @@
-import { largest } from '../../compare.ts';
+import { smallest } from '../../compare.ts';
 import type { Descriptor } from '../../descriptor.ts';
 import type { Durability } from '../../durability.ts';
 import { type Copy, isRunningUnseen, type ObservedServer } from '../../evidence.ts';
 import type { Position, ServerId } from '../../ids.ts';
 import { containsCommitQuorum, quorumSystem, type Voter } from '../../quorum.ts';
 import { liveMembers } from '../../reconstruct/candidates.ts';
-import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
+import { highestCommitted, type LogletInfo } from '../../reconstruct/logletInfo.ts';
 import { committedLowerBound, tailAnswers } from '../../tail.ts';
 import { type Margin, marginIn, NOT_EXAMINED } from '../margin.ts';
 import { judgePaths, listPaths, type Path, type Paths, type PeerReport, withoutTargets } from './paths.ts';
@@ -73,7 +73,7 @@ export function lastLoglet(
     const answer = servers.get(id)?.answer;
     return answer?.kind === 'answered' && answer.status.room === 'none';
   });
-  const taking = judgeAppends({ ...info, durability }, { live, unseen, full, servers });
+  const taking = judgeAppends({ ...info, durability }, { live, missing, unseen, full, servers });
   return { info, live, missing, taking, margin, runningMargin, full };
 }
 
@@ -117,6 +117,7 @@ export function mayTakeAppends({ taking, paths }: LastLoglet): boolean {
 
 interface MemberStates {
   readonly live: readonly Copy[];
+  readonly missing: readonly ServerId[];
   readonly unseen: readonly ServerId[];
   readonly full: readonly ServerId[];
   readonly servers: ReadonlyMap<ServerId, ObservedServer>;
@@ -126,14 +127,12 @@ function judgeAppends(
   info: LogletInfo & { readonly durability: Durability },
   seen: MemberStates,
 ): AppendState {
-  const { live, unseen, full } = seen;
+  const { live, missing, unseen, full } = seen;
   // After an accepted loss the log continues in another loglet, even if the servers with the lost entries
   // return unsealed.
   if (info.segment?.loss !== undefined) return 'nothing: sealed';
   const system = quorumSystem(info.durability, info.nodeset);
   const commits = (ids: readonly ServerId[]): boolean => containsCommitQuorum(system, new Set(ids));
-  const held = new Set(live.map((copy) => copy.serverId));
-  const absent = info.nodeset.map((member) => member.serverId).filter((id) => !held.has(id));
   const open = live.filter((copy) => !copy.state.sealed);
   const active = open.filter((copy) => copy.state.activatedAt !== undefined);
   const storing = idsOf(active).filter((id) => !full.includes(id));
@@ -142,8 +141,9 @@ function judgeAppends(
     return hasSequencer(info, seen) ? 'appends' : 'appends after a new sequencer';
   if (commits([...storing, ...unseen])) return NOT_EXAMINED;
   if (commits([...idsOf(active), ...unseen])) return 'nothing: disks full';
-  if (!commits([...idsOf(open), ...absent])) return 'nothing: sealed';
-  if (active.length < open.length && !commits([...idsOf(active), ...absent])) return 'nothing: not activated';
+  if (!commits([...idsOf(open), ...missing])) return 'nothing: sealed';
+  if (active.length < open.length && !commits([...idsOf(active), ...missing]))
+    return 'nothing: not activated';
   return 'nothing: members missing';
 }
 
@@ -184,11 +184,9 @@ export function computeMargin(
  * Returns the tail that a commit quorum of reachable stores holds, or that a store knows to be acknowledged.
  */
 export function lowerBound({ info, live }: LastLoglet): Position {
-  const answers = tailAnswers(live);
   const { durability } = info;
   const onQuorum =
-    durability === undefined ? info.start : committedLowerBound({ ...info, durability }, answers);
-  const bound = answers.map((answer) => answer.knownCommitted).reduce(largest, onQuorum);
-  const end = info.segment?.loss?.from;
-  return end !== undefined && end < bound ? end : bound;
+    durability === undefined ? info.start : committedLowerBound({ ...info, durability }, tailAnswers(live));
+  const bound = highestCommitted(live, onQuorum);
+  return smallest(bound, info.segment?.loss?.from ?? bound);
 }

@@ -1,6 +1,6 @@
 import { type Span, within, without } from '../../archive.ts';
 import { type Chain, findSegment } from '../../chain.ts';
-import { largest, sumBy } from '../../compare.ts';
+import { largest, smallest, sumBy } from '../../compare.ts';
 import { type Location, type NodesetMember, zoneOf } from '../../durability.ts';
 import { isOnEnsemble } from '../../ensemble.ts';
 import type { Copy } from '../../evidence.ts';
@@ -8,8 +8,7 @@ import type { Position, ServerId } from '../../ids.ts';
 import { LIMITS } from '../../limits.ts';
 import { isEnsemble } from '../../logletKinds.ts';
 import { type CloseRecord, toCloseRecord } from '../../logletState.ts';
-import { containsCommitQuorum, quorumSystem } from '../../quorum.ts';
-import { liveCopies, liveMembers } from '../../reconstruct/candidates.ts';
+import { isActiveOnQuorum, liveCopies } from '../../reconstruct/candidates.ts';
 import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
 import {
   copiesOffEnsemble,
@@ -55,7 +54,7 @@ export interface Redundancy extends EndedSegment {
 interface Completion {
   readonly copy: Copy;
   /** The positions to append at the copy's tail. */
-  readonly missing?: { readonly from: Position; readonly to: Position };
+  readonly missing?: Span;
   /** The positions to replace, because they failed their checksum. */
   readonly damaged: readonly Span[];
 }
@@ -124,7 +123,7 @@ function planStripe(
   loglet: LogletInfo,
 ): Redundancy {
   const { info, end } = ended;
-  const from = info.start > register.trimPoint ? info.start : register.trimPoint;
+  const from = largest(info.start, register.trimPoint);
   // A later copy that ends below the trim point is started again, because a copy cannot have holes.
   const live = liveCopies(info).filter(({ state }) => state.later !== true || state.localTail >= from);
   const completions = live.flatMap((copy) => planCompletion(copy, { live, from, end }) ?? []);
@@ -220,8 +219,7 @@ function planCompletion(
   const reach = gap === undefined ? end : gap.from;
   // A copy never accepts entries beyond its close record, even if a recovery left out the successor that
   // closed it.
-  const { close } = copy.state;
-  const to = close !== undefined && close.end < reach ? close.end : reach;
+  const to = smallest(reach, copy.state.close?.end ?? reach);
   if (localTail >= to) return damaged.length === 0 ? undefined : { copy, damaged };
   return { copy, missing: { from: localTail, to }, damaged };
 }
@@ -348,7 +346,7 @@ export function endedSegments(log: LogState, { segments, trimPoint }: Chain): En
     const [segment, before] = [segments[index], segments[index - 1]];
     const next = segment && findLoglet(log, segment.logletId);
     const info = before && findLoglet(log, before.logletId);
-    isFinal ||= (next !== undefined && showsActive(next)) || info?.close !== undefined;
+    isFinal ||= (next !== undefined && isActiveOnQuorum(next)) || info?.close !== undefined;
     if (!isFinal || info === undefined || next === undefined) continue;
     // An empty segment is kept: servers may hold entries that were given up, and must learn where the segment
     // ends.
@@ -356,11 +354,4 @@ export function endedSegments(log: LogState, { segments, trimPoint }: Chain): En
     ended.push({ info, end: next.start, next });
   }
   return ended.reverse();
-}
-
-function showsActive(info: LogletInfo): boolean {
-  if (info.durability === undefined) return false;
-  const active = liveMembers(info).filter((copy) => copy.state.activatedAt !== undefined);
-  const system = quorumSystem(info.durability, info.nodeset);
-  return containsCommitQuorum(system, new Set(active.map((copy) => copy.serverId)));
 }

@@ -1,4 +1,3 @@
-import { formatReplication } from '../../../core/restate/values.ts';
 import { largest } from '../../compare.ts';
 import { decideVerdict } from '../../evidence.ts';
 import { logId, type ServerId } from '../../ids.ts';
@@ -8,6 +7,7 @@ import type { RebuiltLog, RebuiltSegment } from '../../restate/rebuiltLog.ts';
 import type { SetEvidence } from '../../restate/setEvidence.ts';
 import {
   type ClusterNode,
+  formatReplication,
   type Loglet,
   nodeName,
   type Problem,

@@ -5,7 +5,7 @@ import { allowsEnsemble, canContinue, isOnEnsemble, logServerRules } from '../..
 import type { ObservedServer } from '../../../evidence.ts';
 import type { LogId } from '../../../ids.ts';
 import { isEnsemble, isHosted } from '../../../logletKinds.ts';
-import { quorumSystem, setsThatWouldSeal } from '../../../quorum.ts';
+import { setsThatWouldDecide } from '../../../reconstruct/candidates.ts';
 import { replicaGroups } from '../../../stripes.ts';
 import { listed } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
@@ -246,11 +246,8 @@ function unsealableOnEnsemble(
 }
 
 /** Lists the sets of servers whose return would make the loglet sealable, smallest first: `s1, s2+s3`. */
-function describeSets({ info, live }: LastLoglet): string[] {
-  if (info.durability === undefined) return [];
-  const system = quorumSystem(info.durability, info.nodeset);
-  const sets = setsThatWouldSeal(system, new Set(live.map((copy) => copy.serverId)));
-  return sets
+function describeSets({ info }: LastLoglet): string[] {
+  return setsThatWouldDecide(info)
     .map((set) => [...set].sort())
     .sort((a, b) => a.length - b.length || (a.join() < b.join() ? -1 : 1))
     .map((set) => set.join('+'));

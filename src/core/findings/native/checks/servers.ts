@@ -47,8 +47,9 @@ const serverUnadmitted = eachServer(({ server, state }, { observation }) => {
 const serverUnreachable = eachServer(({ server, state }, cluster) => {
   if (state !== 'unreachable' || isRunningUnseen(server)) return [];
   if (isEnsemble(server) && describeSplit(cluster.ensembleMembers ?? []) !== undefined) return [];
+  const detail = server.answer.kind === 'silent' ? ` (${server.answer.detail})` : '';
   const message =
-    `${nameOf(server)} does not answer${detail(server)}. ${holds(cluster, server.serverId)}` +
+    `${nameOf(server)} does not answer${detail}. ${holds(cluster, server.serverId)}` +
     `${storeTraits(server).unreachableAdvice}`;
   return { code: 'SERVER_UNREACHABLE', message };
 });
@@ -80,10 +81,6 @@ const ensembleDegraded = eachServer(({ server, state }, { ensembleMembers = [] }
   const message = `${nameOf(server)} is degraded: ${degraded}. ${remedy}`;
   return { code: 'ENSEMBLE_DEGRADED', message };
 });
-
-function detail({ answer }: { answer: { kind: string; detail?: string } }): string {
-  return answer.kind === 'silent' && answer.detail !== undefined ? ` (${answer.detail})` : '';
-}
 
 /** Describes what depends on an unreachable server. The server may return, so nothing is called lost. */
 function holds({ logs }: ClusterState, serverId: string): string {

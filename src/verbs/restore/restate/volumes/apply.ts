@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../../core/errors.ts';
 import { registersAtPoint } from '../../../../core/restate/atPoint.ts';
-import { PROVISIONING_ADVICE } from '../../../../core/restate/autoProvision.ts';
+import { PROVISIONING_ADVICE } from '../../../../core/restate/target.ts';
 import { notJoined } from '../../../../core/restate/text.ts';
 import { CHAINS } from '../../../../core/restate/values.ts';
 import { listOf, logsText, momentText } from '../../../../core/text.ts';
