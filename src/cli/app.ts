@@ -7,12 +7,6 @@ import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
 import type { ListName, OptionSpec } from './declarations.ts';
 import type { Options } from './options.ts';
 
-/** Flags that every command takes. */
-interface GlobalFlags {
-  readonly json: boolean;
-  readonly yes: boolean;
-}
-
 /** Writes a command's result to stdout. Nothing else is written to stdout. */
 export interface Output {
   /** If true, every item is listed, however long the output becomes. */
@@ -58,7 +52,8 @@ export interface Typed {
  * driver.
  */
 export interface Cli {
-  readonly flags: GlobalFlags;
+  /** Flags that every command takes. */
+  readonly flags: { readonly json: boolean; readonly yes: boolean };
   readonly out: Output;
   readonly reporter: Reporter;
   readonly prompter: Prompter;

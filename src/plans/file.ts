@@ -101,13 +101,8 @@ function matchesDigests(stored: Record<string, unknown>, trailer: object, fileDi
   }
 }
 
-/** Why a plan can be shown but must not be applied, and the command that replaces it. */
-interface Obsolete {
-  readonly reason: string;
-  readonly command: string;
-}
-
 export interface UpgradedPlan {
   readonly plan: Readonly<Record<string, unknown>>;
-  readonly obsolete?: Obsolete;
+  /** Why the plan can be shown but must not be applied, and the command that replaces it. */
+  readonly obsolete?: { readonly reason: string; readonly command: string };
 }

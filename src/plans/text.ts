@@ -3,7 +3,7 @@ import { grouped } from '../core/compare.ts';
 import { missingFlags } from '../core/consent.ts';
 import { decodeLogStep, describeBriefly } from '../core/logSteps.ts';
 import { capital, listOf, logsText, truncateLines } from '../core/text.ts';
-import type { Decision, PlanAction } from './plan.ts';
+import type { Decision, Plan, PlanAction } from './plan.ts';
 
 /** The label of each severity, shared by all output. */
 export const SEVERITY_WORD = { critical: 'CRITICAL', warning: 'WARN', info: 'INFO' } as const;
@@ -23,10 +23,8 @@ export function unsignedAssumption({ isSigned }: { readonly isSigned: boolean })
 /** A verdict holds only under its assumptions, so they are cut only if there is one for each of many logs. */
 const MOST_ASSUMPTIONS = 30;
 
-interface PlanEnding {
-  readonly planId: string;
+interface PlanEnding extends Pick<Plan, 'planId' | 'actions'> {
   readonly assumptions: readonly string[];
-  readonly actions: readonly PlanAction[];
 }
 
 /** Lists the plan's actions in order, followed by its assumptions. */

@@ -57,7 +57,7 @@ export function isCi(env: Environment): boolean {
   return env.CI !== undefined && env.CI !== '' && env.CI !== 'false' && env.CI !== '0';
 }
 
-const CODES = { red: 31, green: 32, yellow: 33, cyan: 36, bold: 1, dim: 2 } as const;
+const CODES = { red: 31, green: 32, yellow: 33, cyan: 36, bold: 1 } as const;
 
 export function paint(
   terminal: Pick<Terminal, 'hasColour'>,

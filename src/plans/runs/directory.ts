@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../../config/config.ts';
 import { replaceFingerprint } from '../../config/fingerprint.ts';
 import { DrError } from '../../core/errors.ts';
-import { makeDirectory, syncDirectory } from '../../system/durableFile.ts';
+import { makeDirectory, orMissing, syncDirectory } from '../../system/durableFile.ts';
 import { createFile, diskError, errorCode, orDiskError, replaceFile } from '../../system/files.ts';
 import type { Clock, Random } from '../../system/ports.ts';
 import {
@@ -70,10 +70,7 @@ export class RunsDirectory implements RunStore {
   }
 
   async list(): Promise<RunSummary[]> {
-    const names = await readdir(this.#runs).catch((error: unknown) => {
-      if (errorCode(error) === 'ENOENT') return [];
-      throw error;
-    });
+    const names = (await readdir(this.#runs).catch(orMissing)) ?? [];
     const summaries: RunSummary[] = [];
     for (const runId of names.filter((name) => /^[0-9A-Z]{26}$/.test(name)).sort()) {
       const summary = await this.#summary(runId);

@@ -33,13 +33,12 @@ import { endingText, titleOf } from '../../plans/text.ts';
 import {
   applyRebuild,
   exitOfRebuild,
-  planRebuild,
   rebuildLines,
   rebuildSteps,
   refuseUnlessApplicable,
   resultLines,
 } from '../rebuild-metastore/index.ts';
-import { draftForceNewCluster, type ForceNewClusterInput, identifyRegisters } from './plan.ts';
+import { draftForceNewCluster, identifyRegisters } from './plan.ts';
 import { type ForceNewClusterPlan, healthSchema, logResultsSchema, survivorChainsSchema } from './schema.ts';
 
 /**
@@ -291,7 +290,4 @@ function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
   ].join('\n');
 }
 
-export const planForceNewCluster = planner(
-  (input: ForceNewClusterInput) => draftForceNewCluster(input, planRebuild),
-  forceNewClusterSteps,
-);
+export const planForceNewCluster = planner(draftForceNewCluster, forceNewClusterSteps);

@@ -7,25 +7,21 @@ import {
   greatestGeneration,
 } from '../../core/generation.ts';
 import { recoveryId } from '../../core/ids.ts';
-import type {
-  MemberHost,
-  MemberStatus,
-  MetaStoreAdmin,
-  SurvivorSource,
-} from '../../engines/metastore/admin.ts';
-import { compareRevisions, type FoundSurvivor, inspectRemains } from '../../engines/metastore/survivors.ts';
+import type { MemberStatus, MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
+import {
+  compareRevisions,
+  type EtcdRemains,
+  type FoundSurvivor,
+  inspectRemains,
+} from '../../engines/metastore/survivors.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 
 /** Everything that survives of the MetaStore, and all other evidence about the chains. */
-export interface Remains {
+export interface Remains extends Pick<EtcdRemains, 'members' | 'serving' | 'hosts'> {
   readonly engine: MetaStoreAdmin['kind'];
   readonly controlledBy: 'tool' | 'operator';
-  readonly members: readonly MemberStatus[];
-  /** The members of one cluster that can serve a linearizable read. Empty if the majority is lost. */
-  readonly serving: readonly MemberStatus[];
-  readonly hosts: readonly MemberHost[];
   readonly survivors: readonly FoundSurvivor[];
   readonly chosen: FoundSurvivor | undefined;
   readonly observation: Observation;

@@ -19,11 +19,11 @@ import {
 import type { Placement } from '../../engines/metastore/newCluster/schema.ts';
 import type { FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import type { Draft } from '../../plans/plan.ts';
-import type { PlanInput, RebuildPlan } from '../rebuild-metastore/index.ts';
+import { planRebuild, type RebuildPlan } from '../rebuild-metastore/index.ts';
 import type { Remains } from './observe.ts';
 import type { ForceNewClusterPlan, PlannedSurvivor } from './schema.ts';
 
-export interface ForceNewClusterInput {
+interface ForceNewClusterInput {
   readonly cluster: { readonly id: ForceNewClusterPlan['cluster']['id']; readonly name: string };
   readonly remains: Remains;
   readonly consent: Consent;
@@ -39,10 +39,7 @@ export interface ForceNewClusterInput {
  * Plans the steps that bring back a MetaStore (protocol §5). Pure: the same evidence gives a byte-identical
  * plan.
  */
-export function draftForceNewCluster(
-  input: ForceNewClusterInput,
-  planRebuild: (input: PlanInput) => RebuildPlan,
-): Draft<ForceNewClusterPlan> {
+export function draftForceNewCluster(input: ForceNewClusterInput): Draft<ForceNewClusterPlan> {
   const { cluster, remains, consent, recoveryId } = input;
   const { engine, controlledBy, chosen, serving } = remains;
   const start = serving.length > 0 || engine === 'file' ? 'running' : chosen ? 'survivor' : 'empty';

@@ -1,6 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import { escapeText, formatCsvLine, formatLongTable } from '../../cli/valueText.ts';
 import { toJson } from '../../core/codec/common.ts';
+import { chunked } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
 import { formatTime } from '../../core/moment.ts';
@@ -87,10 +88,8 @@ const ROWS_PER_WRITE = 1_000;
 
 async function writeCsv({ out }: App, { columns, rows }: QueryResult): Promise<void> {
   await out.bytes(formatCsvLine(columns));
-  for (let start = 0; start < rows.length; start += ROWS_PER_WRITE) {
-    const batch = rows.slice(start, start + ROWS_PER_WRITE);
+  for (const batch of chunked(rows, ROWS_PER_WRITE))
     await out.bytes(batch.map((row) => formatCsvLine(columns.map((name) => toCell(row[name])))).join(''));
-  }
 }
 
 function formatResult({ out }: App, at: number, { columns, rows }: QueryResult): string {

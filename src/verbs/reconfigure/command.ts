@@ -81,14 +81,12 @@ function parseRequest(options: Options<'reconfigure'>): RequestedChange {
 function parseLayout(
   options: Options<'reconfigure'>,
 ): Pick<RequestedChange, 'kind' | 'stripes' | 'separateNodesets'> {
-  const text = options.text('kind');
   const stripes = options.count('stripes', 1);
   const separateNodesets = options.flag('separateNodesets');
   const isStriped = stripes !== undefined || separateNodesets;
-  if (text === undefined && !isStriped) return {};
-  const { data: kind } = logletKindSchema.safeParse(text?.toLowerCase() ?? 'striped');
-  if (kind === undefined)
-    throw usageError(`--kind takes native, striped or zookeeper, not ${JSON.stringify(text)}.`);
+  if (options.text('kind') === undefined && !isStriped) return {};
+  const parseKind = (text: string) => logletKindSchema.safeParse(text.toLowerCase()).data;
+  const kind = options.parsed('kind', 'native, striped or zookeeper', parseKind) ?? 'striped';
   if (isStriped && kind !== 'striped')
     throw usageError('--stripes and --separate-nodesets apply only to --kind striped.');
   if (stripes !== undefined && stripes > LIMITS.stripes)

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import type { z } from 'zod';
 import type { Command } from '../../cli/app.ts';
 import type { ValueName } from '../../cli/declarations.ts';
@@ -68,10 +69,7 @@ async function untilStopped(app: App, kind: string, server: RunningServer): Prom
     { kind, url: server.url, ...server.info },
     [`${kind} listens on ${server.url}`, ...info].join(', '),
   );
-  await new Promise<void>((resolve) => {
-    if (app.signal.aborted) resolve();
-    app.signal.addEventListener('abort', () => resolve(), { once: true });
-  });
+  if (!app.signal.aborted) await once(app.signal, 'abort');
   await server.stop();
   return EXIT.done;
 }

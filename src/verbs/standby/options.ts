@@ -17,7 +17,7 @@ export const standby = [
       ['--webhook-file <FILE>', 'post raised and cleared alarms to the URL in this file'],
     ],
     endsItself: true,
-    load: async () => (await import('./follow.ts')).followCommand,
+    load: async () => (await import('./command.ts')).followCommand,
   },
   {
     path: 'standby status',
@@ -26,7 +26,7 @@ export const standby = [
       'Reads the standby and the repository, and changes nothing. It exits with 3 if the standby needs ' +
       'attention.',
     examples: ['vlog-dr standby status --config standby.yaml'],
-    load: async () => (await import('./status.ts')).statusCommand,
+    load: async () => (await import('./command.ts')).statusCommand,
   },
   {
     path: 'standby promote',
@@ -45,7 +45,7 @@ export const standby = [
       ],
       ...PLAN_OPTIONS,
     ],
-    load: async () => (await import('./promote.ts')).promoteCommand,
+    load: async () => (await import('./command.ts')).promoteCommand,
   },
   {
     path: 'standby switchover',
@@ -56,6 +56,6 @@ export const standby = [
       '--apply, it only prints the plan.',
     examples: ['vlog-dr standby switchover --config standby.yaml --production vlog-dr.yaml --apply'],
     options: [['--production <FILE>', 'the configuration file of production'], ...PLAN_OPTIONS],
-    load: async () => (await import('./promote.ts')).switchoverCommand,
+    load: async () => (await import('./command.ts')).switchoverCommand,
   },
 ] as const;

@@ -8,6 +8,7 @@ import {
   type StandbyObservation,
 } from '../../core/restate/standbyHealth.ts';
 import { durationText, listOf } from '../../core/text.ts';
+import type { ArchiveMarks } from '../../engines/restate/load/oldCluster.ts';
 import type { Preview } from '../../engines/restate/standby/observe.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { unsignedAssumption } from '../../plans/text.ts';
@@ -21,9 +22,7 @@ export interface Evidence extends Pick<PromotePlan, 'cluster' | 'plannedAt' | 't
 
 interface FailoverRequest {
   /** Absent if the repository is unreadable, or if the operator's consent made the search unnecessary. */
-  readonly life:
-    | { readonly signs: readonly ClusterSign[]; readonly marks: Readonly<Record<string, string>> }
-    | undefined;
+  readonly life: { readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks } | undefined;
   readonly isFenced: boolean;
   readonly acceptsLoss: boolean;
 }

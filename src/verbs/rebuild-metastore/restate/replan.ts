@@ -7,12 +7,11 @@ import { listOf } from '../../../core/text.ts';
 import { releasedUnknownCode } from '../../../engines/earlierPlans.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
 import { observeEtcd } from '../../../engines/metastore/survivors.ts';
+import type { RestateApplying } from '../../../engines/planTarget.ts';
 import type { RegisterKeep } from '../../../engines/restate/cluster.ts';
-import type { RestateContext } from '../../../engines/restate/context.ts';
 import { observeForRebuild } from '../../../engines/restate/observe/backedUp.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
 import { withPlanId } from '../../../plans/plan.ts';
-import type { Journal } from '../../../plans/runs/journal.ts';
 import type { StepResult } from '../../../plans/steps.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import type { RegistersConsent } from './consent.ts';
@@ -159,10 +158,8 @@ function etcdChanges(reviewed: NewEtcd | undefined, now: NewEtcd | undefined): s
   return shape(reviewed) === shape(now) ? [] : ['the surviving etcd data or the usable hosts have changed'];
 }
 
-export interface RegistersApplyInput extends RestateContext {
+export interface RegistersApplyInput extends RestateApplying<RegistersPlan> {
   readonly extra: RestateExtra;
-  readonly plan: RegistersPlan;
-  readonly journal: Journal;
   readonly keep: RegisterKeep;
   /** Controls the processes of the etcd members. Needed if the plan creates a new etcd. */
   readonly admin?: RegisterStoreAdmin | undefined;

@@ -44,13 +44,11 @@ import {
   tailsStepSchema,
 } from './schema.ts';
 
-export interface RegistersOutcome extends ApplicationResult {
-  /** The plan that was applied. It may differ from the reviewed plan, because the cluster kept running. */
-  readonly plan: RegistersPlan;
+/** The applied plan may differ from the reviewed plan, because the cluster kept running. */
+export interface RegistersOutcome extends SavedRebuild, ApplicationResult {
   readonly results: readonly RestateLogResult[];
   /** Nodes that did not join in time. */
   readonly missing: readonly string[];
-  readonly keptAs: string;
 }
 
 /** After joining, nodes take five seconds to consider the others alive, and only then elect leaders. */

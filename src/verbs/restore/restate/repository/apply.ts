@@ -9,7 +9,7 @@ import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
 import { requireBackups } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
-import type { RestatePlanKind } from '../../../../engines/planTarget.ts';
+import type { RestateApplying, RestatePlanKind } from '../../../../engines/planTarget.ts';
 import { backUpRestored } from '../../../../engines/restate/backup/registerSets.ts';
 import { readClusterTime } from '../../../../engines/restate/client/clusterClock.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
@@ -28,7 +28,6 @@ import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
 import { adoptFingerprint } from '../../../../plans/runs/directory.ts';
-import type { Journal } from '../../../../plans/runs/journal.ts';
 import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../../../plans/steps.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { writeOrigin } from '../../../../repository/restate/bases/origins.ts';
@@ -43,9 +42,7 @@ import {
 } from './plan.ts';
 import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts';
 
-interface Restoring extends RestateConnection {
-  readonly plan: RestoreClusterPlan;
-  readonly journal: Journal;
+interface Restoring extends RestateConnection, RestateApplying<RestoreClusterPlan> {
   readonly backups: SetBackups;
   /** The registers that the new nodes receive. */
   readonly old: FoundSet;

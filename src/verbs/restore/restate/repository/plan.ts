@@ -26,6 +26,7 @@ import {
 } from '../../../../core/restate/target.ts';
 import { listOf } from '../../../../core/text.ts';
 import { replicationSchema, restateHead } from '../../../../engines/restate/format/planHead.ts';
+import type { ArchiveMarks } from '../../../../engines/restate/load/oldCluster.ts';
 import { type Draft, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
@@ -97,9 +98,7 @@ interface Request {
   readonly requirements: Requirements;
   readonly copy?: CopyMapping | undefined;
   /** The signs of life of the old clusters. A copy does not look for them. */
-  readonly life?:
-    | { readonly signs: readonly ClusterSign[]; readonly marks: Readonly<Record<string, string>> }
-    | undefined;
+  readonly life?: { readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks } | undefined;
 }
 
 export const ACCEPT_UNPROVEN = encodeConsent({ kind: 'accept-unproven', subject: 'cluster' });

@@ -14,7 +14,7 @@ import {
 } from '../../../../core/restate/objectState.ts';
 import { plural } from '../../../../core/text.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
-import type { RestatePlanKind } from '../../../../engines/planTarget.ts';
+import type { RestateApplying, RestatePlanKind } from '../../../../engines/planTarget.ts';
 import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
 import {
   type LogPosition,
@@ -29,7 +29,6 @@ import { type NodeOpener, preparePastNode } from '../../../../engines/restate/lo
 import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
 import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
-import type { Journal } from '../../../../plans/runs/journal.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
 import { draftRestoreState } from './plan.ts';
 import { type ObjectOutcome, outcomesSchema, type PlannedObject, type RestoreStatePlan } from './schema.ts';
@@ -37,9 +36,7 @@ import { restoredStateText, restoreStateText } from './text.ts';
 
 export const STEPS = { save: 'save the values', write: 'write the state', readBack: 'read back' } as const;
 
-interface Repairing extends RestateConnection {
-  readonly plan: RestoreStatePlan;
-  readonly journal: Journal;
+interface Repairing extends RestateConnection, RestateApplying<RestoreStatePlan> {
   readonly admin: AdminClient;
   /** The file of this run that holds the replaced and the restored values. */
   readonly file: string;
@@ -153,7 +150,7 @@ export const planRestoreState = planner(draftRestoreState, restoreStateSteps);
 export function createRestoreStateKind(past?: ServiceState): RestatePlanKind<RestoreStatePlan> {
   return {
     steps: restoreStateSteps,
-    text: (plan, out) => restoreStateText(plan, out),
+    text: restoreStateText,
     recap: (plan) => [
       `Loss: the current state of ${plural(listRestored(plan).length, 'object')} of ` +
         `${plan.service} is replaced. The run saves it first.`,

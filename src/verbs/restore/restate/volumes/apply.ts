@@ -39,7 +39,6 @@ import {
   type Restored,
   type RestoreRegistersPlan,
   restoredLogsStepSchema,
-  savedAsStepSchema,
 } from './plan.ts';
 
 interface RestoreInput extends RestateApplying<RestoreRegistersPlan> {
@@ -68,7 +67,7 @@ const FILLING = { forMs: 120_000, everyMs: 250 };
  */
 function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput, Restored> {
   const { nodes, point, store, hasSnapshots } = plan;
-  const [held, retained] = [stepResult(copiesStepSchema), stepResult(savedAsStepSchema)];
+  const [held, retained] = [stepResult(copiesStepSchema), stepResult(z.string())];
   const [missing, tails] = [stepResult(missingStepSchema), stepResult(restoredLogsStepSchema)];
   const backedUp = stepResult(z.boolean().default(true));
   return {
@@ -163,11 +162,8 @@ async function fill({ keep, clock, cluster }: RestoreInput, keptAs: string): Pro
   const values = await keep.load(keptAs);
   // A store that was provisioned a moment ago has no leader yet. Each write is idempotent.
   const write = () => retry(clock, FILLING, () => cluster.registers.fill(values), mayPassWhileFilling);
-  if (isPortError(await attempt(write, 'conflict'))) throw provisionedByAnother();
-}
-
-function provisionedByAnother(): DrError {
-  return new DrError('E_PLAN_OUT_OF_DATE', {
+  if (!isPortError(await attempt(write, 'conflict'))) return;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
     message: 'Something else provisioned the nodes while they were waiting for the restored registers.',
     hint:
       `${PROVISIONING_ADVICE} Then stop the nodes, put fresh copies of their volumes in place, ` +

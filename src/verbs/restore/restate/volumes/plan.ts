@@ -68,9 +68,6 @@ export const restoreRegistersPlanSchema = z.strictObject({
 });
 export type RestoreRegistersPlan = Frozen<z.infer<typeof restoreRegistersPlanSchema>>;
 
-/** The location of the saved copy of the written registers. */
-export const savedAsStepSchema = z.string();
-
 /** The state of one log and its partition after the restore. */
 export const restoredLogsStepSchema = z.array(logTailSchema);
 
