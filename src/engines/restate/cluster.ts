@@ -321,5 +321,5 @@ export interface RegisterKeep {
    */
   save(runId: string, set: RegisterSet): Promise<string>;
   /** Loads registers from the location that `save` returned. Throws `PortError` `corrupt` or `notFound`. */
-  load(node: string): Promise<RegisterSet>;
+  load(location: string): Promise<RegisterSet>;
 }

@@ -30,12 +30,13 @@ export async function connectRestate(
   const cluster = openCluster(config, platform);
   const processControl = openNodeControl(config, cluster, platform, context);
   const repository = await openConfiguredRepository(config, context.create, context.reporter);
-  const { partitionSnapshots: node } = config;
-  const partitionSnapshots = node && (await openRepositoryAt(node, false));
+  const { partitionSnapshots: destination } = config;
+  const partitionSnapshots = destination && (await openRepositoryAt(destination, false));
   const { clock, random, reporter, prompter } = context;
   // A store copies only within itself, so the cache shares the endpoint and the account of the destination.
   const { snapshotCache: url } = config;
-  const cacheStore = node && url !== undefined ? await openRepositoryAt({ ...node, url }, false) : undefined;
+  const cacheStore =
+    destination && url !== undefined ? await openRepositoryAt({ ...destination, url }, false) : undefined;
   const snapshotCache = cacheStore && new SnapshotCache(cacheStore, reporter);
   const writtenBy = `vlog-dr ${context.version}`;
   const backups = repository && new BackupsWithConfig({ repository, clock, writtenBy }, config.text);

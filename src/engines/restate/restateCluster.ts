@@ -78,11 +78,12 @@ export class GrpcRestateCluster implements RestateCluster {
   readonly records: Fabric;
   /** The chains register as it was last read, by any caller. */
   lastChains: RegisterValue | undefined;
-  readonly #client: RestateClient;
+  /** The connections to the nodes. They are closed with the cluster. */
+  readonly client: RestateClient;
   readonly #configured: readonly string[];
   readonly #names: ReadonlyMap<string, string>;
   readonly #requestTimeoutMs: number;
-  readonly #query: Query = (text) => askTables(this.#client, this.#addresses(), text);
+  readonly #query: Query = (text) => askTables(this.client, this.#addresses(), text);
   /** Addresses that were learned from the nodes. */
   readonly #found = new Set<string>();
   /** Duplicate addresses: those of nodes that answer at another address. */
@@ -91,15 +92,15 @@ export class GrpcRestateCluster implements RestateCluster {
   #view: Promise<ClientView> | undefined;
 
   constructor(options: RestateClusterOptions) {
-    this.#client = new RestateClient(options);
-    this.records = new Fabric(this.#client, CONTROL_TIMEOUT_MS);
+    this.client = new RestateClient(options);
+    this.records = new Fabric(this.client, CONTROL_TIMEOUT_MS);
     this.#requestTimeoutMs = options.requestTimeoutMs;
     this.#configured = options.addresses.map(normalAddress);
     this.#names = new Map(options.nodes?.map(({ name, address }) => [normalAddress(address), name]));
     const throughNodes = () =>
       options.keepsObjects === true
-        ? new NodeRegisters(this.#client, () => this.#addresses(), 'object-store')
-        : new BuiltinStore(this.#client, () => this.#addresses());
+        ? new NodeRegisters(this.client, () => this.#addresses(), 'object-store')
+        : new BuiltinStore(this.client, () => this.#addresses());
     const registers = options.registers ?? throughNodes();
     this.registers = withMethods(registers, {
       get: async (key) => {
@@ -115,17 +116,12 @@ export class GrpcRestateCluster implements RestateCluster {
     });
   }
 
-  /** The connections to the nodes. They are closed with the cluster. */
-  get client(): RestateClient {
-    return this.#client;
-  }
-
   async observe(): Promise<readonly NodeEvidence[]> {
     const seen = new Map<string, NodeEvidence>();
     const found = new Set(this.#known());
     let asked = [...found];
     while (asked.length > 0) {
-      for (const one of await Promise.all(asked.map((address) => observeNode(this.#client, address)))) {
+      for (const one of await Promise.all(asked.map((address) => observeNode(this.client, address)))) {
         seen.set(one.address, one);
         if (one.answer.kind === 'answered')
           for (const address of addressesIn(one.answer.caches)) found.add(address);
@@ -141,24 +137,24 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   identify(address: string): Promise<NodeIdent> {
-    return readIdent(this.#client, normalAddress(address));
+    return readIdent(this.client, normalAddress(address));
   }
 
   readTime(address: string): Promise<number | undefined> {
-    return readNodeTime(this.#client, normalAddress(address));
+    return readNodeTime(this.client, normalAddress(address));
   }
 
   readDate(address: string): Promise<number | undefined> {
-    return this.#client.readDate(normalAddress(address));
+    return this.client.readDate(normalAddress(address));
   }
 
   observeNode(address: string): Promise<NodeEvidence> {
-    return observeNode(this.#client, normalAddress(address));
+    return observeNode(this.client, normalAddress(address));
   }
 
   signsOfLife(observed: readonly NodeEvidence[]): Promise<readonly SignOfLife[]> {
     const deps: LivenessProbe = {
-      aliveAccordingTo: (address) => listAliveNodes(this.#client, address),
+      aliveAccordingTo: (address) => listAliveNodes(this.client, address),
       copies: (address, logletIds) => this.copies(address, logletIds),
       settings: () => this.settings(),
       clock: systemClock,
@@ -168,12 +164,12 @@ export class GrpcRestateCluster implements RestateCluster {
 
   async copies(address: string, logletIds: readonly bigint[]): Promise<readonly ScatteredCopy[]> {
     return await TaskPool.each(logletIds, CALLS_AT_A_TIME, (logletId) =>
-      readCopy(this.#client, address, logletId),
+      readCopy(this.client, address, logletId),
     );
   }
 
   digest(...[address, asked]: Parameters<RestateCluster['digest']>): Promise<readonly DigestRange[]> {
-    return readDigest(this.#client, address, asked);
+    return readDigest(this.client, address, asked);
   }
 
   partitions(): Promise<readonly PartitionStatus[] | undefined> {
@@ -194,8 +190,8 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   async admins(): Promise<readonly AdminStatus[]> {
-    const addresses = await adminAddresses(this.#client, this.#addresses());
-    return await checkAdmins(this.#client.dialer, addresses, this.#requestTimeoutMs);
+    const addresses = await adminAddresses(this.client, this.#addresses());
+    return await checkAdmins(this.client.dialer, addresses, this.#requestTimeoutMs);
   }
 
   settings(): Promise<readonly NodeSettings[]> {
@@ -211,11 +207,11 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   capabilities(address: string): ReturnType<RestateCluster['capabilities']> {
-    return readCapabilities((name) => this.#client.listEnum(normalAddress(address), name));
+    return readCapabilities((name) => this.client.listEnum(normalAddress(address), name));
   }
 
   defaultFeatures(): Promise<readonly string[] | undefined> {
-    return askDefaultFeatures(this.#client, this.#addresses());
+    return askDefaultFeatures(this.client, this.#addresses());
   }
 
   sequencers(): Promise<readonly SequencerStatus[] | undefined> {
@@ -223,13 +219,13 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   async queryApplication(query: string): ReturnType<RestateCluster['queryApplication']> {
-    return await queryAdmin(this.#client.dialer, await this.admins(), query);
+    return await queryAdmin(this.client.dialer, await this.admins(), query);
   }
 
   requestAdmin(
     ...request: Parameters<RestateCluster['requestAdmin']>
   ): ReturnType<RestateCluster['requestAdmin']> {
-    return this.#client.dialer.request(...request);
+    return this.client.dialer.request(...request);
   }
 
   async findTail(logId: number): Promise<{ readonly state: 'open' | 'sealed'; readonly lsn: bigint }> {
@@ -297,13 +293,13 @@ export class GrpcRestateCluster implements RestateCluster {
   async rereadEpochs(): Promise<void> {
     const call = { method: `${CONTROL}/SyncEpochMetadata`, request: {}, timeoutMs: this.#requestTimeoutMs };
     // Only the leading controller accepts the call, and the others do not forward it.
-    await Promise.any(this.#addresses().map((address) => this.#client.ask(address, call))).catch(
+    await Promise.any(this.#addresses().map((address) => this.client.ask(address, call))).catch(
       ({ errors }: AggregateError) => Promise.reject(errors[0]),
     );
   }
 
   async flushPartitions(address: string): Promise<void> {
-    const { results } = await this.#client.ask<{ results: readonly CompactionResult[] }>(address, {
+    const { results } = await this.client.ask<{ results: readonly CompactionResult[] }>(address, {
       method: 'node_ctl_svc.NodeCtlSvc/TriggerCompaction',
       request: { databases: ['DATABASE_KIND_PARTITION_STORE'] },
       timeoutMs: FLUSH_TIMEOUT_MS,
@@ -329,7 +325,7 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   provision(...[address, replication]: Parameters<RestateCluster['provision']>): Promise<void> {
-    return provisionWithoutPartitions(this.#client, address, replication);
+    return provisionWithoutPartitions(this.client, address, replication);
   }
 
   async trim(logId: number, upTo: bigint): Promise<void> {
@@ -343,7 +339,7 @@ export class GrpcRestateCluster implements RestateCluster {
   async close(): Promise<void> {
     await this.registers.close();
     await this.records.close();
-    this.#client.close();
+    this.client.close();
   }
 
   /**
@@ -357,12 +353,12 @@ export class GrpcRestateCluster implements RestateCluster {
     timeoutMs = CONTROL_TIMEOUT_MS,
   ): Promise<Reply> {
     const call = { method: `${CONTROL}/${verb}`, request, timeoutMs, changes };
-    return await askFirstAble<Reply>(this.#client, this.#addresses(), [call]);
+    return await askFirstAble<Reply>(this.client, this.#addresses(), [call]);
   }
 
   async #viewOfClients(): Promise<ClientView> {
     const [partitions, admins] = await Promise.all([this.#query('SELECT * FROM partitions'), this.admins()]);
-    return { dialer: this.#client.dialer, partitions, admins };
+    return { dialer: this.client.dialer, partitions, admins };
   }
 
   #addresses(): string[] {

@@ -1,7 +1,7 @@
 import { sumBy } from '../../../core/compare.ts';
-import type { StoredRecord } from '../../../core/restate/records.ts';
 import { Semaphore } from '../../../system/concurrency.ts';
 import { withRoomFor } from '../../../system/garbage.ts';
+import type { RecordBatch } from '../cluster.ts';
 
 /** The limits of one attempt to read a log. */
 export interface ReadLimits {
@@ -15,13 +15,7 @@ export interface ReadLimits {
   readonly hedgeMs?: number;
 }
 
-interface Read {
-  readonly records: readonly StoredRecord[];
-  /** Whether the size limit ended the read. */
-  readonly isFull?: boolean;
-  /** Whether a reply was discarded because it exceeded `maxReplyBytes`. */
-  readonly isOversized?: boolean;
-}
+export type Read = Pick<RecordBatch, 'records' | 'isFull' | 'isOversized'>;
 
 type Reader<T> = (limits: ReadLimits) => Promise<T>;
 

@@ -6,7 +6,7 @@ import type { Loglet, Segment } from '../../../core/restate/values.ts';
 import { hedge, waitAtMost } from '../../../system/hedge.ts';
 import type { RestateContext } from '../context.ts';
 import type { ClusterView } from './clusterWatch.ts';
-import type { LargeRecordLane, ReadLimits } from './largeRecordLane.ts';
+import type { LargeRecordLane, Read, ReadLimits } from './largeRecordLane.ts';
 
 /** The outcome of one attempt to read the next records of a log. */
 export type LogStep =
@@ -32,13 +32,9 @@ export type LogStep =
  * Consecutive records of a loglet. If there are none and waiting cannot help, `resumesAt` is the LSN at which
  * to continue.
  */
-interface LogletRead {
-  readonly records: readonly StoredRecord[];
+interface LogletRead extends Read {
   readonly resumesAt?: bigint;
   readonly failure?: string;
-  /** Whether the size limit ended the read. */
-  readonly isFull?: boolean;
-  readonly isOversized?: boolean;
 }
 
 const HEDGE_MS = 400;

@@ -1,5 +1,8 @@
+import { sha256 } from '../../../core/canonical.ts';
 import { findExtent, type History } from '../../../core/restate/history.ts';
-import { Bases } from '../../../repository/restate/bases/bases.ts';
+import { listed, type Repository } from '../../../repository/repository.ts';
+import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
+import { type BaseFile, CHUNK_BYTES } from '../../../repository/restate/bases/format.ts';
 import type { CheckedArchive } from '../../../repository/restate/records/check.ts';
 import { encodeRecordObject } from '../../../repository/restate/records/format.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
@@ -8,9 +11,8 @@ import { encodeRun } from '../../../repository/restate/records/runs.ts';
 import type { BackedUpRestate } from '../context.ts';
 import { type ClusterView, ClusterWatch } from './clusterWatch.ts';
 import { emptyExtent, LogTailer } from './logTailer.ts';
-import { recopyChunks } from './recopyChunks.ts';
 
-const CHUNK_BYTES = 4 * 1024 * 1024;
+const READ_BYTES = 4 * 1024 * 1024;
 
 /**
  * Replaces the lost chunks of snapshots and records, as far as Restate still has their content. Returns the
@@ -50,7 +52,7 @@ async function refill(
   let isWhole = true;
   for (let next = hole.from; next < to; ) {
     context.signal?.throwIfAborted();
-    const step = await tailer.readOn(view, emptyExtent(logId, view.logs.get(logId) ?? [], next), CHUNK_BYTES);
+    const step = await tailer.readOn(view, emptyExtent(logId, view.logs.get(logId) ?? [], next), READ_BYTES);
     if (step.kind === 'gap' && step.resumesAt > next) {
       isWhole = false;
       next = step.resumesAt;
@@ -64,4 +66,52 @@ async function refill(
     next = run.to;
   }
   return isWhole;
+}
+
+/**
+ * Copies the lost chunks of bases again, from the snapshots that Restate still retains. This must come before
+ * a new base is taken, because each new snapshot makes Restate delete an old one. Returns the keys of the
+ * copied chunks.
+ */
+async function recopyChunks(
+  { source, signal }: { readonly source: Repository; readonly signal?: AbortSignal | undefined },
+  bases: Bases,
+  refs: readonly BaseRef[],
+): Promise<string[]> {
+  if (refs.length === 0) return [];
+  const stored = await bases.storedChunks();
+  const retained = await listed(source, '', (key) => key);
+  const copied: string[] = [];
+  for (const ref of refs) {
+    const item = await bases.read(ref);
+    for (const { snapshot } of 'base' in item ? item.base.logs : []) {
+      const own = snapshot === undefined ? [] : retained.filter((key) => key.includes(snapshot.id));
+      for (const file of snapshot?.files ?? []) {
+        const key = own.find((one) => one.endsWith(`/${file.name}`));
+        for (const [index, digest] of file.chunks.entries()) {
+          if (key === undefined || stored.has(digest)) continue;
+          signal?.throwIfAborted();
+          const bytes = await readChunk(source, key, file, index);
+          if (bytes === undefined || sha256(bytes) !== digest) continue;
+          await bases.writeChunk(bytes, digest);
+          stored.add(digest);
+          copied.push(bases.chunkKey(digest));
+        }
+      }
+    }
+  }
+  return copied;
+}
+
+async function readChunk(
+  source: Repository,
+  key: string,
+  file: BaseFile,
+  index: number,
+): Promise<Uint8Array | undefined> {
+  const from = index * CHUNK_BYTES;
+  const length = Math.min(CHUNK_BYTES, file.bytes - from);
+  if (file.bytes > CHUNK_BYTES && source.getRange !== undefined)
+    return await source.getRange(key, { from, length });
+  return (await source.get(key))?.subarray(from, from + length);
 }

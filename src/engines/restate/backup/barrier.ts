@@ -177,10 +177,7 @@ function notReleased(log: Replication, cause: Error): DrError {
  * Waits until the nodes have the new settings. A node without them would still extend its logs. That would be
  * detected, so it costs an attempt but cannot produce a wrong restore point.
  */
-export async function everyNodeHeard({
-  cluster,
-  clock,
-}: Pick<RunningCluster, 'cluster' | 'clock'>): Promise<void> {
+export async function everyNodeHeard({ cluster, clock }: RunningCluster): Promise<void> {
   const { version } = await readChains(cluster);
   const hasHeard = ({ answer }: NodeEvidence) =>
     answer.kind !== 'answered' || (answer.ident.versions.get(CHAINS) ?? 0) >= version;

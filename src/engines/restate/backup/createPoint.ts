@@ -4,7 +4,7 @@ import { logId } from '../../../core/ids.ts';
 import { copiesIn } from '../../../core/restate/endLog.ts';
 import { listJoined, type NodeSettings } from '../../../core/restate/evidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { nodeName, type PartitionTable, toServerId } from '../../../core/restate/values.ts';
+import { listLoglets, nodeName, type PartitionTable, toServerId } from '../../../core/restate/values.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import type { Base, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
 import { encodeRegisters } from '../../../repository/restate/registerSet.ts';
@@ -305,11 +305,9 @@ async function findMissingRecords(cluster: RestateCluster, point: UnwrittenPoint
   const isIntact = (id: number): boolean =>
     copies.some((copy) => copy.id === toServerId(id)) &&
     nodes?.nodes.some((node) => node.id === id && node.storageState !== 'data-loss') === true;
-  const toList = [...(chains?.logs.values() ?? [])]
-    .flat()
-    .flatMap((segment) =>
-      segment.kind === 'replicated' && !segment.nodeset.every(isIntact) ? [segment.logletId] : [],
-    );
+  const toList = listLoglets(chains)
+    .filter(({ nodeset }) => !nodeset.every(isIntact))
+    .map(({ logletId }) => logletId);
   return lackingText((await askForCopies(cluster, { point, copies, logs, toList: new Set(toList) })).logs);
 }
 

@@ -4,6 +4,7 @@ import { type LogId, logId, type Position, type ServerId } from '../../../core/i
 import { logsAtPoint } from '../../../core/restate/atPoint.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { listLogletIds, toNodeId } from '../../../core/restate/values.ts';
+import { ranges } from '../../../core/text.ts';
 import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import type { RestateCluster } from '../cluster.ts';
@@ -64,10 +65,7 @@ export async function askForCopies(
 export function lackingText(logs: readonly HeldLog[]): string[] {
   return logs
     .filter(({ missing }) => missing.length > 0)
-    .map(
-      ({ logId: id, missing }) =>
-        `log ${id}: ${missing.map(({ from, to }) => `${from} to ${to}`).join(', ')}`,
-    );
+    .map(({ logId: id, missing }) => `log ${id}: ${ranges(missing)}`);
 }
 
 export function setOf(point: UnwrittenPoint): FoundSet {

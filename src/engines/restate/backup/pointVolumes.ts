@@ -2,7 +2,6 @@ import { DrError, ignoreDrError, ignorePortError, refusal, usageError } from '..
 import type { LogId, ServerId } from '../../../core/ids.ts';
 import { findTrimmedLogs, standstill } from '../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker, StoreKind } from '../../../core/restate/evidence.ts';
-import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { type ClusterNode, toServerId } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/repository.ts';
@@ -99,9 +98,7 @@ export async function observeForRestore(
     isSigned: backups?.repository.signed !== undefined,
     logs: point.logs.map(({ logId, end }) => {
       const snapshot = snapshots.get(Number(logId));
-      return snapshot === undefined
-        ? { logId, end, from: 1n }
-        : { logId, end, from: snapshot.lsn + 1n, snapshot };
+      return { logId, end, from: (snapshot?.lsn ?? 0n) + 1n, ...(snapshot && { snapshot }) };
     }),
     hasSnapshots: partitionSnapshots !== undefined,
     store: { kind, isEmpty: kind !== 'builtin' && (await isEmpty(cluster.registers)) },
@@ -151,9 +148,9 @@ async function readMarker(
 }
 
 function stateOf(observed: readonly NodeEvidence[], address: string): VolumeNode['state'] {
-  const answer = observed.find((observed) => sameAddress(observed.address, address))?.answer;
-  if (answer?.kind !== 'answered') return 'silent';
-  return answer.ident.node === undefined ? 'waits' : 'serves';
+  const ident = identAt(observed, address);
+  if (ident === undefined) return 'silent';
+  return ident.node === undefined ? 'waits' : 'serves';
 }
 
 async function isEmpty(registers: RestateContext['cluster']['registers']): Promise<boolean> {

@@ -217,6 +217,18 @@ export class Message {
   }
 }
 
+/** A map is packed into one field, as alternating keys and values. */
+export function readMap(bytes: Uint8Array): [key: Uint8Array, value: Uint8Array][] {
+  const entries: [Uint8Array, Uint8Array][] = [];
+  for (const reader = new ByteReader(bytes); reader.remaining > 0; )
+    entries.push([reader.lengthPrefixed(), reader.lengthPrefixed()]);
+  return entries;
+}
+
+export function toText(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString();
+}
+
 function requireBytes(tag: number, value: bigint | Uint8Array): Uint8Array {
   if (typeof value === 'bigint') throw new RangeError(`field ${tag} is a number`);
   return value;

@@ -1,8 +1,9 @@
 import { z } from 'zod';
 import type { Decoded } from '../../../core/codec/chain.ts';
-import { firstProblem } from '../../../core/codec/common.ts';
+import { firstProblem, toBuffer } from '../../../core/codec/common.ts';
 import { SameText } from '../../../core/codec/remembered.ts';
 import { omitUndefined } from '../../../core/compare.ts';
+import { PortError } from '../../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import { isWithheld, released } from '../../../core/restate/atPoint.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
@@ -19,7 +20,6 @@ import {
   type Replication,
   type Segment,
   STORAGE_STATES,
-  type StorageState,
 } from '../../../core/restate/values.ts';
 import { decodeValue, parseIncarnation, parseJson, parseReplication } from './flexbuffers.ts';
 
@@ -30,6 +30,12 @@ export function decodedOrUndefined<T>(
 ): T | undefined {
   const decoded = register && decode(register.bytes);
   return decoded?.ok ? decoded.value : undefined;
+}
+
+/** Throws `PortError` if the register with this key could not be decoded. */
+export function requireDecoded<T>(key: string, decoded: Decoded<T>): T {
+  if (decoded.ok) return decoded.value;
+  throw new PortError('corrupt', { subject: `restate ${key}`, message: decoded.problem });
 }
 
 const decodedNodes = new SameText<Decoded<NodesConfiguration>>({ texts: 1, longest: 1024 * 1024 });
@@ -43,7 +49,7 @@ export function decodeNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
 }
 
 function toKey(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
+  return toBuffer(bytes).toString('latin1');
 }
 
 function parseNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
@@ -139,14 +145,11 @@ function toNode(id: number, entry: z.infer<typeof nodesSchema>['nodes'][number][
     roles: node.roles,
     // An unknown state is treated as the most cautious one: the node must be asked, but its answer proves
     // nothing.
-    storageState: parseStorageState(node.log_server_config?.storage_state),
+    storageState:
+      STORAGE_STATES.find((known) => known === node.log_server_config?.storage_state) ?? 'data-loss',
     metadataState: node.metadata_server_config?.metadata_server_state ?? 'none',
     ...(node.binary_version != null && { version: node.binary_version }),
   };
-}
-
-function parseStorageState(word: string | undefined): StorageState {
-  return STORAGE_STATES.find((known) => known === word) ?? 'data-loss';
 }
 
 function toSegment([base, raw]: [bigint, z.infer<typeof segmentSchema>]): Segment {

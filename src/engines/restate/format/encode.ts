@@ -167,10 +167,9 @@ export function patchNodes(
   const nodes = listOf(fields.nodes).map((entry) => {
     const [id, retained] = listOf(entry);
     const change = changes.get(Number(id));
-    const node = change === undefined ? undefined : nodeIn(retained);
-    return change === undefined || node === undefined
-      ? entry
-      : [id ?? null, { ...recordIn(retained), Node: changedNode(node, change) }];
+    const stored = recordIn(retained);
+    if (change === undefined || !('Node' in stored)) return entry;
+    return [id ?? null, { ...stored, Node: changedNode(recordIn(stored.Node), change) }];
   });
   return encodeValue({ ...fields, nodes, version: BigInt(version) });
 }
@@ -290,11 +289,6 @@ function decodeFields(bytes: Uint8Array): Fields {
   const decoded = decodeValue(bytes);
   if (!decoded.ok) throw new Error(`cannot change an unreadable register: ${decoded.problem}`);
   return recordIn(decoded.value);
-}
-
-function nodeIn(entry: Value | undefined): Fields | undefined {
-  const fields = typeof entry === 'object' && entry !== null ? recordIn(entry) : {};
-  return 'Node' in fields ? recordIn(fields.Node) : undefined;
 }
 
 /**

@@ -2,7 +2,7 @@ import { decompress } from 'fzstd';
 import type { RegisterValue } from '../../../core/registerSet.ts';
 import { formatDeploymentId } from '../../../core/restate/invocationId.ts';
 import type { Value } from '../../../core/restate/values.ts';
-import { ByteReader, Message } from './bilrost.ts';
+import { Message, readMap, toText } from './bilrost.ts';
 import { decodeValue, encodeFlexbuffers, listOf, recordIn } from './flexbuffers.ts';
 
 /**
@@ -71,7 +71,7 @@ export function listDeployments({ bytes }: RegisterValue): Deployment[] | undefi
 export function findLastRegistration({ bytes }: RegisterValue): number | undefined {
   const decoded = decodeValue(bytes);
   const entries = decoded.ok ? recordIn(decoded.value).deployments_v2 : undefined;
-  const times = (Array.isArray(entries) ? listOf(entries) : [])
+  const times = listOf(entries)
     .map((entry) => recordIn(entry).created_at)
     .filter((at) => typeof at === 'bigint');
   return times.length === 0 ? undefined : Math.max(...times.map(Number));
@@ -95,14 +95,6 @@ function listCompressed(schema: Uint8Array): Deployment[] {
       })),
     };
   });
-}
-
-/** A bilrost map is a sequence of keys and values. */
-function readMap(bytes: Uint8Array): [key: Uint8Array, value: Uint8Array][] {
-  const entries: [Uint8Array, Uint8Array][] = [];
-  for (const reader = new ByteReader(bytes); reader.remaining > 0; )
-    entries.push([reader.lengthPrefixed(), reader.lengthPrefixed()]);
-  return entries;
 }
 
 function inflate(bytes: Uint8Array): Uint8Array {
@@ -131,10 +123,6 @@ function frameUncompressed(content: Uint8Array): Uint8Array {
 
 function withoutSecrets(address: string): string {
   return address.replace(/\/\/[^/]*@/, '//').replace(/\?.*/s, '');
-}
-
-function toText(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString();
 }
 
 function orUndefined<T>(decode: () => T): T | undefined {

@@ -1,7 +1,7 @@
 import type { Activity, Edit } from '../../../core/restate/objectHistory.ts';
 import { toObjectId } from '../../../core/restate/objectState.ts';
 import type { Value } from '../../../core/restate/values.ts';
-import { ByteReader, Message } from '../format/bilrost.ts';
+import { ByteReader, Message, readMap, toText } from '../format/bilrost.ts';
 import { CODEC, COMMAND } from '../format/envelope.ts';
 import { decodeValue, type Fields, listOf, recordIn } from '../format/flexbuffers.ts';
 
@@ -118,10 +118,7 @@ function decodeEdit({ service_id: id, version, state }: Fields): Edit {
 function decodeBilrostEdit(edit: Message): Edit {
   if (!edit.has(1)) throw new RangeError('an edit names no object');
   const id = edit.message(1);
-  const state = new Map<string, Uint8Array>();
-  // Bilrost packs a map into one field, as alternating keys and values.
-  for (const reader = new ByteReader(edit.bytes(3)); reader.remaining > 0; )
-    state.set(toText(reader.lengthPrefixed()), reader.lengthPrefixed());
+  const state = new Map(readMap(edit.bytes(3)).map(([name, value]) => [toText(name), value]));
   return {
     kind: 'edit',
     service: toText(id.bytes(1)),
@@ -151,10 +148,6 @@ function readProtobufField(message: Uint8Array, wanted: number): Uint8Array {
     if (key >> 3 === wanted) return value;
   }
   return new Uint8Array();
-}
-
-function toText(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString();
 }
 
 function requireText(value: Value | undefined): string {

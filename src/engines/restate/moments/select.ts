@@ -18,10 +18,8 @@ import { countSnapshotBytes, type Damage, readRegistersAt, SnapshotDamage, toDam
 
 /** Chooses the branch, the base and the cut of a moment, and checks the objects that they need. */
 
-interface SelectOptions {
+interface SelectOptions extends Pick<CutSearch, 'skipsSnapshots'> {
   readonly nearestProven?: boolean;
-  /** See `CutSearch`. */
-  readonly skipsSnapshots?: boolean;
 }
 
 export interface Selected {

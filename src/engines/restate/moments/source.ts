@@ -1,3 +1,4 @@
+import { toBuffer } from '../../../core/codec/common.ts';
 import { largest, sumBy } from '../../../core/compare.ts';
 import { DrError, NoChange } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
@@ -66,16 +67,20 @@ function unusable(key: string, problem: string): DrError {
   return new DrError('E_BAD_DATA', { message: describeDamage({ key, problem }).message, context: { key } });
 }
 
-/** Yields the records of a log from `start` up to `end`, which must not be below the base's own end. */
+/**
+ * Yields the records of a log from `start` up to `end`, which must not be below the base's own end. Throws
+ * `E_BAD_DATA` if a chunk of the base is missing or damaged.
+ */
 export async function* readRecords(
   { bases, base, archive }: Source,
   log: BaseLog,
   end: bigint,
   start = log.from,
 ): AsyncIterable<readonly ArchivedRecord[]> {
-  const own = log.records?.filter(({ to }) => to > start) ?? [];
-  for await (const records of readCopiedRecords(bases, { ...log, records: own }))
-    yield records.filter(({ lsn }) => lsn >= start);
+  for (const chunk of log.records?.filter(({ to }) => to > start) ?? []) {
+    const bytes = toBuffer(await bases.readChunk(chunk.digest));
+    yield decodeRun({ from: chunk.from, to: chunk.to, bytes }).filter(({ lsn }) => lsn >= start);
+  }
   const from = log.records === undefined ? start : largest(start, log.end);
   if (from >= end) return;
   if (archive !== undefined) return yield* archive.read(log.logId, { from, to: end });
@@ -164,21 +169,6 @@ async function readRegistersFromBackup(backups: SetBackups, base: Base, key: str
       registers.set(name, later);
   }
   return registers;
-}
-
-/**
- * Yields a base's own records of one log, one chunk at a time. Throws `E_BAD_DATA` at a missing or damaged
- * chunk.
- */
-async function* readCopiedRecords(
-  bases: Bases,
-  { records = [] }: BaseLog,
-): AsyncIterable<readonly ArchivedRecord[]> {
-  for (const { from, to, digest } of records) {
-    const chunk = await bases.readChunk(digest);
-    const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
-    yield decodeRun({ from, to, bytes });
-  }
 }
 
 /** A chunk of a snapshot turned out to be missing or damaged after the restore was planned. */

@@ -11,7 +11,7 @@ import type {
 import { identify, type ObservedNode } from '../../../core/restate/nodeTable.ts';
 import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
 import { type SetEvidence, sameAddress } from '../../../core/restate/setEvidence.ts';
-import { EPOCH_PREFIX, type Replication } from '../../../core/restate/values.ts';
+import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { judgeAppends } from '../../../core/restate/workingCopies.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
@@ -39,21 +39,12 @@ export interface RestateExtra {
   readonly limitsLogletRequests?: boolean;
   /** Set if the plan builds the registers of an inspection, which give up no records. */
   readonly isInspection?: boolean;
-  readonly stated: {
-    readonly replication?: Replication;
-    readonly features?: readonly string[];
-    readonly partitions?: number;
+  /**
+   * `plannedAt` is the time of planning, in seconds. Values that no source remembers start at this number,
+   * which puts them above those of every earlier recovery.
+   */
+  readonly stated: SetEvidence['stated'] & {
     readonly nodes: readonly { readonly name: string; readonly id: number }[];
-    /**
-     * The time of planning, in seconds. Values that no source remembers start at this number, which puts them
-     * above those of every earlier recovery.
-     */
-    readonly plannedAt?: number;
-    /**
-     * If set, the cluster continues without its unreachable nodes. Lists the nodes that were declared lost,
-     * by name or id.
-     */
-    readonly lost?: readonly string[];
   };
 }
 

@@ -23,18 +23,17 @@ interface ReplicaWatch {
   readonly partitionIds: readonly number[];
   /** The nodes whose replicas are judged. */
   readonly running: ReadonlySet<number>;
-  readonly forMs?: number;
 }
 
 /** Watches replicas until each has shown that it works, and returns those that have not by the end. */
 export async function watchReplicas(
   { cluster, clock }: RestateContext,
-  { partitionIds, running, forMs = PATIENCE_MS }: ReplicaWatch,
+  { partitionIds, running }: ReplicaWatch,
 ): Promise<StalledReplica[]> {
   if (partitionIds.length === 0) return [];
   const samples: (readonly ReplicaStatus[])[] = [];
   let stalled: StalledReplica[] = [];
-  await pollUntil(clock, { forMs, everyMs: SAMPLE_EVERY_MS }, async () => {
+  await pollUntil(clock, { forMs: PATIENCE_MS, everyMs: SAMPLE_EVERY_MS }, async () => {
     const [partitions, replicas] = await Promise.all([cluster.partitions(), cluster.replicas()]);
     if (partitions === undefined || replicas === undefined) return samples.length === 0;
     samples.push(replicas);

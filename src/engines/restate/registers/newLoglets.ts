@@ -1,3 +1,4 @@
+import { chunked } from '../../../core/compare.ts';
 import { isPortError, PortError } from '../../../core/errors.ts';
 import { logletNamed } from '../../../core/restate/loglets.ts';
 import { CHAINS, type Chains, type Loglet, PARTITIONS, toServerId } from '../../../core/restate/values.ts';
@@ -78,8 +79,7 @@ export async function storeArchived(input: SavedSet): Promise<void> {
       logId,
       logletId: archived.logletId,
       batches: async function* () {
-        for await (const all of history.read(Number(logId), archived))
-          for (let at = 0; at < all.length; at += BATCH) yield all.slice(at, at + BATCH);
+        for await (const all of history.read(Number(logId), archived)) yield* chunked(all, BATCH);
       },
       store: (address, loglet, { firstOffset, records }) =>
         cluster.records.storeEncoded(address, loglet, {

@@ -13,7 +13,7 @@ import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import { type PutOutcome, type RegisterStore, readUntilStable } from '../../../log/registerStore.ts';
 import type { RestateClient } from '../client/client.ts';
 import { askFirstAble } from '../client/nodes.ts';
-import { decodePartitionTable } from '../format/decode.ts';
+import { decodePartitionTable, requireDecoded } from '../format/decode.ts';
 
 interface VersionedValue {
   readonly version: { readonly value: number } | null;
@@ -76,10 +76,8 @@ export class NodeRegisters implements RegisterStore {
         names.push(EPOCH_PREFIX + id);
       return names;
     }
-    const table = decodePartitionTable(register.bytes);
-    if (!table.ok)
-      throw new PortError('corrupt', { subject: `restate ${PARTITIONS}`, message: table.problem });
-    return [...names, ...table.value.partitions.map(({ id }) => `${EPOCH_PREFIX}${id}`)];
+    const table = requireDecoded(PARTITIONS, decodePartitionTable(register.bytes));
+    return [...names, ...table.partitions.map(({ id }) => `${EPOCH_PREFIX}${id}`)];
   }
 
   async compareAndSet(key: string, expected: number | undefined, value: RegisterValue): Promise<PutOutcome> {

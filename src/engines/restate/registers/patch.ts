@@ -4,7 +4,7 @@ import { CHAINS, EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
-import { decodeChains } from '../format/decode.ts';
+import { decodeChains, requireDecoded } from '../format/decode.ts';
 import { patchChains, patchFreeze } from '../format/encode.ts';
 
 /** How long a change is retried. The nodes write to the same registers, and may be electing a leader. */
@@ -34,9 +34,8 @@ export async function patchRegister(
 
 export async function holdLogs(context: RestateContext, logIds: readonly number[]): Promise<void> {
   await patchRegister(context, CHAINS, (bytes, version) => {
-    const chains = decodeChains(bytes);
-    if (!chains.ok) throw new PortError('corrupt', { subject: `restate ${CHAINS}`, message: chains.problem });
-    const held = [...chains.value.logs].filter(([logId]) => logIds.includes(logId));
+    const chains = requireDecoded(CHAINS, decodeChains(bytes));
+    const held = [...chains.logs].filter(([logId]) => logIds.includes(logId));
     return patchChains(bytes, version, new Map(held.map(([logId, segments]) => [logId, hold(segments)])));
   });
 }

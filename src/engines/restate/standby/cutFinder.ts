@@ -195,7 +195,8 @@ export class CutFinder {
    */
   #findLimits(readUntil: number): Map<number, bigint> {
     const all = this.#logs.flatMap(({ pending }) => pending);
-    const isKnown = knowsDeployment([this.services.get(SCHEMA), ...listSchemas(all)]);
+    const schemas = [this.services.get(SCHEMA), ...listSchemas(all)];
+    const isKnown = (id: string): boolean => schemas.some((schema) => listIds(schema)?.includes(id) ?? true);
     const mustWait = ({ content, createdAt }: Pending): boolean =>
       content?.pin !== undefined && createdAt > readUntil - SKEW_MS && !isKnown(content.pin.deployment);
     return new Map(
@@ -287,8 +288,4 @@ function listIds(schema: Register['value'] | undefined): readonly string[] | und
       listDeployments(schema)?.map(({ id }) => id),
     );
   return deploymentIds.get(schema);
-}
-
-function knowsDeployment(schemas: readonly (Register['value'] | undefined)[]): (id: string) => boolean {
-  return (id) => schemas.some((schema) => listIds(schema)?.includes(id) ?? true);
 }

@@ -4,9 +4,8 @@ import { FREEZE_REASON } from '../../../core/restate/standby.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { RestateContext } from '../context.ts';
-import { decodeEpoch } from '../format/decode.ts';
+import { decodeEpoch, requireDecoded } from '../format/decode.ts';
 import { encodeEpoch } from '../format/encode.ts';
-import { requireDecoded } from './state.ts';
 
 const REFRESH_S = 3_600;
 const PARTITIONS_AT_A_TIME = 32;

@@ -9,11 +9,11 @@ import { CHAINS, type Chains, type Loglet } from '../../../core/restate/values.t
 import { waitAtMost } from '../../../system/hedge.ts';
 import type { ClusterView } from '../archive/clusterWatch.ts';
 import type { RestateContext } from '../context.ts';
-import { decodeChains } from '../format/decode.ts';
+import { decodeChains, requireDecoded } from '../format/decode.ts';
 import { patchChains } from '../format/encode.ts';
 import { splitBySize } from '../load/records.ts';
 import { patchRegister } from '../registers/patch.ts';
-import { readRegister, requireDecoded } from './state.ts';
+import { readRegister } from './state.ts';
 
 export type ReadRecords = (span: Span) => AsyncIterable<readonly ArchivedRecord[]>;
 

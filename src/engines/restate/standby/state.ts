@@ -12,6 +12,7 @@ import { RULES, SCHEMA } from '../../../core/restate/values.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
+import { requireDecoded } from '../format/decode.ts';
 import { raise } from '../load/registers.ts';
 
 /** The registers that vlog-dr adds to a standby's metadata store. Restate never reads them. */
@@ -91,9 +92,4 @@ export async function readRegister<T>(
   decode: (bytes: Uint8Array) => Decoded<T>,
 ): Promise<T> {
   return requireDecoded(key, decode((await registers.get(key))?.bytes ?? new Uint8Array()));
-}
-
-export function requireDecoded<T>(key: string, decoded: Decoded<T>): T {
-  if (decoded.ok) return decoded.value;
-  throw new PortError('corrupt', { subject: `restate ${key}`, message: decoded.problem });
 }

@@ -10,12 +10,12 @@ import type { RestateConnection } from '../../connection.ts';
 import { archiveNow } from '../archive/archiveNow.ts';
 import { everyNodeHeard, releaseLeftBehind, resumeLogs } from '../backup/barrier.ts';
 import { readClusterTime } from '../client/clusterClock.ts';
-import { decodeChains, decodeEpoch } from '../format/decode.ts';
+import { decodeChains, decodeEpoch, requireDecoded } from '../format/decode.ts';
 import { encodeEpoch, patchChains } from '../format/encode.ts';
 import { patchRegister, rereadEpochs } from '../registers/patch.ts';
 import type { Standby } from './context.ts';
 import { openHistory } from './replicator.ts';
-import { loadServices, RETRYING, readRegister, requireDecoded, requireState, saveServices } from './state.ts';
+import { loadServices, RETRYING, readRegister, requireState, saveServices } from './state.ts';
 
 type LogEnds = ReadonlyMap<number, bigint>;
 
@@ -70,7 +70,7 @@ export async function stopElections(
 ): Promise<void> {
   const { cluster, clock } = production;
   const freeze = (id: number, key = `${EPOCH_PREFIX}${id}`) =>
-    patchRegister({ ...production, clock }, key, (bytes, version) => {
+    patchRegister(production, key, (bytes, version) => {
       const epoch = requireDecoded(key, decodeEpoch(id, bytes));
       const others = epoch.replicaSet.filter((node) => node !== epoch.leader?.id);
       const moved = others.length > 0 && {
