@@ -2,9 +2,8 @@ import type { HooksControl } from '../../config/config.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { PortError } from '../../core/errors.ts';
 import type { HostedServer, MemberDriver } from './driver.ts';
-import { asInput, OUTPUT_BEGINS, requireSuccess, runProgram } from './program.ts';
+import { asInput, OUTPUT_BEGINS, requireSuccess, runProgram, runStreamedShell } from './program.ts';
 import { serverHost } from './runner.ts';
-import { runStreamedShell } from './streamedShell.ts';
 
 type Hook = 'status' | 'stop' | 'start' | 'shell';
 

@@ -3,8 +3,7 @@ import type { Runtime } from '../../system/ports.ts';
 import { dockerDriver } from './docker.ts';
 import type { HostDriver, HostedServer, MemberDriver } from './driver.ts';
 import { hooksDriver } from './hooks.ts';
-import { localRunner, sshRunner } from './runner.ts';
-import { SshSharing } from './sshSharing.ts';
+import { localRunner, SshSharing, sshRunner } from './runner.ts';
 import { systemdDriver } from './systemd.ts';
 
 /** What the configured `processControl` provides. Opening it contacts nothing. */

@@ -3,7 +3,7 @@ import { shellText } from '../../core/commandLine.ts';
 import { GRACE_SECONDS, type HostedServer } from './driver.ts';
 import { HELPER_SECONDS, HOLD_PATCH, kubectl, podName, RELEASE_PATCH } from './kubernetes/pods.ts';
 import { serverHost } from './runner.ts';
-import { systemctl } from './systemd.ts';
+import { unitCommand } from './systemd.ts';
 
 /**
  * The shell commands, ready to paste, that an operator uses to stop a server, change its directory and start it
@@ -34,19 +34,14 @@ export function commandsFor(control: ProcessControl, server: HostedServer): Host
 }
 
 function withSystemd(control: SystemdControl, server: HostedServer): HostCommands {
+  const systemctl = unitCommand(control, server);
+  const scope = control.userUnit ? ['--user'] : [];
   return {
     where: `On the host of ${server.name}`,
-    stop: [shellText(systemctl(control, server, 'stop'))],
-    start: [shellText(systemctl(control, server, 'start'))],
+    stop: [systemctl('stop')],
+    start: [systemctl('start')],
     offline: (script) => [script],
-    log: shellText([
-      'journalctl',
-      ...(control.userUnit ? ['--user'] : []),
-      '-n',
-      '20',
-      '-u',
-      server.unit ?? control.unit,
-    ]),
+    log: shellText(['journalctl', ...scope, '-n', '20', '-u', server.unit ?? control.unit]),
   };
 }
 

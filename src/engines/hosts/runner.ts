@@ -1,11 +1,19 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import type { SshConfig } from '../../config/config.ts';
 import { hostName } from '../../config/restateAddresses.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { PortError } from '../../core/errors.ts';
 import type { HostedServer, Streams } from './driver.ts';
-import { asInput, lastLines, OUTPUT_BEGINS, requireSuccess, runProgram } from './program.ts';
-import type { SshSharing } from './sshSharing.ts';
-import { runStreamedShell } from './streamedShell.ts';
+import {
+  asInput,
+  lastLines,
+  OUTPUT_BEGINS,
+  requireSuccess,
+  runProgram,
+  runStreamedShell,
+} from './program.ts';
 
 /**
  * Runs a command on the machine of a server, and returns its output. Every word reaches the command
@@ -93,4 +101,46 @@ function showsHostDown(stderr: string): boolean {
  */
 export function serverHost({ host, address }: HostedServer): string {
   return host ?? hostName(address) ?? 'localhost';
+}
+
+/** An idle connection closes by itself after this time, even if vlog-dr was killed. */
+const IDLE_SECONDS = 15;
+/** The path of a socket has about 100 bytes, and ssh appends a temporary suffix to it. */
+const LONGEST_DIRECTORY = 70;
+
+/**
+ * Lets the commands for one host share one ssh connection. A recovery runs several short commands on each
+ * host, and a login takes longer than any of them.
+ */
+export class SshSharing {
+  readonly #hosts: string[] = [];
+  #dir: string | undefined;
+
+  /** Returns the options for ssh. There are none if this machine has no place for the sockets. */
+  options(host: string): string[] {
+    this.#dir ??= createDirectory();
+    // ssh splits an option at white space, and expands `%`.
+    if (this.#dir.length > LONGEST_DIRECTORY || !/^[\w./-]+$/.test(this.#dir)) return [];
+    if (!this.#hosts.includes(host)) this.#hosts.push(host);
+    const socket = join(this.#dir, String(this.#hosts.indexOf(host)));
+    return [
+      '-o',
+      'ControlMaster=auto',
+      '-o',
+      `ControlPath=${socket}`,
+      '-o',
+      `ControlPersist=${IDLE_SECONDS}`,
+    ];
+  }
+}
+
+/** Only this user may enter the directory, because a socket in it is a login to a host. */
+function createDirectory(): string {
+  try {
+    const dir = mkdtempSync(join(tmpdir(), 'vlog-dr-ssh-'));
+    process.once('exit', () => rmSync(dir, { recursive: true, force: true }));
+    return dir;
+  } catch {
+    return '';
+  }
 }

@@ -10,22 +10,24 @@ import {
   parseService,
   parseState,
   readProperty,
+  type UnitCommand,
 } from './systemdService.ts';
 
 const SHOW_STATE = ['show', '--property=LoadState,ActiveState,MainPID'];
 
 /** The `systemctl` command for a server's unit. */
-export function systemctl(control: SystemdControl, server: HostedServer, ...args: string[]): string[] {
+function systemctl(control: SystemdControl, server: HostedServer, ...args: string[]): string[] {
   const unit = server.unit ?? control.unit;
   const endOfOptions = unit.startsWith('-') ? ['--'] : [];
   return ['systemctl', ...(control.userUnit ? ['--user'] : []), ...args, ...endOfOptions, unit];
 }
 
+export function unitCommand(control: SystemdControl, server: HostedServer): UnitCommand {
+  return (...args) => shellText(systemctl(control, server, ...args));
+}
+
 export function systemdDriver(control: SystemdControl, run: StreamingRunner): MemberDriver {
-  const command =
-    (server: HostedServer) =>
-    (...args: string[]) =>
-      systemctl(control, server, ...args);
+  const command = (server: HostedServer) => unitCommand(control, server);
   const ask = (server: HostedServer, ...args: string[]) => run(server, systemctl(control, server, ...args));
   const runScript = (server: HostedServer, script: string) => run(server, ['sh', '-c', script]);
   const assertLoaded = (server: HostedServer, output: string, accepted: readonly string[]): void => {
@@ -44,7 +46,7 @@ export function systemdDriver(control: SystemdControl, run: StreamingRunner): Me
   return {
     name: 'systemd over ssh',
     state: async (server) => readState(server, await ask(server, ...SHOW_STATE)),
-    kill: async (server) => readState(server, await runScript(server, killScript(control, server))),
+    kill: async (server) => readState(server, await runScript(server, killScript(command(server)))),
     async stop(server, how) {
       if (how === 'at once') {
         // Queue the stop job first, so that `Restart=always` does not apply to the kill.
@@ -61,7 +63,7 @@ export function systemdDriver(control: SystemdControl, run: StreamingRunner): Me
       await ask(server, 'start');
     },
     async enable(server) {
-      await runScript(server, enableScript(control, server));
+      await runScript(server, enableScript(command(server)));
     },
     runScript,
     async transfer(server, script, streams) {
@@ -77,8 +79,7 @@ export function systemdDriver(control: SystemdControl, run: StreamingRunner): Me
 }
 
 /** Takes the same steps as `stop`, unless the unit is stopped already. It prints the unit's state. */
-function killScript(control: SystemdControl, server: HostedServer): string {
-  const line = (...args: string[]) => shellText(systemctl(control, server, ...args));
+function killScript(line: UnitCommand): string {
   return `state=$(${line(...SHOW_STATE)}) || exit
 has() { printf '%s\\n' "$state" | grep -Eqx "$1"; }
 if has 'ActiveState=(inactive|failed)' && has MainPID=0; then printf '%s\\n' "$state"; exit; fi
@@ -88,8 +89,7 @@ ${line('stop')} && ${line(...SHOW_STATE)}`;
 }
 
 /** `enable --now` is not used, because it does not start a unit that wraps an init script. */
-function enableScript(control: SystemdControl, server: HostedServer): string {
-  const line = (...args: string[]) => shellText(systemctl(control, server, ...args));
+function enableScript(line: UnitCommand): string {
   // Enabling reloads systemd, which is slow. `is-enabled` also succeeds for a unit that is enabled only until
   // the next boot.
   const enable = `[ "$(${line('is-enabled')} 2>/dev/null)" = enabled ] || ${line('enable')}`;

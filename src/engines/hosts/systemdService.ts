@@ -1,7 +1,9 @@
-import { shellText } from '../../core/commandLine.ts';
 import type { Diagnosis, Invocation, ServerState, Service } from './driver.ts';
 
 /** The scripts that ask systemd how it runs a unit, and the parsers of their output. */
+
+/** Returns the `systemctl` command for one unit, as shell text. */
+export type UnitCommand = (...args: string[]) => string;
 
 const PROPERTIES = [
   'LoadState,ActiveState,SubState,UnitFileState,MainPID,Job,InvocationID,ControlGroup',
@@ -9,15 +11,15 @@ const PROPERTIES = [
 ].join(',');
 
 /** `MainPID` is 0 for a unit that wraps an init script, so the processes are found by their control group. */
-function showUnit(systemctl: (...args: string[]) => string[]): string {
-  return `unit=$(${shellText(systemctl('show', `--property=${PROPERTIES}`))}) || exit
+function showUnit(systemctl: UnitCommand): string {
+  return `unit=$(${systemctl('show', `--property=${PROPERTIES}`)}) || exit
 property() { printf '%s\\n' "$unit" | sed -n "s/^$1=//p"; }
 group=$(property ControlGroup)
 pids=$([ -z "$group" ] || grep -lsF -- "$group" /proc/[0-9]*/cgroup | cut -d/ -f3)
 printf '%s\\n' "$unit"`;
 }
 
-export function describeScript(systemctl: (...args: string[]) => string[]): string {
+export function describeScript(systemctl: UnitCommand): string {
   return `${showUnit(systemctl)}
 encode() { base64 2>/dev/null <"$1" | tr -d '\\n'; }
 property EnvironmentFiles | sed 's/ (ignore_errors=.*//' | while read -r file; do
@@ -31,7 +33,7 @@ for pid in $pids; do
 done 2>/dev/null`;
 }
 
-export function diagnoseScript(systemctl: (...args: string[]) => string[]): string {
+export function diagnoseScript(systemctl: UnitCommand): string {
   return `${showUnit(systemctl)}
 echo "Processes=$pids"
 id=$(property InvocationID)

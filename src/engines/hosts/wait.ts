@@ -1,5 +1,5 @@
 import { ignorePortError, messageOf } from '../../core/errors.ts';
-import type { Clock, Reporter } from '../../system/ports.ts';
+import type { Runtime } from '../../system/ports.ts';
 import type { Diagnosis } from './driver.ts';
 
 export interface Wait {
@@ -25,10 +25,7 @@ const LONGEST_LOG_LINE = 400;
  * Repeats an attempt, and reports what it is waiting for. Returns `undefined` on success.
  * Otherwise it returns the reason, when the time is up or as soon as the server is permanently down.
  */
-export async function waitFor(
-  { clock, reporter }: { readonly clock: Clock; readonly reporter: Reporter },
-  wait: Wait,
-): Promise<string | undefined> {
+export async function waitFor({ clock, reporter }: Runtime, wait: Wait): Promise<string | undefined> {
   const began = clock.now();
   let checkedAt = began;
   let reported = { at: began, error: '' };

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { Config, EtcdConfig, RestateConfig } from '../../config/config.ts';
+import type { Config, EtcdConfig, MemberProcessControl, RestateConfig } from '../../config/config.ts';
 import type { MemberConfig } from '../../config/members.ts';
 import { listZooKeeperMembers } from '../../config/zookeeperMetaStore.ts';
 import { omitUndefined } from '../../core/compare.ts';
@@ -10,10 +10,14 @@ import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts
 import { EtcdGateway, type GatewayOptions } from '../../log/metastore/etcd/gateway.ts';
 import type { Runtime } from '../../system/ports.ts';
 import { etcdOptions, zooKeeperOptions } from '../credentials.ts';
+import { openMemberDriver } from '../hosts/open.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin, SurvivorContents, SurvivorSet } from './admin.ts';
 import { ETCD_ON_HOST } from './etcd/onHost.ts';
 import { chainsIn, type Engine, registersIn } from './etcd/options.ts';
-import { openMemberHosts } from './hosts/open.ts';
+import { DrivenHosts } from './hosts/drivenHosts.ts';
+import type { MemberHosts, MemberHostsOptions } from './hosts/memberHosts.ts';
+import { PrintedHosts } from './hosts/printedHosts.ts';
+import type { MemberProduct } from './hosts/product.ts';
 
 /** The members of the configured MetaStore, as processes with data directories. */
 export async function openMetaStoreAdmin(config: Config, context: Runtime): Promise<MetaStoreAdmin> {
@@ -74,11 +78,8 @@ export async function openRegisterStoreAdmin(
       return { held: { registers }, problems, keys: await store.countOf(registers) };
     },
   };
-  const options = {
-    ...context,
-    members: membersOf(config, etcd),
-    ...(await optionsOf(config, etcd, reach, context)),
-  };
+  const members = membersOf(config, etcd);
+  const options = { ...context, members, ...(await optionsOf(config, etcd, reach, context)) };
   const { EtcdAdmin } = await import('./etcd/etcdAdmin.ts');
   return new EtcdAdmin(options, engine, 'etcd');
 }
@@ -114,4 +115,19 @@ function membersOf(
       'peerUrl and dataDir of each member. See `etcdctl member list`.',
     context: { file },
   });
+}
+
+/** Returns a function that creates the `MemberHosts` of the configured `processControl`. It contacts nothing. */
+async function openMemberHosts<Member extends { readonly name: string }>(
+  configured: MemberProcessControl | undefined,
+  product: MemberProduct<Member>,
+  members: readonly Member[],
+  context: Omit<MemberHostsOptions, 'answers'>,
+): Promise<(answers: MemberHostsOptions['answers']) => MemberHosts> {
+  // The packages name the unit and the user alike.
+  const control = configured ?? { kind: 'systemd', unit: product.account };
+  if (control.kind !== 'hooks' && control.automatic !== true)
+    return () => new PrintedHosts(control, product, members, context.reporter);
+  const driver = await openMemberDriver(control, context);
+  return (answers) => new DrivenHosts(driver, product, members, { ...context, answers });
 }

@@ -104,7 +104,7 @@ interface Wanted {
 async function wantedSegments(ctx: LogContext, chain: Chain): Promise<Wanted[]> {
   const wanted: Wanted[] = [];
   for (const segment of chain.segments) {
-    const from = segment.start > chain.trimPoint ? segment.start : chain.trimPoint;
+    const from = largest(segment.start, chain.trimPoint);
     // An archived segment is already in the repository, and no server holds it.
     if (segment.kind === 'archive') continue;
     const final = await endIsFinal(ctx, chain, segment);
@@ -129,7 +129,7 @@ async function determined(ctx: LogContext, segment: Segment): Promise<Position> 
     end === undefined ? acknowledgedBy(loglet) : undefined,
   ]);
   // If one member is down, the others may not yet have been told of the acknowledgement.
-  const reported = acknowledged !== undefined && acknowledged > segment.start ? acknowledged : segment.start;
+  const reported = largest(acknowledged ?? 0n, segment.start);
   if (!(await isKnownActive(ctx, segment, answers))) return reported;
   const known = answers.copies.map(({ state }) => state.knownCommitted);
   const bound = known.reduce(largest, largest(reported, commitBound(segment, answers.copies)));
@@ -154,7 +154,7 @@ function toResult(
   const missing = ordered.flatMap((one) => one.gaps);
   const held = ordered.flatMap(({ wanted, gaps }) => without(wanted, gaps));
   const [first] = joined(held);
-  const unread = ordered.flatMap((one) => one.unread.map(({ from, replies }) => ({ from, replies })));
+  const unread = ordered.flatMap((one) => one.unread);
   const conflicts = ordered.flatMap(({ conflict }) => conflict ?? []);
   const message = unread
     .map(({ from, replies }) => `No server returned position ${from}: ${describeReplies(replies)}.`)

@@ -6,13 +6,11 @@ import type { Loglet } from '../../log/loglets/loglet.ts';
 import { entryBytes } from '../../repository/native/data/format.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { TaskPool } from '../../system/concurrency.ts';
-import type { Cluster } from './cluster.ts';
+import type { DataBackup } from './cluster.ts';
 import { compareWithBackup } from './compareBackup.ts';
 import { readSpan, type Unread } from './readSpan.ts';
 
-interface SegmentWork {
-  readonly cluster: Cluster;
-  readonly archive: LogArchive;
+interface SegmentWork extends DataBackup {
   readonly chain: Chain;
   readonly loglet: Loglet;
   /** The range of the segment that is determined and not trimmed. */

@@ -13,13 +13,11 @@ import type { LogServer } from '../../log/logServer.ts';
 const WINDOW = 1_024n;
 const LISTED = 1_000;
 
-export interface CopySpan {
+/** The range that a store reports holding. */
+export interface CopySpan extends Span {
   readonly serverId: ServerId;
   /** Set if the copy holds only one stripe. */
   readonly stripe?: number | undefined;
-  /** The range that the store reports holding. */
-  readonly from: Position;
-  readonly to: Position;
 }
 
 export interface Compared extends Readonly<Tally> {
@@ -92,13 +90,13 @@ const PARTS = 8n;
 async function compareSpan(span: Window, tally: Tally): Promise<void> {
   let length = span.to - span.from;
   for (let from = span.from; from < span.to; ) {
-    const to = from + length < span.to ? from + length : span.to;
+    const to = smallest(from + length, span.to);
     const same = await sameTo({ ...span, from, to }, tally);
     if (same !== undefined) {
       from = same;
-      length = length * PARTS < span.to - span.from ? length * PARTS : span.to - span.from;
+      length = smallest(length * PARTS, span.to - span.from);
     } else if (to - from > WINDOW) {
-      length = (to - from) / PARTS > WINDOW ? (to - from) / PARTS : WINDOW;
+      length = largest((to - from) / PARTS, WINDOW);
     } else {
       await compareWindow({ ...span, from, to }, tally);
       from = to;

@@ -5,7 +5,7 @@ import { listLoglets, type Observation } from '../../core/evidence.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import { findCut, listSuccessors, type StateAfter } from '../../core/restorePoint.ts';
 import { logsText } from '../../core/text.ts';
-import { askAll } from '../../log/askAll.ts';
+import { askAll, valuesIn } from '../../log/askAll.ts';
 import { metaStoreFailed } from '../../log/client/chainView.ts';
 import { probeServers } from '../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
@@ -249,7 +249,7 @@ async function pauseAll({ clock, logServers, random }: Cluster, loglets: readonl
     // Retrying cannot help if a server is too old to pause.
     for (const reply of replies)
       if (reply.kind === 'nothing' && reply.error instanceof NotOffered) throw reply.error;
-    return replies.flatMap((reply) => (reply.kind === 'yes' ? reply.value : []));
+    return valuesIn(replies).flat();
   };
   const startedAt = clock.now();
   const paused = await askEach((server, own) => server.pause(pauseId, own, LONGEST_PAUSE_MS));

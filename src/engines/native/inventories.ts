@@ -82,9 +82,12 @@ function isSound(state: LogletState, clusterId: ClusterId): boolean {
   );
 }
 
-export interface RepositoryView {
+export interface ReadChains {
   readonly chains: readonly ChainEvidence[];
   readonly rejected: readonly RejectedEvidence[];
+}
+
+export interface RepositoryView extends ReadChains {
   /** Absent if there is no repository, or if it is unreachable. */
   readonly evidence?: RepositoryEvidence;
   /** The generation numbers that recoveries have claimed in the repository, ascending. */
@@ -102,7 +105,7 @@ const LOGS_AT_A_TIME = 16;
  */
 export async function readRepository({ snapshots }: Cluster, only?: LogId): Promise<RepositoryView> {
   if (snapshots === undefined) return { chains: [], rejected: [], numbersTaken: [] };
-  const found: Awaited<ReturnType<typeof newestSound>>[] = [];
+  const found: ReadChains[] = [];
   const read = () => ({
     chains: found.flatMap(({ chains }) => chains),
     rejected: found.flatMap(({ rejected }) => rejected),
@@ -177,7 +180,7 @@ function holdsFence({ createIfAbsent, readAfterWrite, listAfterWrite }: Reposito
 /**
  * Returns the newest intact snapshot as evidence. If the newest snapshot is damaged, that is reported too.
  */
-async function newestSound(snapshots: Snapshots, logId: LogId) {
+async function newestSound(snapshots: Snapshots, logId: LogId): Promise<ReadChains> {
   const rejected: RejectedEvidence[] = [];
   for await (const item of snapshots.newestFirst(logId)) {
     if ('document' in item) return { chains: [toEvidence(item.document)], rejected };

@@ -16,7 +16,7 @@ import type { InventoryItem, LogServer } from '../../log/logServer.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { readBackedUp } from './backedUp.ts';
 import { type Cluster, readRegisters } from './cluster.ts';
-import { readInventory, readNumbersTaken, readRepository } from './inventories.ts';
+import { type ReadChains, readInventory, readNumbersTaken, readRepository } from './inventories.ts';
 
 export type Registers = Pick<MetaStore, 'list' | 'get'> & Partial<Pick<MetaStore, 'description'>>;
 
@@ -145,11 +145,6 @@ function withOffline(
     if ((all.get(id)?.kind ?? 'silent') === 'silent') all.set(id, answer);
   }
   return all;
-}
-
-interface ReadChains {
-  readonly chains: readonly ChainEvidence[];
-  readonly rejected: readonly RejectedEvidence[];
 }
 
 /** An unreachable MetaStore is not an error, because it is the usual starting point of a recovery. */

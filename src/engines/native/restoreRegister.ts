@@ -8,7 +8,7 @@ import { type Holding, listSides } from '../../core/reconstruct/holdings.ts';
 import { type LogPlan, type Rebuild, readConsent, type WrittenFile } from '../../core/reconstruct/rebuild.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
 import { contradictionText, inferTail, tailAnswers } from '../../core/tail.ts';
-import { describeReplies, type Reply } from '../../log/askAll.ts';
+import { describeReplies, type Reply, valuesIn } from '../../log/askAll.ts';
 import { openLoglet, storesOf } from '../../log/loglets/kinds.ts';
 import { sealOn } from '../../log/loglets/stores.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -186,8 +186,7 @@ function isSetAside(replies: readonly Reply<LogletState>[]): boolean {
   const out = replies.filter(
     (reply) => reply.kind === 'yes' || (reply.kind === 'no' && reply.refusal.code === 'notProvisioned'),
   );
-  const sealed = out.flatMap((reply) => (reply.kind === 'yes' ? [reply.value.descriptor] : []));
-  const [descriptor] = sealed;
+  const descriptor = valuesIn(out)[0]?.descriptor;
   if (descriptor === undefined) return out.length === replies.length;
   const system = quorumSystem(descriptor.durability, descriptor.nodeset);
   return isSealQuorum(system, new Set(out.map(({ serverId }) => serverId)));

@@ -1,3 +1,4 @@
+import type { Span } from '../../core/archive.ts';
 import type { Chain } from '../../core/chain.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import type { Finding } from '../../core/findings/finding.ts';
@@ -67,11 +68,9 @@ export function listRefills(logs: readonly LogState[], findings: readonly Findin
   });
 }
 
-export interface CompletedCopy {
+export interface CompletedCopy extends Span {
   readonly logId: LogId;
   readonly server: ServerId;
-  readonly from: Position;
-  readonly to: Position;
 }
 
 /**

@@ -54,12 +54,11 @@ export async function verifyAcked(
 }
 
 type Problem = Pick<LostEntry, 'problem' | 'detail'>;
-type Stop = 'trimmed' | Problem;
 
 /** The position is beyond the end of the log, and so is every later one. */
 const BEHIND: Problem = { problem: 'missing', detail: 'The log ends before this position.' };
 
-function toStop(error: unknown): Stop {
+function toStop(error: unknown): 'trimmed' | Problem {
   if (!(error instanceof DrError)) throw error;
   switch (error.code) {
     case 'E_TRIMMED':

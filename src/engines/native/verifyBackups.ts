@@ -78,8 +78,6 @@ async function verifyLog(
   };
 }
 
-type Kind = HistoryProblem['kind'];
-
 /**
  * Checks the documents of one log against each other, oldest first. Each snapshot must link to the previous
  * one, the versions of a generation must have no hole, nothing may follow a fence, and no later chain may
@@ -169,7 +167,7 @@ class HistoryCheck {
     );
   }
 
-  #report(kind: Kind, id: string, message: string): void {
+  #report(kind: HistoryProblem['kind'], id: string, message: string): void {
     this.problems.push({ kind, id, message });
   }
 }

@@ -1,16 +1,12 @@
 import { causeOf, isFailure } from '../../../core/errors.ts';
 import { HOUR_MS } from '../../../core/quantities.ts';
 import type { CheckedCluster } from '../../../repository/checks/documents.ts';
-import {
-  describeProblem,
-  type KnownDamage,
-  type ObjectProblem,
-} from '../../../repository/checks/knownDamage.ts';
-import type { Random } from '../../../system/ports.ts';
+import { describeProblem, KnownDamage, type ObjectProblem } from '../../../repository/checks/knownDamage.ts';
+import type { Repository } from '../../../repository/repository.ts';
+import { type Random, withMethods } from '../../../system/ports.ts';
 import { backOffMs } from '../../../system/retry.ts';
 import { runTask, type TaskContext } from '../loop.ts';
 import { ContentReader } from './contentReader.ts';
-import type { CountedRepository } from './countedRepository.ts';
 import type { Inspection, Inspector } from './inspection.ts';
 
 export interface CheckSchedule {
@@ -194,4 +190,40 @@ export class RepositoryChecker {
 function describeFirst([first, ...others]: readonly ObjectProblem[]): string {
   const more = others.length === 0 ? '' : ` Other unusable objects: ${others.length}.`;
   return `${first === undefined ? '' : describeProblem(first)}${more}`;
+}
+
+const KEYS_PER_REQUEST = 1_000;
+
+/** A repository with its known damage. It counts the read requests that are made through `damage.intact`. */
+export class CountedRepository {
+  requests = 0;
+  readonly repository: Repository;
+  readonly damage: KnownDamage;
+
+  constructor(repository: Repository) {
+    this.repository = repository;
+    this.damage = new KnownDamage(
+      withMethods(repository, {
+        get: (key) => {
+          this.requests += 1;
+          return repository.get(key);
+        },
+        storedAt: async (key) => {
+          this.requests += 1;
+          return await repository.storedAt?.(key);
+        },
+        list: (prefix) => this.#list(prefix),
+      }),
+    );
+  }
+
+  async *#list(prefix: string): AsyncIterable<string> {
+    this.requests += 1;
+    let keys = 0;
+    for await (const key of this.repository.list(prefix)) {
+      keys += 1;
+      if (keys % KEYS_PER_REQUEST === 0) this.requests += 1;
+      yield key;
+    }
+  }
 }

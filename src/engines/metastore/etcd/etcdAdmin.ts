@@ -67,11 +67,10 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     const { localRunDir, openHosts } = options;
     this.#hosts = localRunDir === undefined ? openHosts?.(answers) : undefined;
     this.controlledBy = this.#hosts?.controlledBy ?? (localRunDir === undefined ? 'operator' : 'tool');
-    const control = this.#hosts
+    this.#control = this.#hosts
       ? new RemoteControl(this.#hosts)
       : new LocalControl(options, localRunDir ?? '');
-    this.#control = control;
-    this.#membership = new Membership(options, this.#calls, control);
+    this.#membership = new Membership(options, this.#calls, this.#control);
   }
 
   /** If a majority answers but has no leader, it is not lost, so this waits for the election to finish. */

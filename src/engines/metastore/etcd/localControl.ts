@@ -72,7 +72,8 @@ export class LocalControl implements MemberControl {
     }
     if (await exists(fresh)) await rename(fresh, dataDir);
     await syncDirectory(dirname(dataDir));
-    await this.#start(member, firstFlags(member, token));
+    const flags = ['--initial-cluster', initialCluster([member]), '--initial-cluster-token', token];
+    await this.#start(member, flags);
   }
 
   async startJoining(member: MemberConfig, _: Run, { members }: Joining): Promise<undefined> {
@@ -107,10 +108,6 @@ export class LocalControl implements MemberControl {
         message: 'the process exited during startup',
       });
   }
-}
-
-function firstFlags(member: MemberConfig, token: string): string[] {
-  return ['--initial-cluster', initialCluster([member]), '--initial-cluster-token', token];
 }
 
 const LOGGING = ['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'warn'];

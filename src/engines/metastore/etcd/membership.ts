@@ -6,11 +6,12 @@ import { PortError } from '../../../core/errors.ts';
 import type { ListedMember } from '../../../log/metastore/etcd/gateway.ts';
 import { makeDirectory } from '../../../system/durableFile.ts';
 import { replaceFileAt } from '../../../system/files.ts';
+import type { Runtime } from '../../../system/ports.ts';
 import { type Wait, waitFor } from '../../hosts/wait.ts';
 import type { Joined, StartedMember } from '../admin.ts';
 import type { Run } from '../workDir.ts';
 import type { EtcdCalls } from './cluster.ts';
-import type { EtcdAdminOptions, MemberControl, SavedCluster } from './options.ts';
+import type { MemberControl, SavedCluster } from './options.ts';
 
 const ASK_AGAIN_MS = 50;
 /** After each change, etcd refuses the next one ("unhealthy cluster") until all members have reconnected. */
@@ -18,15 +19,11 @@ const CHANGING = { forMs: 60_000 };
 
 /** Starts the members of a new etcd cluster, and adds members to a serving one. */
 export class Membership {
-  readonly #context: Pick<EtcdAdminOptions, 'clock' | 'reporter'>;
+  readonly #context: Runtime;
   readonly #calls: EtcdCalls;
   readonly #control: MemberControl;
 
-  constructor(
-    context: Pick<EtcdAdminOptions, 'clock' | 'reporter'>,
-    calls: EtcdCalls,
-    control: MemberControl,
-  ) {
+  constructor(context: Runtime, calls: EtcdCalls, control: MemberControl) {
     this.#context = context;
     this.#calls = calls;
     this.#control = control;

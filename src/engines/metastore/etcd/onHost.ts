@@ -5,9 +5,7 @@ import { omitUndefined } from '../../../core/compare.ts';
 import type { Invocation, Service } from '../../hosts/driver.ts';
 import { obstacle } from '../hosts/inspect.ts';
 import { assignDirectories } from '../hosts/installScript.ts';
-import type { DataFile, MemberLayout, MemberProduct } from '../hosts/product.ts';
-
-type ReadFile = (path: string) => Promise<string | undefined>;
+import type { DataFile, MemberLayout, MemberProduct, ReadFile } from '../hosts/product.ts';
 
 /** The default of the Debian package. */
 const USUAL_DATA_DIR = '/var/lib/etcd/default';

@@ -109,14 +109,11 @@ export async function readCopy<Registers extends Closable, Held extends object>(
 export async function restore(file: string, to: NewMember): Promise<void> {
   await rm(to.dataDir, { recursive: true, force: true });
   const skip = (await checkSnapshotFile(file)) === undefined ? ['--skip-hash-check'] : [];
-  await restoreSnapshot([file, ...restoreFlags(to), ...skip]);
-}
-
-function restoreFlags(to: NewMember): string[] {
-  return [
+  const flags = [
     ...['--data-dir', to.dataDir, '--name', to.name, '--initial-cluster', `${to.name}=${to.peerUrl}`],
     ...['--initial-cluster-token', to.token, '--initial-advertise-peer-urls', to.peerUrl],
   ];
+  await restoreSnapshot([file, ...flags, ...skip]);
 }
 
 /** Saves a snapshot of a member. This works even without a majority. */

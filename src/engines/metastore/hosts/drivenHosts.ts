@@ -80,7 +80,7 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
 
   patience(name: string): ReturnType<MemberHosts['patience']> {
     const driver = this.#driver;
-    const server = this.#product.locate(this.#member(name));
+    const server = this.#product.locate(findMember(this.#members, name));
     const diagnose = async () =>
       (await driver.diagnose?.(server)) ?? { isDown: (await driver.state(server)) === 'stopped', log: '' };
     return { forMs: STARTING_MS, diagnose };
@@ -128,7 +128,7 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
     const inspection =
       this.#inspections.get(name) ??
       attempt(async () => {
-        const found = await inspectHost(this.#driver, this.#product, this.#member(name));
+        const found = await inspectHost(this.#driver, this.#product, findMember(this.#members, name));
         if (found.isStopped && (await this.#context.answers(name)))
           throw obstacle(found.server, WRONG_TARGET);
         return found;
@@ -158,9 +158,5 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
       hasData: files.length > 0,
       ...omitUndefined({ logDir: layout.logDir, owner: owner?.name, isEnabled: service.isEnabled }),
     };
-  }
-
-  #member(name: string): Member {
-    return findMember(this.#members, name);
   }
 }

@@ -5,7 +5,7 @@ import type { Reporter } from '../../../system/ports.ts';
 import type { HostedServer } from '../../hosts/driver.ts';
 import { commandsFor } from '../../hosts/printedCommands.ts';
 import { serverHost } from '../../hosts/runner.ts';
-import { systemctl } from '../../hosts/systemd.ts';
+import { unitCommand } from '../../hosts/systemd.ts';
 import type { MemberHost } from '../admin.ts';
 import { guardScript, guessOwner, type Installation, installScript } from './installScript.ts';
 import { findMember, type MemberHosts } from './memberHosts.ts';
@@ -56,7 +56,7 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
     const server = product.locate(member);
     const user =
       control.kind === 'systemd'
-        ? `"$(${shellText(systemctl(control, server, 'show', '-p', 'User', '--value'))})"`
+        ? `"$(${unitCommand(control, server)('show', '-p', 'User', '--value')})"`
         : '""';
     const installation: Installation = {
       product,
@@ -102,7 +102,7 @@ function withSystemd(
   installation: Installation,
 ): string[] {
   const { input } = installation.data;
-  const unit = (...args: string[]) => shellText(systemctl(control, server, ...args));
+  const unit = unitCommand(control, server);
   const install = shellText(['sh', '-ec', script]) + (input === undefined ? '' : ` <${input.copiedTo}`);
   // A service that has failed repeatedly cannot be started until it is reset.
   const start = `{ ${unit('start', '--no-block')} || { ${unit('reset-failed')} && ${unit('start', '--no-block')}; }; }`;

@@ -21,6 +21,8 @@ export interface DataFile {
   readonly copyAs: string;
 }
 
+export type ReadFile = (path: string) => Promise<string | undefined>;
+
 /**
  * How etcd and ZooKeeper differ on a host. The shell fragments may use the variables `data` and `logs` for
  * the two directories, and the functions of `installScript`.
@@ -45,11 +47,7 @@ export interface MemberProduct<Member> {
    * Reads the layout from the member's real settings. Throws `PortError` if the member could not take part in
    * the new cluster with these settings. `readFile` returns `undefined` for a file that does not exist.
    */
-  readLayout(
-    member: Member,
-    service: Service,
-    readFile: (path: string) => Promise<string | undefined>,
-  ): Promise<MemberLayout>;
+  readLayout(member: Member, service: Service, readFile: ReadFile): Promise<MemberLayout>;
   /** Chooses the files from which the member's state can be read. Returns none if it has no state. */
   chooseFiles(paths: readonly string[]): readonly DataFile[];
 }

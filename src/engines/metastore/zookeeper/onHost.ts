@@ -5,7 +5,7 @@ import { omitUndefined } from '../../../core/compare.ts';
 import { listOf } from '../../../core/text.ts';
 import type { Service } from '../../hosts/driver.ts';
 import { obstacle } from '../hosts/inspect.ts';
-import type { DataFile, MemberLayout, MemberProduct, NewData } from '../hosts/product.ts';
+import type { DataFile, MemberLayout, MemberProduct, NewData, ReadFile } from '../hosts/product.ts';
 import { parseStateFiles, type StateFile, VERSION_DIR } from './dataDirectory.ts';
 
 /** The default of the Debian package. */
@@ -51,7 +51,7 @@ export function parseZooConfig(text: string): ReadonlyMap<string, string> {
 async function readLayout(
   member: ZooKeeperMemberConfig,
   service: Service,
-  readFile: (path: string) => Promise<string | undefined>,
+  readFile: ReadFile,
 ): Promise<MemberLayout> {
   const isConfigFile = (word: string) => /^[^-].*\.(cfg|properties)$/.test(word);
   const started = [...service.configured, ...service.running].find(({ args }) => args.some(isConfigFile));

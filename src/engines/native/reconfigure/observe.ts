@@ -5,7 +5,7 @@ import { DrError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
 import { type LogId, logletId, type ServerId } from '../../../core/ids.ts';
 import { isHosted } from '../../../core/logletKinds.ts';
 import { assertRoom } from '../../../core/registerSize.ts';
-import { findRolledBackTail, foreseenAtSeal, inferTail, tailAnswer } from '../../../core/tail.ts';
+import { findRolledBackTail, foreseenAtSeal, inferTail, tailAnswers } from '../../../core/tail.ts';
 import { listed } from '../../../core/text.ts';
 import {
   chooseSuccessor,
@@ -53,7 +53,7 @@ export async function observeReconfigure(
   const last = lastSegment(chain);
   const backedUp = await readBackedUpEnd(cluster, logId, last.logletId);
   const { copies } = await storesOf(last, cluster.logServers).states();
-  const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
+  const answers = tailAnswers(copies);
   const inferred = inferTail(last, foreseenAtSeal(answers));
   // Sealing the loglet would fail with the same contradiction.
   if (last.loss === undefined && inferred.kind === 'tail' && inferred.contradiction !== undefined)

@@ -13,14 +13,13 @@ import type { LogId } from '../../../core/ids.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { assertRoom, type RegisterLimit } from '../../../core/registerSize.ts';
 import type { RestoredSegment } from '../../../core/restoredSegment.ts';
-import { findRolledBackTail, tailAcceptingLoss, tailAnswer } from '../../../core/tail.ts';
+import { findRolledBackTail, tailAcceptingLoss, tailAnswers } from '../../../core/tail.ts';
 import type { LogContext } from '../../../log/client/context.ts';
 import { read } from '../../../log/client/read.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { partialTails } from '../../../log/loglets/stores.ts';
-import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { type Cluster, logContext, requireRegister } from '../cluster.ts';
+import { type DataBackup, logContext, requireRegister } from '../cluster.ts';
 import { changeChain } from '../currentRegister.ts';
 import { assertNotAlive } from '../liveness.ts';
 import { namesDigest, readSound } from './observeLog.ts';
@@ -34,9 +33,7 @@ interface LogRestore {
   readonly segments: readonly RestoredSegment[];
 }
 
-interface LogRestoreRun {
-  readonly cluster: Cluster;
-  readonly archive: LogArchive;
+interface LogRestoreRun extends DataBackup {
   readonly plan: LogRestore;
 }
 
@@ -73,13 +70,12 @@ async function assertStillLost(
   const { copies } = responses;
   const answering = new Set(copies.map(({ serverId }) => serverId));
   const isSealable = isSealQuorum(quorumSystem(last.durability, last.nodeset), answering);
-  const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
+  const answers = tailAnswers(copies);
   if (isSealable && findRolledBackTail(last, answers, end) !== undefined) {
     // A loglet that was rolled back may still take appends, and the archive would hide any that followed the
     // plan.
     const sealed = (await storesOf(last, cluster.logServers).seal(chain.generation)).copies;
-    const tails = sealed.map(({ serverId, state }) => tailAnswer(serverId, state));
-    const tail = findRolledBackTail(last, tails, end);
+    const tail = findRolledBackTail(last, tailAnswers(sealed), end);
     if (tail !== undefined && tail <= (missing.at(-1)?.from ?? end)) return;
     throw outOfDate(plan, `loglet ${logletId}, which is now sealed, has taken more entries`);
   }

@@ -74,7 +74,7 @@ type Need = Omit<SegmentInNeed, keyof Holdings>;
 function listNeeds(log: RegisteredLog): Need[] {
   const { register, rebuilt } = log;
   return register.segments.flatMap((segment): Need[] => {
-    const from = segment.start > register.trimPoint ? segment.start : register.trimPoint;
+    const from = largest(segment.start, register.trimPoint);
     const verdict = findVerdict(log, segment.logletId);
     const silent = [...new Set(verdict?.missing.flatMap((gap) => gap.wouldReturn) ?? [])];
     if (segment.end !== undefined) {

@@ -4,7 +4,7 @@ import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId, Position, ServerId } from '../../../core/ids.ts';
 import { isRestoredFrom, MOST_TRIES, restoredLoglet } from '../../../core/restorePoint.ts';
-import { agreed, askAll, describeReplies } from '../../../log/askAll.ts';
+import { agreed, askAll, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import type { LogContext } from '../../../log/client/context.ts';
 import { firstChain, firstDescriptor, provisionFirst } from '../../../log/client/createLog.ts';
 import { replaceChain } from '../../../log/client/reconfigure/install.ts';
@@ -114,7 +114,7 @@ async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promis
   for (let tries = 0; tries < MOST_TRIES; tries += 1) {
     const logletId = restoredLoglet(pointId, log.logId, tries);
     const replies = await askStates(logServers, [...logServers.keys()], logletId);
-    const held = replies.flatMap((reply) => (reply.kind === 'yes' ? [reply.value.descriptor] : []))[0];
+    const held = valuesIn(replies)[0]?.descriptor;
     if (held !== undefined && !held.nodeset.every(({ storeId }) => stores.has(storeId))) continue;
     const restored = { point: pointId, end: log.end };
     const request = { clusterId, start: log.from, logletId, restored };
@@ -161,7 +161,7 @@ async function* readChunks({ archive, log }: Refill, from: Position): AsyncGener
       const entries = await archive.readObject(log.logId, logletId, object);
       const wanted = entries.filter(({ position }) => position >= next && position < to);
       yield* toPieces(wanted);
-      next = object.to < to ? object.to : to;
+      next = smallest(object.to, to);
     }
   }
 }

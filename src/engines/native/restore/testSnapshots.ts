@@ -6,6 +6,7 @@ import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
 import type { LogletState } from '../../../core/logletState.ts';
 import { plural } from '../../../core/text.ts';
+import { valuesIn } from '../../../log/askAll.ts';
 import { askStates } from '../../../log/loglets/stores.ts';
 import type { LogServer } from '../../../log/logServer.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
@@ -182,8 +183,7 @@ async function compareWithLoglets(
   let confirmed = 0;
   for (const segment of chain.segments) {
     const members = segment.nodeset.map(({ serverId }) => serverId);
-    const replies = await askStates(logServers, members, segment.logletId);
-    const copies = replies.flatMap((reply) => (reply.kind === 'yes' ? [reply.value] : []));
+    const copies = valuesIn(await askStates(logServers, members, segment.logletId));
     const found = compareSegment(chain, segment, copies);
     problems.push(...found);
     if (copies.length > 0 && !found.some(({ kind }) => kind === 'mismatch')) confirmed += 1;

@@ -2,9 +2,11 @@ import { expect, test, vi } from 'vitest';
 import type { Chain } from '../../../../src/core/chain.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { Alarms } from '../../../../src/engines/follow/alarms.ts';
-import { CountedRepository } from '../../../../src/engines/follow/checks/countedRepository.ts';
 import type { Inspection, Inspector } from '../../../../src/engines/follow/checks/inspection.ts';
-import { RepositoryChecker } from '../../../../src/engines/follow/checks/repositoryChecker.ts';
+import {
+  CountedRepository,
+  RepositoryChecker,
+} from '../../../../src/engines/follow/checks/repositoryChecker.ts';
 import { NativeInspector } from '../../../../src/engines/native/follow/nativeInspector.ts';
 import type { SnapshotDocument } from '../../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
