@@ -1,5 +1,5 @@
 import { METASTORE_FORMS, parseMetaStore } from '../config/normalize.ts';
-import { hasScheme, PATH_FORM } from '../config/schemes.ts';
+import { hasScheme, PATH_FORM } from '../config/paths.ts';
 import { usageError } from '../core/errors.ts';
 import { REPOSITORY_FORMS, repositoryScheme } from '../repository/backends/schemes.ts';
 

@@ -12,6 +12,7 @@ import type {
   RepositoryConfig,
   RestateConfig,
 } from './config.ts';
+import { hasScheme, pathsIn } from './paths.ts';
 import { describeValue } from './problems.ts';
 import { resolveMemberControl, resolveNodeControl } from './processControl.ts';
 import { ADDRESS_FORMS, isDialable } from './restateAddresses.ts';
@@ -19,7 +20,6 @@ import type { EtcdConfigInput } from './schema/metaStore.ts';
 import type { ClusterConfigInput } from './schema/native.ts';
 import type { RepositoryConfigInput } from './schema/repository.ts';
 import type { RestateConfigInput } from './schema/restate.ts';
-import { hasScheme } from './schemes.ts';
 import { resolveZooKeeper, zooKeeperAt } from './zookeeperMetaStore.ts';
 
 /** Values that override the file. Flags take precedence over `VLOG_DR_*` variables. */
@@ -102,16 +102,6 @@ function localPaths(
     ...pathsIn(overrides, ['stateDir'], resolveFromHere),
     ...(playbooks !== undefined && { playbooksDir: resolveFromFile(playbooks) }),
   };
-}
-
-/** Returns those of the given properties that are set, resolved to absolute paths. */
-function pathsIn<Key extends string>(
-  all: { readonly [K in Key]?: string },
-  keys: readonly Key[],
-  resolve: (path: string) => string,
-): { readonly [K in Key]?: string } {
-  const there = keys.flatMap((key) => (all[key] === undefined ? [] : [[key, resolve(all[key])]]));
-  return Object.fromEntries(there);
 }
 
 function resolveEnsemble(

@@ -2,12 +2,12 @@ import type { z } from 'zod';
 import { DrError } from '../core/errors.ts';
 import { type AnyConfig, type Config, type ConfigProblem, ENVIRONMENT } from './config.ts';
 import { type ConfigOverrides, type ConfigPaths, normalize, normalizeRestate } from './normalize.ts';
+import { findPathsWithScheme } from './paths.ts';
 import { configError, parseYaml, toProblems } from './problems.ts';
 import { ruleProblems } from './rules.ts';
 import { clusterConfigSchema } from './schema/native.ts';
 import { restateConfigSchema } from './schema/restate.ts';
 import { namedClustersSchema } from './schema.ts';
-import { findPathsWithScheme } from './schemes.ts';
 
 interface ParseRequest {
   readonly text: string;

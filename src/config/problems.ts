@@ -8,9 +8,7 @@ import type { ConfigProblem } from './config.ts';
  * variables, the error does not blame the file.
  */
 export function configError(file: string, problems: readonly ConfigProblem[]): DrError {
-  const lines = problems.map(
-    ({ path, expected, received }) => `  ${path}: expected ${expected}, received ${received}`,
-  );
+  const lines = problems.map(problemLine);
   const isTyped = problems.every(({ path }) => TYPED.test(path));
   const what = isTyped ? 'The command line or the environment' : file;
   return new DrError('E_CONFIG', {
@@ -22,6 +20,25 @@ export function configError(file: string, problems: readonly ConfigProblem[]): D
       : `Correct ${file}.`,
     context: { file, problems },
   });
+}
+
+export function problemLine({ path, expected, received }: ConfigProblem): string {
+  return `  ${path}: expected ${expected}, received ${received}`;
+}
+
+const PAIRS = [
+  ['certFile', 'keyFile'],
+  ['username', 'passwordFile'],
+] as const;
+
+/** Reports the credentials in a section that lack their other half. */
+export function findUnpaired(
+  path: string,
+  section: { readonly [Key in (typeof PAIRS)[number][number]]?: string },
+): ConfigProblem[] {
+  return PAIRS.filter(([one, other]) => (section[one] === undefined) !== (section[other] === undefined)).map(
+    ([one, other]) => ({ path, expected: `both ${one} and ${other}, or neither`, received: 'one of them' }),
+  );
 }
 
 /** Matches the name of a flag or an environment variable. */

@@ -1,4 +1,5 @@
 import type { MemberProcessControl, ProcessControl, SshConfig } from './config.ts';
+import { pathsIn } from './paths.ts';
 import type { EtcdConfigInput } from './schema/metaStore.ts';
 import type { RestateConfigInput } from './schema/restate.ts';
 
@@ -22,17 +23,11 @@ export function resolveMemberControl(
 ): MemberProcessControl {
   if (control.kind === 'hooks') return { ...control, directory: resolve('.') };
   if (control.kind === 'systemd') return { unit: defaultUnit, ...withSsh(control, resolve) };
-  const { kubeconfig } = control;
-  return kubeconfig === undefined ? control : { ...control, kubeconfig: resolve(kubeconfig) };
+  return { ...control, ...pathsIn(control, ['kubeconfig'], resolve) };
 }
 
 function withSsh<Control extends { readonly ssh?: SshConfig }>(control: Control, resolve: Resolve): Control {
   if (control.ssh === undefined) return control;
-  const { identityFile, configFile } = control.ssh;
-  const ssh = {
-    ...control.ssh,
-    ...(identityFile !== undefined && { identityFile: resolve(identityFile) }),
-    ...(configFile !== undefined && { configFile: resolve(configFile) }),
-  };
+  const ssh = { ...control.ssh, ...pathsIn(control.ssh, ['identityFile', 'configFile'], resolve) };
   return { ...control, ssh };
 }

@@ -11,9 +11,16 @@ import { intolerableNodeset } from '../core/placement/policy.ts';
 import { findZooKeeperUrlProblem } from '../log/zookeeper/address.ts';
 import { REPOSITORY_FORMS, repositoryScheme } from '../repository/backends/schemes.ts';
 import { isOverheard, parseSocketPath } from '../system/network.ts';
-import type { AnyConfig, Config, ConfigProblem, EtcdConfig, RestateConfig } from './config.ts';
+import type {
+  AnyConfig,
+  Config,
+  ConfigProblem,
+  EtcdConfig,
+  RepositoryConfig,
+  RestateConfig,
+} from './config.ts';
 import type { MemberConfig } from './members.ts';
-import { describeValue } from './problems.ts';
+import { describeValue, findUnpaired } from './problems.ts';
 import { ADDRESS_FORMS } from './restateAddresses.ts';
 import { findZooKeeperProblems } from './zookeeperMetaStore.ts';
 
@@ -93,25 +100,11 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
 
 /** The rules for clusters of every engine. */
 const COMMON_RULES: Readonly<Record<string, Rule<AnyConfig>>> = {
-  certificatesHaveKeys: (config) => {
-    const { certFile, keyFile } = config.driver === 'native' ? config.credentials : (config.tls ?? {});
-    return (certFile === undefined) === (keyFile === undefined)
-      ? []
-      : [{ path: 'certFile', expected: 'both certFile and keyFile, or neither', received: 'one of them' }];
-  },
+  certificatesHaveKeys: (config) =>
+    findUnpaired('certFile', config.driver === 'native' ? config.credentials : (config.tls ?? {})),
   etcdIsComplete: ({ metaStore }) => (metaStore.kind === 'etcd' ? etcdProblems(metaStore) : []),
-  repositoryIsKnown: ({ repository }) => addressProblems('repository.url', repository?.url),
-  partitionSnapshotsAreKnown: (config) =>
-    config.driver === 'restate'
-      ? addressProblems('partitionSnapshots.url', config.partitionSnapshots?.url)
-      : [],
-  objectStoresSpeakHttp: (config) => [
-    ...endpointProblems('repository', config.repository),
-    ...endpointProblems(
-      'partitionSnapshots',
-      config.driver === 'restate' ? config.partitionSnapshots : undefined,
-    ),
-  ],
+  objectStoresAreKnown: forEachStore((path, { url }) => addressProblems(`${path}.url`, url)),
+  objectStoresSpeakHttp: forEachStore(endpointProblems),
   nodesSpeakHttp: (config) =>
     config.driver === 'restate'
       ? config.nodes.flatMap(({ address }, index) =>
@@ -121,13 +114,7 @@ const COMMON_RULES: Readonly<Record<string, Rule<AnyConfig>>> = {
         )
       : [],
   snapshotCacheIsUsable: (config) => (config.driver === 'restate' ? snapshotCacheProblems(config) : []),
-  credentialsFitTheirStore: (config) => [
-    ...credentialProblems('repository', config.repository),
-    ...credentialProblems(
-      'partitionSnapshots',
-      config.driver === 'restate' ? config.partitionSnapshots : undefined,
-    ),
-  ],
+  credentialsFitTheirStore: forEachStore(credentialProblems),
   onlyS3EncryptsAndRetains: ({ repository }) =>
     repository === undefined || repositoryScheme(repository.url) === 's3'
       ? []
@@ -147,6 +134,15 @@ export function ruleProblems(config: AnyConfig): ConfigProblem[] {
   return [...own, ...Object.values(COMMON_RULES).flatMap((rule) => rule(config))];
 }
 
+/** Builds a rule that checks the repository and the location of the partition snapshots alike. */
+function forEachStore(check: (path: string, store: RepositoryConfig) => ConfigProblem[]): Rule<AnyConfig> {
+  return (config) => {
+    const partitionSnapshots = config.driver === 'restate' ? config.partitionSnapshots : undefined;
+    const stores = Object.entries({ repository: config.repository, partitionSnapshots });
+    return stores.flatMap(([path, store]) => (store === undefined ? [] : check(path, store)));
+  };
+}
+
 function problem(path: string, expected: string, received?: string | number): ConfigProblem[] {
   return [{ path, expected, received: describeValue(received) }];
 }
@@ -157,27 +153,26 @@ function serverUrlProblems(path: string, url: string): ConfigProblem[] {
     : problem(path, 'an http or https URL, or unix:/path/of/a.sock', url);
 }
 
-function endpointProblems(path: string, store: Config['repository']): ConfigProblem[] {
-  const endpoint = store?.endpoint;
+function endpointProblems(path: string, { endpoint }: RepositoryConfig): ConfigProblem[] {
   return endpoint === undefined || /^https?:\/\//i.test(endpoint)
     ? []
     : problem(`${path}.endpoint`, 'an http or https URL', endpoint);
 }
 
-function addressProblems(path: string, url: string | undefined): ConfigProblem[] {
-  if (url !== undefined && /\$\{|^file:\/+~(\/|$)/i.test(url))
+function addressProblems(path: string, url: string): ConfigProblem[] {
+  if (/\$\{|^file:\/+~(\/|$)/i.test(url))
     return problem(
       path,
       'an address without ~ or variables, ' +
         'which are not expanded here (write a literal $ as %24, and ~ as %7E)',
       url,
     );
-  return url === undefined || repositoryScheme(url) !== undefined ? [] : problem(path, REPOSITORY_FORMS, url);
+  return repositoryScheme(url) !== undefined ? [] : problem(path, REPOSITORY_FORMS, url);
 }
 
-function credentialProblems(path: string, store: Config['repository']): ConfigProblem[] {
-  const { envPrefix, profile } = store?.credentials ?? {};
-  if (store === undefined || profile === undefined) return [];
+function credentialProblems(path: string, store: RepositoryConfig): ConfigProblem[] {
+  const { envPrefix, profile } = store.credentials ?? {};
+  if (profile === undefined) return [];
   if (envPrefix !== undefined)
     return [{ path: `${path}.credentials`, expected: 'either envPrefix or profile', received: 'both' }];
   return repositoryScheme(store.url) === 's3'
@@ -213,24 +208,10 @@ function ensembleProblems({ zookeeper, logServers }: Config): ConfigProblem[] {
     });
   if (logServers.some((server) => server.id === id))
     problems.push(...problem('zookeeper.id', 'an id that no LogServer has', id));
-  for (const [one, other] of [
-    ['certFile', 'keyFile'],
-    ['username', 'passwordFile'],
-  ] as const)
-    if ((zookeeper[one] === undefined) !== (zookeeper[other] === undefined))
-      problems.push({
-        path: 'zookeeper',
-        expected: `both ${one} and ${other}, or neither`,
-        received: 'one of them',
-      });
-  return problems;
+  return [...problems, ...findUnpaired('zookeeper', zookeeper)];
 }
 
 function etcdProblems(etcd: Omit<EtcdConfig, 'prefix'>): ConfigProblem[] {
-  const both = (one: keyof typeof etcd, other: keyof typeof etcd): ConfigProblem[] =>
-    (etcd[one] === undefined) === (etcd[other] === undefined)
-      ? []
-      : [{ path: 'metaStore', expected: `both ${one} and ${other}, or neither`, received: 'one of them' }];
   const checkUrl = (path: string, url: string) =>
     /^https?:\/\/[^/]+$/.test(url) ? [] : problem(path, 'http://host:port or https://host:port', url);
   const { endpoints, members = [] } = etcd;
@@ -243,8 +224,7 @@ function etcdProblems(etcd: Omit<EtcdConfig, 'prefix'>): ConfigProblem[] {
         : []),
     ]),
     ...members.flatMap((member, index) => memberTlsProblems(etcd, member, index)),
-    ...both('certFile', 'keyFile'),
-    ...both('username', 'passwordFile'),
+    ...findUnpaired('metaStore', etcd),
     ...(etcd.localRunDir !== undefined && etcd.processControl !== undefined
       ? [{ path: 'metaStore', expected: 'either localRunDir or processControl', received: 'both' }]
       : []),

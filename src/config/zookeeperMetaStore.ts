@@ -1,6 +1,7 @@
 import { formatServer, formatZooKeeperUrl, parseZooKeeperUrl } from '../log/zookeeper/address.ts';
 import type { ConfigProblem, MetaStoreConfig, ZooKeeperMetaStoreConfig } from './config.ts';
-import { describeValue } from './problems.ts';
+import { pathsIn } from './paths.ts';
+import { describeValue, findUnpaired } from './problems.ts';
 import { resolveMemberControl } from './processControl.ts';
 import type { ZooKeeperConfigInput } from './schema/metaStore.ts';
 
@@ -10,6 +11,7 @@ export type ZooKeeperMemberConfig = NonNullable<ZooKeeperMetaStoreConfig['member
 };
 
 const PATHS = ['caFile', 'certFile', 'keyFile', 'passwordFile', 'localRunDir'] as const;
+const MEMBER_PATHS = ['dataDir', 'dataLogDir', 'configFile'] as const;
 /** A write names the path about a dozen times, and only a fixed part of a request is reserved for that. */
 const LONGEST_ROOT = 512;
 
@@ -19,19 +21,14 @@ export function resolveZooKeeper(
   clusterId: string,
   resolve: (path: string) => string,
 ): ZooKeeperMetaStoreConfig {
-  const resolveAll = <T extends object>(all: T, keys: readonly (keyof T)[]): T => ({
-    ...all,
-    ...Object.fromEntries(
-      keys.flatMap((key) => (all[key] === undefined ? [] : [[key, resolve(String(all[key]))]])),
-    ),
-  });
   // A member's paths are resolved locally only if the members run on this machine.
   const members = input.localRunDir === undefined ? undefined : input.members;
   return {
-    ...resolveAll(input, PATHS),
+    ...input,
+    ...pathsIn(input, PATHS, resolve),
     url: withDefaultPath(input.url, clusterId),
     ...(members && {
-      members: members.map((member) => resolveAll(member, ['dataDir', 'dataLogDir', 'configFile'])),
+      members: members.map((member) => ({ ...member, ...pathsIn(member, MEMBER_PATHS, resolve) })),
     }),
     ...(processControl && { processControl: resolveMemberControl(processControl, 'zookeeper', resolve) }),
   };
@@ -78,20 +75,10 @@ export function listZooKeeperMembers({
 export function findZooKeeperProblems(config: ZooKeeperMetaStoreConfig): ConfigProblem[] {
   const { url, members = [], localRunDir } = config;
   const { servers, root, usesTls } = parseZooKeeperUrl(url);
-  const problems: ConfigProblem[] = [];
+  const problems = findUnpaired('metaStore', config);
   const expect = (isMet: boolean, path: string, expected: string, received: string): void => {
     if (!isMet) problems.push({ path: `metaStore${path}`, expected, received });
   };
-  for (const [one, other] of [
-    ['certFile', 'keyFile'],
-    ['username', 'passwordFile'],
-  ] as const)
-    expect(
-      (config[one] === undefined) === (config[other] === undefined),
-      '',
-      `both ${one} and ${other}, or neither`,
-      'one of them',
-    );
   expect(root.length <= LONGEST_ROOT, '.url', `a path of at most ${LONGEST_ROOT} characters`, 'a longer one');
   const hasCertificates = config.caFile !== undefined || config.certFile !== undefined;
   expect(

@@ -1,12 +1,12 @@
 import { stringify } from 'yaml';
 import type { Command } from '../cli/app.ts';
+import { problemLine } from '../config/problems.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
 import { listOf } from '../core/text.ts';
 import type { App } from '../verbs/app.ts';
 import { answersOf } from './ask.ts';
 import { createRunner } from './commandRunner.ts';
 import { configIfAny, findPlaybook, loadPlaybooks, readPlaybook, yamlFiles } from './library.ts';
-import { problemLine } from './parse.ts';
 import { listEvents, Progress } from './progress.ts';
 import { playbookReport } from './report.ts';
 import type { LintedFile } from './results.ts';

@@ -1,6 +1,6 @@
 import type { z } from 'zod';
 import type { ConfigProblem } from '../config/config.ts';
-import { parseYaml, toProblems } from '../config/problems.ts';
+import { parseYaml, problemLine, toProblems } from '../config/problems.ts';
 import { DrError, messageOf } from '../core/errors.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
 import { ADDRESS_NAMES, answersIn, codesIn } from './conditions.ts';
@@ -51,10 +51,6 @@ export function badFile(
     hint: `Correct ${file}.`,
     context: { file, problems },
   });
-}
-
-export function problemLine({ path, expected, received }: ConfigProblem): string {
-  return `  ${path}: expected ${expected}, received ${received}`;
 }
 
 function shapedAs<T>(

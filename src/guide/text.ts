@@ -1,14 +1,8 @@
 import { groupByCause } from '../core/findings/causes.ts';
-import { folded, listOf } from '../core/text.ts';
+import { capital, folded, listOf } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { DecideStep, ManualStep, Playbook, RunStep, Step } from './format.ts';
 import type { PlaybookRunResult } from './results.ts';
-
-const PHASE: Readonly<Record<Step['phase'], string>> = {
-  activation: 'Activation',
-  recovery: 'Recovery',
-  reconstitution: 'Reconstitution',
-};
 
 /** Wraps prose from YAML into lines of at most 80 columns. An empty line begins a new paragraph. */
 export function paragraph(text: string, label: string): string[] {
@@ -22,7 +16,7 @@ export function paragraph(text: string, label: string): string[] {
 
 /** The heading of a step: its number, phase and title, and why it is needed. */
 export function stepHead({ title, phase, why }: Step, number: number, total: number): string {
-  return ['', `[${number}/${total}] ${PHASE[phase]}: ${title}`, ...paragraph(why, '  ')].join('\n');
+  return ['', `[${number}/${total}] ${capital(phase)}: ${title}`, ...paragraph(why, '  ')].join('\n');
 }
 
 export function leftOutText({ title }: Step): string {

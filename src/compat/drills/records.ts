@@ -6,7 +6,7 @@ import { decodeJson } from '../../core/codec/chain.ts';
 import { toJson } from '../../core/codec/common.ts';
 import { DrError } from '../../core/errors.ts';
 import { type DrillResult, drillResultSchema } from '../../lab/drill/result.ts';
-import { syncDirectory } from '../../system/durableFile.ts';
+import { orMissing, syncDirectory } from '../../system/durableFile.ts';
 import { createNewFile, errorCode, orDiskError } from '../../system/files.ts';
 import { renderPage } from '../html.ts';
 
@@ -130,10 +130,7 @@ async function checkManifest(
 }
 
 function readIfPresent(file: string): Promise<Buffer | undefined> {
-  return readFile(file).catch((error: unknown) => {
-    if (errorCode(error) === 'ENOENT') return undefined;
-    throw error;
-  });
+  return readFile(file).catch(orMissing);
 }
 
 /** Returns `null` if no run measured the value. */

@@ -98,7 +98,7 @@ export async function play<S extends DrillStage>(
   // A contradiction shows only in the findings, because no plan may be applied when there is one.
   const isContradiction = findings.some(({ code }) => code === 'FORK' || code === 'CONTRADICTION');
   const verdicts = [...applied.map(toVerdict), ...(isContradiction ? ['contradiction' as const] : [])];
-  const verdict = worst(verdicts) ?? 'proven';
+  const verdict = worst(verdicts);
   const stated = oracle.logs.flatMap((log) => applied.flatMap((plan) => statedLoss(plan, log)));
   tell({
     verdict,

@@ -1,5 +1,4 @@
 import type { LogId } from '../../core/ids.ts';
-import type { Connection } from '../../engines/connection.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import type { CliRunner } from '../../guide/commandRunner.ts';
 import type { Playbook } from '../../guide/format.ts';
@@ -33,7 +32,7 @@ export interface DrillStage {
 /** A stage with a running native cluster. */
 export interface Scene extends DrillStage {
   /** Reassigned when the cluster is replaced. */
-  access: SandboxAccess & { readonly connection: Connection };
+  access: SandboxAccess;
 }
 
 export interface ClusterShape {

@@ -1,31 +1,29 @@
 import { type Span, spanAt, union } from '../../core/archive.ts';
 import { hasConsent } from '../../core/consent.ts';
 import { assertNever } from '../../core/errors.ts';
+import type { Verdict } from '../../core/evidence.ts';
 import { isWithin } from '../../core/evidence.ts';
 import type { Interval, LogId, Position } from '../../core/ids.ts';
 import { listOf } from '../../core/text.ts';
 import type { AnyPlan } from '../../verbs/savedPlans.ts';
 import type { DrillResult } from './result.ts';
 
-/** What the plans of a recovery claimed about the data. It is `proven` if no risk had to be accepted. */
-export type Verdict = 'proven' | 'unproven' | 'contradiction';
-
 /** Ordered from worst to best. The verdict of a drill is that of its worst plan. */
 const WORST_FIRST = ['contradiction', 'unproven', 'proven'] as const;
 
-export function worst(verdicts: readonly Verdict[]): Verdict | undefined {
-  return WORST_FIRST.find((verdict) => verdicts.includes(verdict));
+export function worst(verdicts: readonly Verdict[]): Verdict {
+  return WORST_FIRST.find((verdict) => verdicts.includes(verdict)) ?? 'proven';
 }
 
-/** Returns the verdict that an applied plan claimed. */
+/** Returns the verdict that an applied plan claimed. It is `proven` if no risk had to be accepted. */
 export function toVerdict(plan: AnyPlan): Verdict {
   switch (plan.kind) {
     case 'rebuild-metastore':
-      return worst(plan.logs.map((log) => log.verdict)) ?? 'proven';
+      return worst(plan.logs.map((log) => log.verdict));
     case 'force-new-cluster':
       return toVerdict(plan.rebuild);
     case 'several-logs':
-      return worst(plan.logs.map(toVerdict)) ?? 'proven';
+      return worst(plan.logs.map(toVerdict));
     case 'rebuild-registers':
     case 'restore-cluster':
       return plan.verdict;

@@ -29,7 +29,6 @@ export const paths = {
   counters: (dir: string) => join(dir, 'counters.json'),
   ledger: (dir: string) => join(dir, 'bank.json'),
   acked: (dir: string) => join(dir, 'acked.jsonl'),
-  chainCache: (dir: string) => join(dir, 'chain-cache'),
   runState: (dir: string) => join(dir, 'state'),
   logServerData: (dir: string, id: string) => join(dir, 'data', id),
   metaStore: (dir: string) => join(dir, 'metastore'),
@@ -79,7 +78,7 @@ export function metaStoreDataOf({ dir, state }: Sandbox, id: string): string {
   return state.metaStore.kind === 'file' ? paths.metaStore(dir) : join(paths.metaStore(dir), id);
 }
 
-export type MemberKind = 'logServer' | 'metaStore' | 'zookeeper' | 'service';
+type MemberKind = 'logServer' | 'metaStore' | 'zookeeper' | 'service';
 
 /** Returns the data directory of any member except the application's service, which has none. */
 export function memberDataDir(sandbox: Sandbox, id: string): string {

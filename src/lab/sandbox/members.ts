@@ -17,6 +17,7 @@ type Connector = Pick<App, 'connectTo' | 'clock'>;
  * this.
  */
 export interface SandboxAccess extends Startable {
+  readonly connection: Connection;
   readonly logServers: ReadonlyMap<ServerId, LogServer>;
   readonly metaStore: MetaStore;
 }
@@ -69,11 +70,11 @@ export async function accessSandbox(
   app: Connector,
   dir: string,
   request?: { readonly create: boolean },
-): Promise<SandboxAccess & { readonly connection: Connection }> {
+): Promise<SandboxAccess> {
   const sandbox = await openSandbox(dir);
   const connection = await app.connectTo(paths.config(sandbox.dir), request);
   const { logServers, metaStore } = connection.cluster;
-  const found: SandboxAccess & { readonly connection: Connection } = {
+  const found: SandboxAccess = {
     sandbox,
     connection,
     logServers,

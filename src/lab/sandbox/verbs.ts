@@ -3,7 +3,6 @@ import type { Clock } from '../../system/ports.ts';
 import { processIn, signalProcess } from '../../system/processes.ts';
 import { pollUntil } from '../../system/retry.ts';
 import {
-  type MemberKind,
   memberDataDir,
   memberIds,
   metaStoreDataOf,
@@ -58,15 +57,15 @@ export async function sandboxStatus(sandbox: Sandbox): Promise<SandboxStatus> {
   };
 }
 
-type Change = (id: string, kind: MemberKind) => Promise<void>;
+type Change = (id: string) => Promise<void>;
 
 /** Validates all ids before it changes any member, so that a misspelled id changes nothing. */
 async function changeEach(sandbox: Sandbox, ids: readonly string[], change: Change): Promise<VerbResult> {
-  const kinds = ids.map((id) => requireMember(sandbox, id));
+  for (const id of ids) requireMember(sandbox, id);
   const members = await Promise.all(
-    ids.map(async (id, index) => {
+    ids.map(async (id) => {
       const was = (await readState(sandbox, id)).state;
-      await change(id, kinds[index] ?? 'logServer');
+      await change(id);
       return { id, was, state: (await readState(sandbox, id)).state };
     }),
   );
@@ -97,9 +96,9 @@ export const resumeMembers = signalMembers('SIGCONT', 'paused');
 
 /** Kills the members and deletes their data, which simulates a replaced disk. */
 export function wipeMembers(sandbox: Sandbox, ids: readonly string[], clock: Clock): Promise<VerbResult> {
-  return changeEach(sandbox, ids, async (id, kind) => {
+  return changeEach(sandbox, ids, async (id) => {
     await killProcess(sandbox, id, clock);
-    if (kind === 'service') return;
+    if (requireMember(sandbox, id) === 'service') return;
     await rm(memberDataDir(sandbox, id), { recursive: true, force: true });
   });
 }

@@ -20,9 +20,9 @@ export async function designEnsemble(prefix: string): Promise<ZooKeeperMember[]>
   });
 }
 
-export function ensembleUrl(members: readonly { readonly port: number }[], root = ''): string {
+export function ensembleUrl(members: readonly { readonly port: number }[]): string {
   const servers = members.map(({ port }) => ({ host: '127.0.0.1', port }));
-  return formatZooKeeperUrl({ servers, root, usesTls: false });
+  return formatZooKeeperUrl({ servers, root: '', usesTls: false });
 }
 
 /** A member of the MetaStore as a configuration file lists it. The paths are relative to the sandbox. */

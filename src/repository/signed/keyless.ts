@@ -1,4 +1,4 @@
-import { DrError } from '../../core/errors.ts';
+import { DrError, ignoreDrError } from '../../core/errors.ts';
 import { withMethods } from '../../system/ports.ts';
 import type { Repository } from '../repository.ts';
 import { splitName } from './names.ts';
@@ -39,12 +39,7 @@ function clusterIn(name: string): string | undefined {
  * it is empty.
  */
 export async function unlessSigned<T>(listing: Promise<T[]>): Promise<T[]> {
-  try {
-    return await listing;
-  } catch (error) {
-    if (error instanceof DrError && error.code === 'E_CONFIG') return [];
-    throw error;
-  }
+  return (await ignoreDrError(() => listing, 'E_CONFIG')) ?? [];
 }
 
 export function isSigned({ url }: Repository): DrError {

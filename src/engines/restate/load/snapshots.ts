@@ -3,7 +3,7 @@ import { ignorePortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { formatSnapshotId } from '../../../core/restate/invocationId.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
-import { listFileParts } from '../../../repository/restate/bases/fileParts.ts';
+import { listFileParts } from '../../../repository/restate/bases/bases.ts';
 import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
 import type { SnapshotCache } from '../../../repository/restate/bases/snapshotCache.ts';
 import type { SetOwner } from '../../../repository/restate/registerSets.ts';

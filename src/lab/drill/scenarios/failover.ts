@@ -8,19 +8,18 @@ import { restateSandbox } from '../../sandbox/restate/members.ts';
 import { createSecondSite } from '../../sandbox/restate/secondSite.ts';
 import { startMembers } from '../../sandbox/verbs.ts';
 import type { RestateScenario, RestateScene } from '../scenario.ts';
+import { onCluster } from './restate.ts';
 
 const FOLLOWER = 'follower';
 
 export const restateFailover: RestateScenario = {
-  engine: 'restate',
+  ...onCluster('builtin', 'stale'),
   name: 'restate-failover',
   title: 'Restate: production is lost, and a warm standby takes over',
   about:
     'Three more nodes follow the archive while calls continue. Production and its follower are then ' +
     'killed, and the standby is promoted.',
   playbook: 'restate-failover',
-  cluster: { metaStores: ['builtin'], backup: 'stale' },
-  callers: 'call on',
   prepare: async (scene) => {
     const { app, request } = scene;
     const { clock, signal } = app;

@@ -118,7 +118,7 @@ export const lostCluster: Scenario = {
     'All servers and the MetaStore are lost, with their disks. ' +
     'All logs are restored into a new, empty cluster from the newest restore point.',
   playbook: 'cluster-lost',
-  cluster: { ...USUAL_CLUSTER, repository: 'best-effort' },
+  cluster: BACKED_UP,
   isReplaced: true,
   prepare: async (_, { app }) => {
     const { id, pauseMs } = await createPoint(app, await app.connectAny({ create: true }));

@@ -101,13 +101,18 @@ function metadataClient(state: SandboxState): string {
   );
 }
 
+/** Every process that is a Restate node. */
+export function nodesOf({ logServers, metaStore }: SandboxState) {
+  return [...logServers, ...(metaStore.kind === 'builtin' ? metaStore.members : [])];
+}
+
 /**
  * Returns the contents of `DIR/vlog-dr.yaml`. The fingerprint is known only after the cluster is provisioned.
  */
 export function restateSandboxConfig(sandbox: Sandbox, fingerprint?: bigint): string {
   const { state, dir } = sandbox;
   const { metaStore } = state;
-  const nodes = [...state.logServers, ...(metaStore.kind === 'builtin' ? metaStore.members : [])];
+  const nodes = nodesOf(state);
   return stringify({
     driver: 'restate',
     cluster: { name: state.name, fingerprint: fingerprint?.toString() },

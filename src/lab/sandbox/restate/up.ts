@@ -15,7 +15,7 @@ import { paths, type Sandbox, urlOf } from '../layout.ts';
 import { METASTORES } from '../metaStores.ts';
 import type { SandboxState, SandboxStatus } from '../results.ts';
 import { type MadeWith, makeSandbox } from '../up.ts';
-import { nodeConfig, nodeConfigPath, restateSandbox, restateSandboxConfig } from './members.ts';
+import { nodeConfig, nodeConfigPath, nodesOf, restateSandbox, restateSandboxConfig } from './members.ts';
 import { readChains } from './settle.ts';
 
 interface RestateUpRequest {
@@ -25,13 +25,12 @@ interface RestateUpRequest {
   /** The number of dedicated nodes for the built-in store. If it is 0, the store runs on all nodes. */
   readonly metadataNodes: number;
   /** Each partition has one log. */
-  readonly partitions?: number;
+  readonly partitions: number;
   readonly repository?: string;
   readonly s3?: NonNullable<SandboxState['s3']>;
   readonly madeWith?: MadeWith;
 }
 
-const PARTITIONS = 2;
 const READY_MS = 60_000;
 
 /** Creates a Restate cluster and deploys the counters on it, or restarts a stopped one. */
@@ -47,11 +46,6 @@ export async function upRestateSandbox(app: App, request: RestateUpRequest): Pro
       await startAll(app, sandbox);
     },
   });
-}
-
-/** Every process that is a Restate node. */
-function nodesOf({ logServers, metaStore }: SandboxState) {
-  return [...logServers, ...(metaStore.kind === 'builtin' ? metaStore.members : [])];
 }
 
 async function design(app: App, request: RestateUpRequest): Promise<SandboxState> {
@@ -76,7 +70,7 @@ async function design(app: App, request: RestateUpRequest): Promise<SandboxState
     ...(request.repository === undefined ? {} : { repository: request.repository }),
     ...(request.s3 && { s3: request.s3 }),
     ...(request.madeWith && { madeWith: { ...request.madeWith } }),
-    logs: Array.from({ length: request.partitions ?? PARTITIONS }, (_, index) => String(index)),
+    logs: Array.from({ length: request.partitions }, (_, index) => String(index)),
   };
 }
 

@@ -3,8 +3,8 @@ import { DrError } from '../../../core/errors.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { createObject } from '../../documents.ts';
 import { encodeDocument, padded, withDigest } from '../../native/snapshots/format.ts';
-import { listed, type Repository, readObject } from '../../repository.ts';
-import { type Base, decodeBase, listFiles } from './format.ts';
+import { listed, type ObjectPart, type Repository, readObject } from '../../repository.ts';
+import { type Base, type BaseFile, CHUNK_BYTES, decodeBase, listFiles } from './format.ts';
 
 /** The facts about a base that its key reveals without a read. */
 export interface BaseRef {
@@ -160,4 +160,28 @@ export class Bases {
 export function listChunks(base: Pick<Base, 'logs'>): string[] {
   const records = base.logs.flatMap((log) => log.records ?? []).map(({ digest }) => digest);
   return [...new Set([...listFiles(base).flatMap(({ chunks }) => chunks), ...records])];
+}
+
+/** Describes the chunks of a file as the parts of one object. `advance` is called for each copied part. */
+export async function listFileParts(
+  bases: Bases,
+  file: BaseFile,
+  advance: (bytes: number) => void,
+): Promise<ObjectPart[]> {
+  const parts: ObjectPart[] = [];
+  for (const [index, digest] of file.chunks.entries()) {
+    const location = await bases.repository.locate?.(bases.chunkKey(digest));
+    const bytes = Math.min(CHUNK_BYTES, file.bytes - index * CHUNK_BYTES);
+    const read = async (): Promise<Uint8Array> => {
+      const chunk = await bases.readChunk(digest);
+      advance(chunk.length);
+      return chunk;
+    };
+    parts.push({
+      digest,
+      read,
+      original: location && { ...location, bytes, onCopied: () => advance(bytes) },
+    });
+  }
+  return parts;
 }

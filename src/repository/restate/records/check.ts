@@ -2,7 +2,7 @@ import { findExtent, type History } from '../../../core/restate/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withRoomFor } from '../../../system/garbage.ts';
 import { withMethods } from '../../../system/ports.ts';
-import { KnownDamage } from '../../checks/knownDamage.ts';
+import { KnownDamage, toMissing } from '../../checks/knownDamage.ts';
 import { type BaseRef, Bases, listChunks } from '../bases/bases.ts';
 import type { ArchiveProblem } from './format.ts';
 import { HistoryReader } from './historyReader.ts';
@@ -126,11 +126,7 @@ export class ArchiveCheck {
     if ('problem' in base) return [base];
     return base.chunks
       .filter((digest) => !this.#chunks.has(digest))
-      .map((digest) => ({
-        key: this.#bases.chunkKey(digest),
-        state: 'missing',
-        problem: `Base ${ref.id} needs it.`,
-      }));
+      .map((digest) => toMissing(this.#bases.chunkKey(digest), `Base ${ref.id} needs it.`));
   }
 
   async #checkHistory(loaded: LoadedHistory & { readonly history: History }, all: readonly BaseRef[]) {

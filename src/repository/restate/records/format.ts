@@ -8,6 +8,7 @@ import { sumBy } from '../../../core/compare.ts';
 import { UnknownVersion } from '../../../core/errors.ts';
 import type { History, Progress } from '../../../core/restate/history.ts';
 import { allocateBuffer } from '../../../system/garbage.ts';
+import type { ObjectProblem } from '../../checks/knownDamage.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
 import { type Repository, readObject } from '../../repository.ts';
 import {
@@ -21,15 +22,16 @@ import type { HistoryKeys } from './keys.ts';
 import { deflatedBound, deflateInto, type PackedRun, packRun } from './packedRuns.ts';
 import { joinSpans, type Run } from './runs.ts';
 
-/** An object of the archive that cannot be used. */
-export interface ArchiveProblem {
-  /** The object's key. If the object is missing, this is the beginning that its key would have. */
-  readonly key: string;
-  readonly state: 'damaged' | 'missing';
-  /** A whole sentence. */
-  readonly problem: string;
+/** An object of the archive that cannot be used. The key of a missing object may be only its beginning. */
+export interface ArchiveProblem extends ObjectProblem {
   /** The records that cannot be read as a result, if they are known. */
   readonly records?: { readonly logId: number; readonly from: bigint; readonly to: bigint };
+}
+
+/** Describes an object that a read found to be damaged, or did not find. */
+export function toProblem(key: string, found?: { readonly problem: string }): ArchiveProblem {
+  if (found === undefined) return { key, state: 'missing', problem: 'It does not exist.' };
+  return { key, state: 'damaged', problem: found.problem };
 }
 
 const count = z.number().int().min(0);

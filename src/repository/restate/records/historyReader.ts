@@ -1,5 +1,5 @@
 import { type Span, without } from '../../../core/archive.ts';
-import { ascending, largest } from '../../../core/compare.ts';
+import { ascending, largest, smallest } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -80,7 +80,7 @@ export class HistoryReader {
     }
     const ranges = groups.map((group) => ({
       from: largest(group.from, from),
-      to: group.to < to ? group.to : to,
+      to: smallest(group.to, to),
       oldest: group.oldest,
       newest: group.newest,
     }));
@@ -142,7 +142,7 @@ export class HistoryReader {
     for (const piece of await this.#listPieces(logId)) {
       if (piece.to <= next) continue;
       if (piece.from > next) throw new ArchiveDamage(this.#missing(logId, { from: next, to: piece.from }));
-      const to = piece.to < extent.to ? piece.to : extent.to;
+      const to = smallest(piece.to, extent.to);
       if (piece.newest > time)
         for await (const records of this.read(logId, { from: next, to })) {
           const later = records.find(({ createdAt }) => createdAt > time);
@@ -218,10 +218,8 @@ export class HistoryReader {
     const found = await (skims ? skimChunk : readRecordObject)(this.#repository, key);
     if (found === undefined) return { key, state: 'missing', problem: 'It no longer exists.', records };
     if (!found.ok) return { key, state: 'damaged', problem: found.problem, records };
-    const {
-      runs: [run],
-      index,
-    } = found.value;
+    const { runs, index } = found.value;
+    const [run] = runs;
     if (run?.logId === logId && run.from === from && run.to === to)
       return index === undefined ? sliceRun(run, SLICE_BYTES) : [{ ...piece, index }];
     return { key, state: 'damaged', problem: 'It does not hold the records that its key states.', records };

@@ -7,7 +7,7 @@ import {
   mergeProgress,
 } from '../../../core/restate/history.ts';
 import { listed, type Repository } from '../../repository.ts';
-import { type ArchiveProblem, type RecordObject, readRecordObject } from './format.ts';
+import { type ArchiveProblem, type RecordObject, readRecordObject, toProblem } from './format.ts';
 import { ArchiveDamage, HistoryReader } from './historyReader.ts';
 import { type BatchRef, type HistoryKeys, parseBatchKey, parseNumberedKey } from './keys.ts';
 import { followsOn, loadHistory } from './load.ts';
@@ -124,10 +124,7 @@ async function list(repository: Repository, keys: HistoryKeys): Promise<Listing>
 async function load(repository: Repository, keys: HistoryKeys): Promise<Loaded> {
   const listing = await list(repository, keys);
   const { history, ...loaded } = await loadHistory(repository, keys, 'records');
-  if (history === undefined)
-    throw new ArchiveDamage(
-      loaded.problems[0] ?? { key: keys.checkpoint(0), state: 'missing', problem: 'It does not exist.' },
-    );
+  if (history === undefined) throw new ArchiveDamage(loaded.problems[0] ?? toProblem(keys.checkpoint(0)));
   const reader = new HistoryReader(repository, keys, { ...loaded, history });
   return { ...listing, reader, history, recent: new Map(loaded.recent) };
 }

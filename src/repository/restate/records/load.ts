@@ -9,6 +9,7 @@ import {
   readCheckpoint,
   readFloor,
   readRecordObject,
+  toProblem,
 } from './format.ts';
 import { type BatchRef, type HistoryKeys, parseBatchKey, parseChunkKey, parseNumberedKey } from './keys.ts';
 import { continueFrom, type Run } from './runs.ts';
@@ -111,7 +112,7 @@ class Loader {
     for (const number of numbers.toReversed()) {
       const found = await readCheckpoint(this.#repository, this.#keys, number);
       if (found?.ok) return found.value;
-      this.#report(this.#keys.checkpoint(number), found);
+      this.#problems.push(toProblem(this.#keys.checkpoint(number), found));
     }
     return undefined;
   }
@@ -196,7 +197,7 @@ class Loader {
         const found = await readRecordObject(this.#repository, key, isPending);
         if (found?.ok) return [found.value];
         // A batch that has disappeared was compacted. If its records are needed, they are reported as a hole.
-        if (found !== undefined) this.#report(key, found);
+        if (found !== undefined) this.#problems.push(toProblem(key, found));
         return [];
       });
       batches.push(...read.flat());
@@ -224,17 +225,9 @@ class Loader {
     for (const key of numbers.toReversed().map((number) => this.#keys.floor(number))) {
       const found = await readFloor(this.#repository, key);
       if (found?.ok) return found.value;
-      if (found !== undefined) this.#report(key, found);
+      if (found !== undefined) this.#problems.push(toProblem(key, found));
     }
     return [];
-  }
-
-  #report(key: string, found: { readonly problem: string } | undefined): void {
-    this.#problems.push(
-      found === undefined
-        ? { key, state: 'missing', problem: 'It does not exist.' }
-        : { key, state: 'damaged', problem: found.problem },
-    );
   }
 
   #reportHole(logId: number, from: bigint, to: bigint): void {

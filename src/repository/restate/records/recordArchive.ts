@@ -1,7 +1,7 @@
 import { type History, isFollowed } from '../../../core/restate/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
-import { type ArchiveProblem, encodeCheckpoint } from './format.ts';
+import { type ArchiveProblem, encodeCheckpoint, toProblem } from './format.ts';
 import { ArchiveDamage, HistoryReader } from './historyReader.ts';
 import { HistoryWriter } from './historyWriter.ts';
 import { clusterPrefix, HistoryKeys, historiesPrefix, parseHistoryNumber, parseNumberedKey } from './keys.ts';
@@ -74,9 +74,7 @@ export class RecordArchive {
     const keys = this.keys(number);
     const { history, ...loaded } = await loadHistory(this.repository, keys, 'records');
     if (history !== undefined) return new HistoryReader(this.repository, keys, { ...loaded, history });
-    const [problem = { key: keys.checkpoint(0), state: 'missing', problem: 'It does not exist.' }] =
-      loaded.problems;
-    throw new ArchiveDamage(problem);
+    throw new ArchiveDamage(loaded.problems[0] ?? toProblem(keys.checkpoint(0)));
   }
 
   /** Like `open`, for the newest history. Returns `undefined` if there is none. */

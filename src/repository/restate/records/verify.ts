@@ -1,9 +1,10 @@
 import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import { toMissing } from '../../checks/knownDamage.ts';
 import { RestorePoints } from '../../restorePoints.ts';
 import { type BaseItem, Bases, listChunks } from '../bases/bases.ts';
 import type { Base } from '../bases/format.ts';
-import { type ArchiveProblem, readCheckpoint } from './format.ts';
+import { type ArchiveProblem, readCheckpoint, toProblem } from './format.ts';
 import { ArchiveDamage, type HistoryReader } from './historyReader.ts';
 import { findHistoryEnd, sortByMoment } from './moments.ts';
 import type { RecordArchive } from './recordArchive.ts';
@@ -47,10 +48,8 @@ export async function verifyArchive(archive: RecordArchive, isDeep: boolean): Pr
  */
 async function verifyStart(archive: RecordArchive, { history }: HistoryReader): Promise<ArchiveProblem[]> {
   const keys = archive.keys(history.number);
-  const key = keys.checkpoint(0);
   const found = await readCheckpoint(archive.repository, keys, 0);
-  if (found === undefined) return [{ key, state: 'missing', problem: 'It does not exist.' }];
-  return found.ok ? [] : [{ key, state: 'damaged', problem: found.problem }];
+  return found?.ok ? [] : [toProblem(keys.checkpoint(0), found)];
 }
 
 async function verifyBases(
@@ -63,18 +62,12 @@ async function verifyBases(
   const items: BaseItem[] = await TaskPool.each(await store.list(), PARALLEL_REQUESTS, (ref) =>
     store.read(ref),
   );
-  const problems = items.flatMap((item): ArchiveProblem[] =>
-    'problem' in item ? [{ key: item.ref.key, state: 'damaged', problem: item.problem }] : [],
-  );
+  const problems = items.flatMap((item) => ('problem' in item ? [toProblem(item.ref.key, item)] : []));
   for (const item of await TaskPool.each(pointRefs, PARALLEL_REQUESTS, (ref) => points.read(ref))) {
-    if ('problem' in item) problems.push({ key: item.ref.key, state: 'damaged', problem: item.problem });
+    if ('problem' in item) problems.push(toProblem(item.ref.key, item));
     const base = 'point' in item && item.point.engine === 'restate' ? item.point.base : undefined;
     if (base !== undefined && !items.some(({ ref }) => ref.id === base.id))
-      problems.push({
-        key: store.refOf(base).key,
-        state: 'missing',
-        problem: `Restore point ${item.ref.id} needs it.`,
-      });
+      problems.push(toMissing(store.refOf(base).key, `Restore point ${item.ref.id} needs it.`));
   }
   const bases = items.flatMap((item) => ('base' in item ? [item.base] : []));
   const stored = await store.storedChunks();

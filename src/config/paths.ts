@@ -27,3 +27,13 @@ export function findPathsWithScheme(value: unknown, at = ''): ConfigProblem[] {
       : [];
   });
 }
+
+/** Returns those of the given properties that are set, resolved to absolute paths. */
+export function pathsIn<Key extends string>(
+  all: { readonly [K in Key]?: string },
+  keys: readonly Key[],
+  resolve: (path: string) => string,
+): { readonly [K in Key]?: string } {
+  const there = keys.flatMap((key) => (all[key] === undefined ? [] : [[key, resolve(all[key])]]));
+  return Object.fromEntries(there);
+}
