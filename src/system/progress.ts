@@ -1,6 +1,6 @@
+import { MIB } from '../core/quantities.ts';
 import type { Clock, Reporter } from './ports.ts';
 
-const MIB = 1024 * 1024;
 const UPDATE_MS = 1_000;
 
 export function bytesText(bytes: number): string {

@@ -71,7 +71,7 @@ async function untilTaken(
   payloads: readonly Uint8Array[],
   options: AppendOptions & { readonly deadline: number },
 ): Promise<{ segment: Segment; tried: AttemptOutcome }> {
-  const suspicion: Suspicion = { since: new Map() };
+  const suspectedSince = new Map<LogletId, number>();
   for (let tries = 0; ; tries += 1) {
     const segment = await activeSegment(ctx, options);
     const tried = await tryOnce(ctx, segment, payloads);
@@ -79,7 +79,7 @@ async function untilTaken(
     // Only an operator can resolve a split, so waiting helps only if the log has moved off the ensemble.
     const isSplit = tried.cause instanceof EnsembleSplit && !tried.cause.isTransient;
     if (isSplit && isLast(await ctx.view.refreshed(), segment.logletId)) return { segment, tried };
-    const cause = await unblock(ctx, segment, tried.refusal, { ...options, tries, suspicion });
+    const cause = await unblock(ctx, segment, tried.refusal, { ...options, tries, suspectedSince });
     if (cause !== undefined) return { segment, tried: { ...tried, cause } };
   }
 }
@@ -118,9 +118,10 @@ async function tryOnce(
   }
 }
 
-interface Suspicion {
+interface UnblockOptions extends AppendOptions {
+  readonly tries: number;
   /** For each loglet, when this append first found that its sequencer did not respond. */
-  readonly since: Map<LogletId, number>;
+  readonly suspectedSince: Map<LogletId, number>;
 }
 
 /**
@@ -131,7 +132,7 @@ async function unblock(
   ctx: LogContext,
   { logletId }: Segment,
   refusal: Refusal | undefined,
-  options: AppendOptions & { readonly tries: number; readonly suspicion: Suspicion },
+  options: UnblockOptions,
 ): Promise<DrError | undefined> {
   try {
     if (refusal?.code === 'full' || !(await isInTheWay(ctx, logletId, refusal, options)))
@@ -141,7 +142,7 @@ async function unblock(
     return undefined;
   } catch (error) {
     if (!(error instanceof DrError)) throw error;
-    if (!isPassing(error)) return error;
+    if (!TRANSIENT.has(error.code)) return error;
     await pause(ctx, options.tries);
     return undefined;
   }
@@ -152,11 +153,11 @@ async function isInTheWay(
   ctx: LogContext,
   logletId: LogletId,
   refusal: Refusal | undefined,
-  options: AppendOptions & { readonly tries: number; readonly suspicion: Suspicion },
+  options: UnblockOptions,
 ): Promise<boolean> {
   if (!isLast(await ctx.view.refreshed(), logletId)) return false;
-  const since = options.suspicion.since.get(logletId) ?? ctx.clock.now();
-  options.suspicion.since.set(logletId, since);
+  const since = options.suspectedSince.get(logletId) ?? ctx.clock.now();
+  options.suspectedSince.set(logletId, since);
   if (!options.mayReconfigure || options.tries === 0) return false;
   // A refusal states the problem, so act on it now. A missing response may only mean that the network is
   // slow.
@@ -259,16 +260,11 @@ async function tryReconfigure(ctx: LogContext, suspect: LogletId): Promise<boole
     return true;
   } catch (error) {
     if (!(error instanceof DrError)) throw error;
-    return isPassing(error);
+    return TRANSIENT.has(error.code);
   }
 }
 
-/** Whether the error is transient. */
-function isPassing(error: DrError): boolean {
-  return PASSING.has(error.code);
-}
-
-const PASSING: ReadonlySet<string> = new Set([
+const TRANSIENT: ReadonlySet<string> = new Set([
   'E_METASTORE_UNAVAILABLE',
   'E_REPOSITORY_UNAVAILABLE',
   'E_UNREACHABLE',

@@ -27,18 +27,27 @@ type RegisterRead =
   | { readonly kind: 'different'; readonly chain: Chain }
   | { readonly kind: 'unavailable'; readonly error: PortError };
 
+interface ChainViewDeps {
+  readonly logId: LogId;
+  readonly metaStore: MetaStore;
+  readonly cache: ChainCache | undefined;
+  readonly reporter: Reporter;
+  /** Extends a chain with the later loglets that its servers know of. */
+  readonly follow?: (chain: Chain) => Promise<Chain>;
+  /**
+   * Throws if servers hold a log that has no register. In that case the log exists and its register was
+   * lost.
+   */
+  readonly assertUnknown?: () => Promise<void>;
+}
+
 /**
  * The chain as this client knows it. It only moves forward, by generation and then by version. If the
  * register is empty although a chain was known, the MetaStore was lost. If the register is older, a backup
  * was restored. In neither case does the client forget a segment.
  */
 export class ChainView {
-  readonly #logId: LogId;
-  readonly #metaStore: MetaStore;
-  readonly #cache: ChainCache | undefined;
-  readonly #reporter: Reporter;
-  readonly #follow: (chain: Chain) => Promise<Chain>;
-  readonly #assertUnknown: () => Promise<void>;
+  readonly #deps: ChainViewDeps;
   #known: Chain | undefined;
   /**
    * A chain that extends the known one, derived from close records alone. It is never cached or compared with
@@ -47,25 +56,8 @@ export class ChainView {
   #followed: Chain | undefined;
   #cacheRead = false;
 
-  constructor(deps: {
-    logId: LogId;
-    metaStore: MetaStore;
-    cache: ChainCache | undefined;
-    reporter: Reporter;
-    /** Extends a chain with the later loglets that its servers know of. */
-    follow?: (chain: Chain) => Promise<Chain>;
-    /**
-     * Throws if servers hold a log that has no register. In that case the log exists and its register was
-     * lost.
-     */
-    assertUnknown?: () => Promise<void>;
-  }) {
-    this.#logId = deps.logId;
-    this.#metaStore = deps.metaStore;
-    this.#cache = deps.cache;
-    this.#reporter = deps.reporter;
-    this.#follow = deps.follow ?? (async (chain) => chain);
-    this.#assertUnknown = deps.assertUnknown ?? (async () => {});
+  constructor(deps: ChainViewDeps) {
+    this.#deps = deps;
   }
 
   get known(): Chain | undefined {
@@ -90,7 +82,7 @@ export class ChainView {
     if (furthest === undefined)
       throw observed.kind === 'unavailable' ? metaStoreFailed(observed.error) : await this.#unknown();
     if (observed.kind === 'read') return furthest;
-    this.#followed = await this.#follow(furthest);
+    this.#followed = (await this.#deps.follow?.(furthest)) ?? furthest;
     return this.#followed;
   }
 
@@ -119,13 +111,15 @@ export class ChainView {
   }
 
   async #unknown(): Promise<DrError> {
-    await this.#assertUnknown();
-    return new DrError('E_UNKNOWN_LOG', { message: `The MetaStore has no chain of log ${this.#logId}.` });
+    await this.#deps.assertUnknown?.();
+    return new DrError('E_UNKNOWN_LOG', {
+      message: `The MetaStore has no chain of log ${this.#deps.logId}.`,
+    });
   }
 
   async observe(): Promise<RegisterRead> {
     await this.#readCache();
-    const chain = await attempt(() => this.#metaStore.get(this.#logId));
+    const chain = await attempt(() => this.#deps.metaStore.get(this.#deps.logId));
     if (isPortError(chain)) return { kind: 'unavailable', error: chain };
     return chain === undefined ? { kind: 'empty' } : this.learn(chain);
   }
@@ -138,7 +132,7 @@ export class ChainView {
     const problems = chainProblems(chain);
     if (problems.length > 0)
       throw new DrError('E_CONTRADICTION', {
-        message: `The register of log ${this.#logId} holds a malformed chain: ${problems.join(' ')}`,
+        message: `The register of log ${this.#deps.logId} holds a malformed chain: ${problems.join(' ')}`,
       });
     const known = this.#known;
     const order = known === undefined ? 1 : compareMoments(chain, known);
@@ -153,22 +147,22 @@ export class ChainView {
   }
 
   async #readCache(): Promise<void> {
-    if (this.#cacheRead || this.#cache === undefined) return;
+    if (this.#cacheRead || this.#deps.cache === undefined) return;
     this.#cacheRead = true;
     try {
-      const cached = await this.#cache.load(this.#logId);
+      const cached = await this.#deps.cache.load(this.#deps.logId);
       if (cached !== undefined && (this.#known === undefined || compareMoments(cached, this.#known) > 0))
         this.#known = cached;
     } catch (error) {
       if (!isPortError(error)) throw error;
-      this.#reporter.warn(`The cached chain of log ${this.#logId} is not used: ${error.message}`);
+      this.#deps.reporter.warn(`The cached chain of log ${this.#deps.logId} is not used: ${error.message}`);
     }
   }
 
   async #save(chain: Chain): Promise<void> {
-    const error = await attempt(async () => await this.#cache?.save(chain));
+    const error = await attempt(async () => await this.#deps.cache?.save(chain));
     if (isPortError(error))
-      this.#reporter.warn(`The chain of log ${this.#logId} could not be cached: ${error.message}`);
+      this.#deps.reporter.warn(`The chain of log ${this.#deps.logId} could not be cached: ${error.message}`);
   }
 }
 

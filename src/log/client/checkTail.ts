@@ -1,5 +1,5 @@
 import { type Chain, lastSegment, type Segment, segmentAt } from '../../core/chain.ts';
-import { DrError, ignorePortError, isPortError, refusal } from '../../core/errors.ts';
+import { DrError, ignoreDrError, ignorePortError, isPortError, refusal } from '../../core/errors.ts';
 import type { Position, ServerId } from '../../core/ids.ts';
 import { foreseenAtSeal, inferTail, tailAnswers } from '../../core/tail.ts';
 import { inflect } from '../../core/text.ts';
@@ -78,12 +78,7 @@ async function acknowledgedTail(ctx: LogContext, chain: Chain): Promise<Position
  * Completes a pending activation, so that a loglet that is only waiting to be activated does not get sealed.
  */
 async function completed(ctx: LogContext): Promise<Chain> {
-  try {
-    return await complete(ctx);
-  } catch (error) {
-    if (error instanceof DrError && error.code === 'E_UNREACHABLE') return ctx.view.fromRegister();
-    throw error;
-  }
+  return (await ignoreDrError(() => complete(ctx), 'E_UNREACHABLE')) ?? ctx.view.fromRegister();
 }
 
 /**

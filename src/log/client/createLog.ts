@@ -1,7 +1,7 @@
 import { sha256 } from '../../core/canonical.ts';
 import type { Chain } from '../../core/chain.ts';
 import { type Descriptor, toSegment } from '../../core/descriptor.ts';
-import { DrError, isPortError, NOTHING_CHANGED, refusal } from '../../core/errors.ts';
+import { DrError, ignoreDrError, isPortError, NOTHING_CHANGED, refusal } from '../../core/errors.ts';
 import { FIRST_GENERATION, type Generation } from '../../core/generation.ts';
 import {
   type ClusterId,
@@ -208,12 +208,7 @@ async function findLeftovers(
  * ignored.
  */
 export async function assertOnNoServer(servers: Iterable<LogServer>, log: OfCluster): Promise<void> {
-  const observed = [...servers].map((server) =>
-    heldOn(server, log).catch((error: unknown) => {
-      if (!(error instanceof DrError && error.code === 'E_UNREACHABLE')) throw error;
-      return undefined;
-    }),
-  );
+  const observed = [...servers].map((server) => ignoreDrError(() => heldOn(server, log), 'E_UNREACHABLE'));
   const recorder = (await Promise.all(observed)).find((held) => held?.isRecorded);
   if (recorder !== undefined) throw metaStoreLost(log.logId, `${recorder.serverId} has a record of it`);
 }

@@ -4,7 +4,6 @@ import { ERROR_CATALOGUE } from '../../core/errorCatalogue.ts';
 import { DrError, refusal } from '../../core/errors.ts';
 import { MAX_POSITION, type Position } from '../../core/ids.ts';
 import { describeReplies, type Reply } from '../askAll.ts';
-import type { ArchiveSource } from '../loglets/archive.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';
 import type { LogletRead } from '../loglets/readCopy.ts';
 import { type Unread, unreadFrom, unreadText } from './checkTail.ts';
@@ -128,7 +127,8 @@ async function readSegment(
   segment: Segment,
   range: { readonly next: Position; readonly to?: Position },
 ): Promise<ReadStep> {
-  const loglet = openLoglet(segment, ctx.logServers, sourceOf(ctx));
+  const { logServers, archive, logId } = ctx;
+  const loglet = openLoglet(segment, logServers, archive && { archive, logId });
   const from = range.next;
   const end = least(endOfSegment(segment), range.to) ?? MAX_POSITION;
   // In the common case, a store knows that the entries are committed and serves them in a single request.
@@ -154,10 +154,6 @@ function trimPointOf({ trimPoint }: Chain, replies: readonly Reply<unknown>[]): 
       reply.kind === 'no' && reply.refusal.code === 'trimmed' ? [reply.refusal.firstHeld] : [],
     )
     .reduce(largest, trimPoint);
-}
-
-function sourceOf({ archive, logId }: LogContext): ArchiveSource | undefined {
-  return archive && { archive, logId };
 }
 
 /**

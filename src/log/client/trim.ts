@@ -57,7 +57,10 @@ export async function trim(ctx: LogContext, trimPoint: Position): Promise<TrimRe
 /** Throws if a trim would be refused. It changes nothing, so it can be used to plan a trim. */
 export async function assertTrimmable(ctx: LogContext, trimPoint: Position): Promise<Chain> {
   const chain = await ctx.view.fromRegister();
-  if (chain.frozen === true) throw frozen(chain);
+  if (chain.frozen === true)
+    throw new DrError('E_FROZEN', {
+      message: `Log ${chain.logId} was not trimmed, because its recovery has not been verified yet.`,
+    });
   if (trimPoint > chain.trimPoint) await assertDetermined(ctx, chain, trimPoint);
   return chain;
 }
@@ -118,10 +121,4 @@ async function dropBelow(
     if (retained.has(segment.logletId) || !(await endIsFinal(ctx, before, segment))) continue;
     await storesOf(segment, servers).drop(chain.generation);
   }
-}
-
-function frozen(chain: Chain): DrError {
-  return new DrError('E_FROZEN', {
-    message: `Log ${chain.logId} was not trimmed, because its recovery has not been verified yet.`,
-  });
 }

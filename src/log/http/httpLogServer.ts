@@ -70,7 +70,8 @@ export class HttpLogServer implements LogServer {
   readonly #appendTimeoutMs: number;
   readonly #statuses = new Batcher<null, ServerStatus>({
     send: async (askers) => {
-      const status = await this.#status();
+      const call = this.#reading('status', '/v1/status');
+      const status = decode(call, serverStatusSchema, await this.#transport.ask(call));
       return askers.map(() => status);
     },
     weigh: () => 0,
@@ -282,11 +283,6 @@ export class HttpLogServer implements LogServer {
 
   async disconnect(): Promise<void> {
     await this.#transport.close();
-  }
-
-  async #status(): Promise<ServerStatus> {
-    const call = this.#reading('status', '/v1/status');
-    return decode(call, serverStatusSchema, await this.#transport.ask(call));
   }
 
   async #sealAll(sealings: readonly SealRequest[]): Promise<SealedLoglet[][]> {

@@ -12,12 +12,12 @@ import { LogletStores, type Responses, type Servers } from './stores.ts';
 /** A loglet whose positions one sequencer assigns. It sends every entry to every store of the nodeset. */
 export class NativeLoglet implements Loglet {
   readonly segment: Segment;
-  readonly #servers: Servers;
+  protected readonly servers: Servers;
   readonly #stores: LogletStores;
 
   constructor(segment: Segment, servers: Servers) {
     this.segment = segment;
-    this.#servers = servers;
+    this.servers = servers;
     this.#stores = new LogletStores(segment, servers);
   }
 
@@ -46,7 +46,7 @@ export class NativeLoglet implements Loglet {
   }
 
   #sequencer(subject: string): LogServer {
-    return sequencerServer(this.#servers, this.segment.sequencer?.serverId, subject);
+    return sequencerServer(this.servers, this.segment.sequencer?.serverId, subject);
   }
 }
 

@@ -7,26 +7,20 @@ import {
   durabilityProblems,
   ensembleOf,
   isAdmissible,
-  type Location,
   type NodesetMember,
   type SuccessorRule,
   sameDurability,
   zoneOf,
 } from '../../core/durability.ts';
-import type { Incarnation, LogId, ServerId, StoreId } from '../../core/ids.ts';
-import { isEnsemble, type StoreKind } from '../../core/logletKinds.ts';
-import type { Room } from '../../core/logletState.ts';
+import type { LogId, ServerId } from '../../core/ids.ts';
+import { isEnsemble } from '../../core/logletKinds.ts';
+import type { ServerStatus } from '../../core/logletState.ts';
 
 /** A server that is reachable, admitted and not retired. */
-export interface Candidate {
-  readonly serverId: ServerId;
-  readonly storeId: StoreId;
-  readonly location: Location;
-  readonly incarnation: Incarnation;
-  readonly room?: Room;
-  /** Absent for a LogServer. */
-  readonly kind?: StoreKind;
-}
+export type Candidate = Pick<
+  ServerStatus,
+  'serverId' | 'storeId' | 'location' | 'incarnation' | 'room' | 'kind'
+>;
 
 export interface NodesetOptions {
   readonly candidates: readonly Candidate[];
@@ -66,14 +60,18 @@ export function rotationOffset(logId: LogId, index: number): number {
   return Math.max(0, place) + index;
 }
 
-export type NodesetChoice =
-  | {
-      readonly choice: 'nodeset';
-      readonly nodeset: readonly NodesetMember[];
-      readonly durability: Durability;
-      readonly sequencer: Descriptor['sequencer'];
-    }
-  | { readonly choice: 'none'; readonly problems: readonly string[] };
+export interface ChosenNodeset {
+  readonly choice: 'nodeset';
+  readonly nodeset: readonly NodesetMember[];
+  readonly durability: Durability;
+  readonly sequencer: Descriptor['sequencer'];
+}
+
+export type NodesetChoice = ChosenNodeset | { readonly choice: 'none'; readonly problems: readonly string[] };
+
+export function noNodeset(...problems: string[]): NodesetChoice {
+  return { choice: 'none', problems };
+}
 
 /**
  * Chooses a nodeset of live servers that satisfies the predecessor's rules and is spread over zones. It
@@ -115,7 +113,7 @@ function chooseFrom(all: NodesetOptions, mayServe: (candidate: Candidate) => boo
     problems.push(...wrong);
   }
   if (problems.length === 0) problems.push(NOT_ALLOWED);
-  return { choice: 'none', problems: [...new Set(problems)] };
+  return noNodeset(...new Set(problems));
 }
 
 const NOT_ALLOWED =

@@ -53,9 +53,9 @@ export class LogletStores {
   }
 
   /** Seals the loglet on every reachable store. */
-  async seal(generation: Generation): Promise<Responses> {
+  seal(generation: Generation): Promise<Responses> {
     const ids = [this.segment.logletId];
-    const replies = await this.#askMembers(async (server) => {
+    return this.#control(generation, async (server) => {
       const [status, sealed] = await Promise.all([server.status(), server.seal(generation, ids)]);
       // A member is a store, not a server. A replaced disk counts as unreachable, whatever it responds.
       const member = this.segment.nodeset.find((one) => one.serverId === server.serverId);
@@ -63,8 +63,6 @@ export class LogletStores {
         return { ok: false, refusal: { code: 'wrongStore', held: status.storeId } };
       return only(sealed);
     });
-    stopIfFenced(generation, replies);
-    return this.#collect(replies);
   }
 
   async activate(generation: Generation, chainVersion: number): Promise<Responses> {
@@ -203,14 +201,12 @@ export class LogletStores {
  * Validates a member's response. A later copy on the member's replaced disk is rejected, because it must not
  * count toward a quorum.
  */
-function asMember(
-  segment: Segment,
-  reply: { readonly serverId: ServerId; readonly kind: 'yes'; readonly value: LogletState },
-): Reply<LogletState> {
+function asMember(segment: Segment, reply: Extract<Reply<LogletState>, { kind: 'yes' }>): Reply<LogletState> {
   const { serverId, value } = reply;
   if (value.later === true)
     return { serverId, kind: 'no', refusal: { code: 'notProvisioned', logletId: segment.logletId } };
-  return describes(segment, value) ? reply : differs(reply);
+  if (describes(segment, value)) return reply;
+  return { serverId, kind: 'no', refusal: { code: 'descriptorDiffers', heldDigest: value.descriptorDigest } };
 }
 
 /**
@@ -248,11 +244,6 @@ function sameNodeset(a: Segment['nodeset'], b: Segment['nodeset']): boolean {
 
 function sameSequencer(a: Descriptor['sequencer'], b: Descriptor['sequencer']): boolean {
   return a.serverId === b.serverId && a.incarnation === b.incarnation;
-}
-
-function differs(reply: { serverId: ServerId; value: LogletState }): Reply<LogletState> {
-  const refusal = { code: 'descriptorDiffers', heldDigest: reply.value.descriptorDigest } as const;
-  return { serverId: reply.serverId, kind: 'no', refusal };
 }
 
 function only(results: readonly { readonly answer: Answer<LogletState> }[]): Answer<LogletState> {

@@ -13,13 +13,6 @@ import type { Servers } from './stores.ts';
  * native loglet.
  */
 export class StripedLoglet extends NativeLoglet {
-  readonly #servers: Servers;
-
-  constructor(segment: Segment, servers: Servers) {
-    super(segment, servers);
-    this.#servers = servers;
-  }
-
   /**
    * The positions are reserved first. That keeps a batch consecutive and in order, although it takes several
    * paths.
@@ -28,7 +21,7 @@ export class StripedLoglet extends NativeLoglet {
     const { segment } = this;
     const refusal = refusalOfEnded(segment);
     if (refusal) return { outcome: 'rejected', refusal };
-    const first = sequencerServer(this.#servers, segment.sequencer?.serverId, 'append');
+    const first = sequencerServer(this.servers, segment.sequencer?.serverId, 'append');
     const reserved = await attempt(async () => first.reserve?.(segment.logletId, payloads.length));
     if (isPortError(reserved, 'denied')) throw reserved;
     // No payload has been sent yet, so the append certainly had no effect, whatever became of the
@@ -40,7 +33,7 @@ export class StripedLoglet extends NativeLoglet {
         cause: reserved,
       });
     if (!reserved.ok) return { outcome: 'rejected', refusal: reserved.refusal };
-    return await appendParts(segment, (id) => this.#servers.get(id), reserved.value.from, payloads);
+    return await appendParts(segment, (id) => this.servers.get(id), reserved.value.from, payloads);
   }
 }
 

@@ -1,9 +1,14 @@
 import { LIMITS } from '../../core/limits.ts';
 import { isEnsemble } from '../../core/logletKinds.ts';
 import { plural } from '../../core/text.ts';
-import { type Candidate, chooseNodeset, type NodesetChoice, type NodesetOptions } from './nodeset.ts';
-
-type ChosenNodeset = Extract<NodesetChoice, { choice: 'nodeset' }>;
+import {
+  type Candidate,
+  type ChosenNodeset,
+  chooseNodeset,
+  type NodesetChoice,
+  type NodesetOptions,
+  noNodeset,
+} from './nodeset.ts';
 
 /** Chooses the stores of a striped loglet, and one sequencer for each stripe. This function is pure. */
 export function chooseStripes(options: NodesetOptions): NodesetChoice {
@@ -37,7 +42,7 @@ function chooseSeparate(options: NodesetOptions, count: number): NodesetChoice {
   const usable = options.candidates.filter((one) => !isEnsemble(one));
   const share = Math.floor((servers ?? usable).length / count);
   if (share === 0 || (servers !== undefined && servers.length % count !== 0))
-    return none(
+    return noNodeset(
       `${plural((servers ?? usable).length, 'server')} cannot be divided into ` +
         `${count} nodesets of equal size.`,
     );
@@ -53,7 +58,7 @@ function chooseSeparate(options: NodesetOptions, count: number): NodesetChoice {
       ...(groups[0] && { durability: groups[0].durability, firm: true }),
     });
     if (choice.choice === 'none')
-      return none(
+      return noNodeset(
         `Each of the ${count} stripes needs its own servers, and stripe ${stripe} has too few.`,
         ...choice.problems,
       );
@@ -62,14 +67,10 @@ function chooseSeparate(options: NodesetOptions, count: number): NodesetChoice {
   const [first] = groups;
   const nodeset = groups.flatMap((group, stripe) => group.nodeset.map((member) => ({ ...member, stripe })));
   if (first === undefined || nodeset.length > LIMITS.nodesetSize)
-    return none(`A loglet holds at most ${LIMITS.nodesetSize} servers, not ${nodeset.length}.`);
+    return noNodeset(`A loglet holds at most ${LIMITS.nodesetSize} servers, not ${nodeset.length}.`);
   return {
     ...first,
     nodeset,
     sequencer: { ...first.sequencer, stripes: groups.map(({ sequencer }) => sequencer) },
   };
-}
-
-function none(...problems: string[]): NodesetChoice {
-  return { choice: 'none', problems };
 }

@@ -18,6 +18,8 @@ import {
   type View,
 } from './store.ts';
 
+type ListedStore = Omit<LogStore, 'commit' | 'room' | 'close'>;
+
 /**
  * `logId` limits the inventory to one log. With `check`, each loglet's entries are verified before the loglet
  * is listed.
@@ -29,7 +31,7 @@ interface Query {
 
 /** Lists everything in a store except the entries. */
 export function listInventory(
-  store: LogStore,
+  store: ListedStore,
   status: ServerStatus,
   query: Query,
 ): AsyncIterable<InventoryItem> {
@@ -41,7 +43,7 @@ export function listInventory(
  * decoding.
  */
 export function listStoredInventory(
-  store: LogStore,
+  store: ListedStore,
   status: ServerStatus,
   query: Query,
 ): AsyncIterable<InventoryItem | StoredLoglet> {
@@ -53,7 +55,7 @@ export function listStoredInventory(
 }
 
 async function* listItems<Loglet>(
-  store: LogStore,
+  store: ListedStore,
   status: ServerStatus,
   { check, ...query }: Query,
   loglet: (record: CheckedRecord) => Loglet,
@@ -133,7 +135,7 @@ interface Budget {
  * await. Returns the record, or `undefined` if the loglet was dropped.
  */
 function* checkedRecord(
-  store: LogStore,
+  store: ListedStore,
   logletId: LogletId,
   check: EntryCheck | undefined,
   budget: Budget,

@@ -81,7 +81,7 @@ export async function reconfigure(ctx: LogContext, request: ReconfigureRequest):
       continue;
     }
     const descriptor = await provisionSuccessor(ctx, chain, sealed.tail, { request, first, stores });
-    const result = await installAndComplete(ctx, { chain, descriptor, sealed });
+    const result = await installAndComplete(ctx, chain, descriptor, sealed);
     if (result === 'again') continue;
     const toTell = live.candidates.filter(({ serverId }) => unaware.includes(serverId));
     await recordLog(ctx.logServers, ctx.logId, toTell);
@@ -104,13 +104,10 @@ export async function complete(ctx: LogContext): Promise<Chain> {
 
 async function installAndComplete(
   ctx: LogContext,
-  step: {
-    readonly chain: Chain;
-    readonly descriptor: Descriptor;
-    readonly sealed: Extract<SealOutcome, { sealed: 'yes' }>;
-  },
+  chain: Chain,
+  descriptor: Descriptor,
+  sealed: Extract<SealOutcome, { sealed: 'yes' }>,
 ): Promise<Reconfiguration | 'again'> {
-  const { chain, descriptor, sealed } = step;
   const { installed, current } = await install(ctx, chain, descriptor);
   // The view learns the chain immediately. The activation does not wait for the cache write, because appends
   // are waiting for the activation.

@@ -1,5 +1,5 @@
 import { ensembleRule, isAdmissible } from '../../../core/durability.ts';
-import type { NodesetChoice, NodesetOptions } from '../nodeset.ts';
+import { type NodesetChoice, type NodesetOptions, noNodeset } from '../nodeset.ts';
 
 /**
  * Chooses the ensemble of a ZooKeeper loglet. The ensemble is the loglet's only store, and also its
@@ -10,13 +10,9 @@ export function chooseEnsemble({ candidates, servers, rules }: NodesetOptions): 
     ({ kind, serverId }) => kind === 'zookeeper' && (servers?.every((id) => id === serverId) ?? true),
   );
   if (ensembles.length === 0)
-    return {
-      choice: 'none',
-      problems: [
-        'No ZooKeeper ensemble is configured, reachable and admitted; ' +
-          '`vlog-dr doctor` shows which is the case.',
-      ],
-    };
+    return noNodeset(
+      'No ZooKeeper ensemble is configured, reachable and admitted; `vlog-dr doctor` shows which is the case.',
+    );
   const choices = ensembles.map(({ serverId, storeId, location, incarnation }) => ({
     choice: 'nodeset' as const,
     nodeset: [{ serverId, storeId, location }],
@@ -24,11 +20,7 @@ export function chooseEnsemble({ candidates, servers, rules }: NodesetOptions): 
     sequencer: { serverId, incarnation },
   }));
   return (
-    choices.find((choice) => rules === undefined || isAdmissible(rules, choice)) ?? {
-      choice: 'none',
-      problems: [
-        'The last loglet does not allow a successor on ZooKeeper: the move takes two reconfigurations.',
-      ],
-    }
+    choices.find((choice) => rules === undefined || isAdmissible(rules, choice)) ??
+    noNodeset('The last loglet does not allow a successor on ZooKeeper: the move takes two reconfigurations.')
   );
 }

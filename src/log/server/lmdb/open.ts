@@ -21,7 +21,7 @@ import { identifySelf } from '../../../system/processes.ts';
 import type { InventoryItem, LogServer } from '../../logServer.ts';
 import { listInventory } from '../inventory.ts';
 import { type ReadRequest, read } from '../machine/read.ts';
-import type { LogletRecord, LogStore, ServerRecord, View } from '../store.ts';
+import type { LogletRecord, ServerRecord, View } from '../store.ts';
 import type { Backlog } from './backlog.ts';
 import { locked, unformatted, unusable, wrongStore } from './errors.ts';
 import { JournaledStore } from './journaledStore.ts';
@@ -275,7 +275,7 @@ async function findReaders(path: string): Promise<number[]> {
   }
 }
 
-class ReadOnlyStore extends LmdbView implements LogStore {
+class ReadOnlyStore extends LmdbView {
   readonly #backlog: Backlog;
 
   constructor(databases: Databases, backlog: Backlog) {
@@ -290,16 +290,6 @@ class ReadOnlyStore extends LmdbView implements LogStore {
   override entry(copy: number, position: Position): Entry | undefined {
     return this.#backlog.entry(copy, position) ?? super.entry(copy, position);
   }
-
-  room(): undefined {
-    return undefined;
-  }
-
-  commit(): Promise<void> {
-    return Promise.reject(new Error('a dead server’s directory is never written to'));
-  }
-
-  async close(): Promise<void> {}
 }
 
 function reader(

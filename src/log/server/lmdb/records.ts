@@ -33,9 +33,7 @@ import {
   type ServerRecord,
   type View,
 } from '../store.ts';
-import { borrowEntryKey, EntryChecksums, entryKey } from './entryChecksums.ts';
-
-export { entryKey };
+import { borrowEntryKey, EntryChecksums } from './entryChecksums.ts';
 
 export interface Databases {
   readonly root: RootDatabase<Buffer, string>;

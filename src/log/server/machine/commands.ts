@@ -11,7 +11,7 @@ import {
 import type { LogletId, Position } from '../../../core/ids.ts';
 import type { LogletState, LogTrim } from '../../../core/logletState.ts';
 import type { Answer, LogServer, Refusal, SealedLoglet } from '../../logServer.ts';
-import type { JsonBody } from '../../wire/logServer.ts';
+import type { JsonBody, JsonCall } from '../../wire/logServer.ts';
 import {
   type CheckedRecord,
   type LogletRecord,
@@ -21,18 +21,8 @@ import {
   type Write,
 } from '../store.ts';
 
-type ControlCall =
-  | 'adopt'
-  | 'admit'
-  | 'pledge'
-  | 'retire'
-  | 'provision'
-  | 'provisionCopy'
-  | 'activate'
-  | 'seal';
-
 /** Every command that may write, by name; `protocol.md` §1, §3 and §5 say what each must check. */
-export type Commands = { [Call in ControlCall | 'close' | 'trim' | 'drop']: Frozen<JsonBody<Call>> } & {
+export type Commands = { [Call in Extract<JsonCall, keyof Replies>]: Frozen<JsonBody<Call>> } & {
   repair: {
     readonly generation: Generation;
     readonly logletId: LogletId;
