@@ -1,5 +1,5 @@
 import type { Cluster } from '../../src/engines/native/cluster.ts';
-import { type Journal, type JournalRecord } from '../../src/plans/runs/journal.ts';
+import type { Journal, JournalRecord } from '../../src/plans/runs/journal.ts';
 import { seenThrough, type TestCluster } from './cluster.ts';
 import { Killed, Life } from './faults.ts';
 import { memoryJournal } from './memoryJournal.ts';

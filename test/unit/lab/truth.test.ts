@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Verdict } from '../../../src/core/evidence.ts';
+import type { Verdict } from '../../../src/core/evidence.ts';
 import { judge, longestSilence, toRanges } from '../../../src/lab/drill/truth.ts';
 
 const acked = [

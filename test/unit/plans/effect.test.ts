@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { DrError, NOTHING_CHANGED, NOTHING_WRITTEN, PortError } from '../../../src/core/errors.ts';
 import { explainFailure } from '../../../src/plans/runs/effect.ts';
-import { type JournalRecord } from '../../../src/plans/runs/journal.ts';
+import type { JournalRecord } from '../../../src/plans/runs/journal.ts';
 import { listSteps } from '../../../src/plans/runs/store.ts';
 import { runSteps, type Step } from '../../../src/plans/steps.ts';
 import { memoryJournal } from '../../support/memoryJournal.ts';

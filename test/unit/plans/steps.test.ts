@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { type JournalRecord } from '../../../src/plans/runs/journal.ts';
+import type { JournalRecord } from '../../../src/plans/runs/journal.ts';
 import { listActions, runProcedure, runSteps, StepResult } from '../../../src/plans/steps.ts';
 import { actionsText } from '../../../src/plans/text.ts';
 import { memoryJournal } from '../../support/memoryJournal.ts';
