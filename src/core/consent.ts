@@ -1,4 +1,3 @@
-import { z } from 'zod';
 import type { Consent } from './reconstruct/consent.ts';
 
 /** The risks that an operator accepts, each with a flag of the same name. `--yes` accepts none of them. */
@@ -98,5 +97,3 @@ export function listGiven(consent: Consent): ConsentFlag[] {
   if (consent.repositoryDestroyed === true) risks.push({ kind: 'repository-destroyed' });
   return risks.map(encodeConsent);
 }
-
-export const consentFlagSchema = z.string().refine(isConsentFlag, 'is not a known consent');

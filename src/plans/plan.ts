@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { digestOf } from '../core/canonical.ts';
-import { clusterIdSchema, type Frozen } from '../core/codec/common.ts';
-import { type Consents, consentFlagSchema } from '../core/consent.ts';
+import { clusterIdSchema, consentFlagSchema, type Frozen } from '../core/codec/common.ts';
+import type { Consents } from '../core/consent.ts';
 import { evidenceOptionsSchema } from '../core/evidence.ts';
 import { stepReportSchema } from './runs/journal.ts';
 

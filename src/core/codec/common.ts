@@ -1,5 +1,6 @@
 import { crc32c as castagnoli } from '@node-rs/crc32';
 import { z } from 'zod';
+import { isConsentFlag } from '../consent.ts';
 import type { ClusterId, Incarnation, LogId, LogletId, RecoveryId, ServerId, StoreId } from '../ids.ts';
 import { jsonPieces } from '../jsonPieces.ts';
 import { LIMITS } from '../limits.ts';
@@ -206,3 +207,5 @@ export const verdictSchema = z.enum(['proven', 'unproven', 'contradiction']);
 
 /** The fingerprint of a Restate cluster, in decimal. */
 export const fingerprintSchema = z.string().regex(/^\d{1,20}$/);
+
+export const consentFlagSchema = z.string().refine(isConsentFlag, 'is not a known consent');

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import {
+  consentFlagSchema,
   durabilitySchema,
   type Frozen,
   generationSchema,
@@ -14,7 +15,6 @@ import {
   versionSchema,
 } from '../codec/common.ts';
 import { chainIdentitySchema, chainSchema } from '../codec/shapes.ts';
-import { consentFlagSchema } from '../consent.ts';
 import type { Consent } from './consent.ts';
 import { sideSchema } from './holdings.ts';
 

@@ -33,12 +33,13 @@ import { endingText, titleOf } from '../../plans/text.ts';
 import {
   applyRebuild,
   exitOfRebuild,
+  planRebuild,
   rebuildLines,
   rebuildSteps,
   refuseUnlessApplicable,
   resultLines,
 } from '../rebuild-metastore/index.ts';
-import { draftForceNewCluster, identifyRegisters } from './plan.ts';
+import { draftForceNewCluster, type ForceNewClusterInput, identifyRegisters } from './plan.ts';
 import { type ForceNewClusterPlan, healthSchema, logResultsSchema, survivorChainsSchema } from './schema.ts';
 
 /**
@@ -290,4 +291,7 @@ function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
   ].join('\n');
 }
 
-export const planForceNewCluster = planner(draftForceNewCluster, forceNewClusterSteps);
+export const planForceNewCluster = planner(
+  (input: ForceNewClusterInput) => draftForceNewCluster(input, planRebuild),
+  forceNewClusterSteps,
+);

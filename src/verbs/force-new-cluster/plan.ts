@@ -19,11 +19,12 @@ import {
 import type { Placement } from '../../engines/metastore/newCluster/schema.ts';
 import type { FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { planRebuild, type RebuildPlan } from '../rebuild-metastore/index.ts';
+import type { PlanInput } from '../rebuild-metastore/index.ts';
+import type { RebuildPlan } from '../rebuild-metastore/native/schema.ts';
 import type { Remains } from './observe.ts';
 import type { ForceNewClusterPlan, PlannedSurvivor } from './schema.ts';
 
-interface ForceNewClusterInput {
+export interface ForceNewClusterInput {
   readonly cluster: { readonly id: ForceNewClusterPlan['cluster']['id']; readonly name: string };
   readonly remains: Remains;
   readonly consent: Consent;
@@ -37,9 +38,12 @@ interface ForceNewClusterInput {
 
 /**
  * Plans the steps that bring back a MetaStore (protocol §5). Pure: the same evidence gives a byte-identical
- * plan.
+ * plan. `planRebuild` is passed in because its module also applies plans, which this file must not import.
  */
-export function draftForceNewCluster(input: ForceNewClusterInput): Draft<ForceNewClusterPlan> {
+export function draftForceNewCluster(
+  input: ForceNewClusterInput,
+  planRebuild: (input: PlanInput) => RebuildPlan,
+): Draft<ForceNewClusterPlan> {
   const { cluster, remains, consent, recoveryId } = input;
   const { engine, controlledBy, chosen, serving } = remains;
   const start = serving.length > 0 || engine === 'file' ? 'running' : chosen ? 'survivor' : 'empty';

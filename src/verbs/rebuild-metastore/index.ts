@@ -1,6 +1,6 @@
 export { consentFrom } from './command.ts';
 export { applyRebuild, planRebuild, rebuildSteps } from './native/apply.ts';
-export { isRebuildNeeded } from './native/plan.ts';
+export { isRebuildNeeded, type PlanInput } from './native/plan.ts';
 export { exitOfRebuild, refuseUnlessApplicable } from './native/refusals.ts';
 export type { RebuildPlan } from './native/schema.ts';
 export { rebuildLines, resultLines } from './native/text.ts';

@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import type { z } from 'zod';
 import type { Command } from '../../cli/app.ts';
 import type { ValueName } from '../../cli/declarations.ts';
@@ -69,7 +68,8 @@ async function untilStopped(app: App, kind: string, server: RunningServer): Prom
     { kind, url: server.url, ...server.info },
     [`${kind} listens on ${server.url}`, ...info].join(', '),
   );
-  if (!app.signal.aborted) await once(app.signal, 'abort');
+  if (!app.signal.aborted)
+    await new Promise((resolve) => app.signal.addEventListener('abort', resolve, { once: true }));
   await server.stop();
   return EXIT.done;
 }
