@@ -28,6 +28,11 @@ export const ABSENCE_MUTATIONS: readonly Mutation[] = [
     edits: [{ code: 'unchecked.length + replaced.length > 0 ?', instead: 'unchecked.length > 0 ?' }],
   },
   {
+    name: 'take a lost loglet for a trimmed one if the trim point is inside it',
+    profiles: ['mixed'],
+    edits: [{ code: ' && trimPoint >= next.start', instead: '' }],
+  },
+  {
     name: 'take the first known disk of a server for its first disk, without saying so',
     profiles: ['mixed'],
     edits: [{ code: '(one.canHost ? one.newDisks : [])', instead: '[]' }],

@@ -51,7 +51,7 @@ export function findBlindSpots(witnesses: Witnesses): BlindSpots {
  */
 function findOnlyDisks(witnesses: Witnesses): Set<StoreId> {
   const { path, loglets } = witnesses;
-  const oldest = path.findIndex((info) => !isTrimmed(info, witnesses));
+  const oldest = path.findIndex((_, index) => !isTrimmed(index, witnesses));
   if ((path[oldest]?.index ?? 0) === 0) return new Set();
   const old = oldStores(path.slice(0, oldest + 1));
   const onlyDisks = [...storesByServer(loglets).values()].flatMap((own) => (own.size === 1 ? [...own] : []));

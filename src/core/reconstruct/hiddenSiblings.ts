@@ -63,7 +63,7 @@ export function findHiddenSibling(input: HiddenSiblingInput): SiblingSearch {
     described = parent.descriptor ?? described;
     const terms = successorTerms(parent, input.chains);
     const { snapshots } = terms ?? described;
-    const nextRules = terms?.nextRules ?? (isTrimmed(parent, input) ? described.nextRules : ANY_NODESET);
+    const nextRules = terms?.nextRules ?? (isTrimmed(index - 1, input) ? described.nextRules : ANY_NODESET);
     const siblings = undecided.get(parent.logletId);
     const rules = siblings === undefined ? nextRules : [...nextRules, ...siblings.rules];
     const link = {
@@ -189,7 +189,7 @@ function roleInLink(
   if (diskBefore === undefined || checked.includes(diskBefore)) return 'ruled out';
   if (diskBefore === answering) return isTrimmedPast(server, link, input) ? 'possible member' : 'ruled out';
   // A new disk says nothing about the disk that it replaced.
-  return input.retired.includes(diskBefore) || isTrimmed(link.child, input) ? 'possible member' : 'replaced';
+  return input.retired.includes(diskBefore) || isTrimmed(index, input) ? 'possible member' : 'replaced';
 }
 
 function answeringStore(
@@ -206,12 +206,14 @@ function isTrimmedPast({ serverId }: ObservedServer, { parent }: Link, { trims }
 }
 
 /**
- * Whether a trim deleted the loglet's descriptor, and with it the record of its rules and of the disks that
- * were checked. Every trimmed log would be unproven for want of that record, so the plan states an assumption
- * instead.
+ * Whether a trim deleted the descriptor of the loglet at this index of the path, and with it the record of its
+ * rules and of the disks that were checked. Every trimmed log would be unproven for want of that record, so the
+ * plan states an assumption instead. A trim point inside a loglet deletes no descriptor, so that one was lost.
  */
-export function isTrimmed({ descriptor, start }: LogletInfo, { trims }: Witnesses): boolean {
-  return descriptor === undefined && trims.some(({ trimPoint }) => trimPoint > start);
+export function isTrimmed(index: number, { path, trims }: Witnesses): boolean {
+  const [loglet, next] = [path[index], path[index + 1]];
+  if (loglet === undefined || next === undefined || loglet.descriptor !== undefined) return false;
+  return trims.some(({ trimPoint }) => trimPoint > loglet.start && trimPoint >= next.start);
 }
 
 /** The stores of each server, oldest first. */

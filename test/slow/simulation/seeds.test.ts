@@ -79,6 +79,8 @@ describe('seeds that once failed', () => {
     ['mixed', 25841],
     ['mixed', 26329],
     ['mixed', 28621],
+    ['mixed', 2299],
+    ['mixed', 32865],
   ])('%s %i violates no invariant', async (profile, seed) => {
     expect((await runSeed(profile, seed)).violations).toEqual([]);
   });

@@ -160,6 +160,18 @@ test('a sibling may be on any unchecked server if the rules of its predecessor a
   expect(world.rebuild().problems).toMatchObject([{ kind: 'fork may be hidden', wouldSettle: [['s7']] }]);
 });
 
+test.each([
+  { trimPoint: 5n, problems: ['fork may be hidden'] },
+  { trimPoint: 10n, problems: [] },
+])('a loglet without a descriptor counts as trimmed only if the trim point $trimPoint covers it', (row) => {
+  const world = healthyWorld({ size: 6 });
+  world.trim(row.trimPoint);
+  world.replaceDisk('s3');
+  world.reconfigure('C', { on: ['s4', 's5', 's6'] });
+  for (const id of ['s1', 's2']) world.replaceDisk(id);
+  expect(kinds(world.rebuild()).filter((kind) => kind === 'fork may be hidden')).toEqual(row.problems);
+});
+
 describe('the assumptions', () => {
   test('name no server if every original disk answers', () => {
     expect(assumptionsOf(healthyWorld())).not.toMatch(/older register|--accept-loss/);
