@@ -32,7 +32,7 @@ function locate(app: Files, flag: string, text: string): string {
 }
 
 /**
- * Long enough to verify all entries of a small cluster. For a large one, the operator is told that the check
+ * Long enough to verify all entries of a small cluster. For a large one, the plan reports that the check
  * is incomplete.
  */
 const CHECK_SECONDS = 10;

@@ -82,7 +82,7 @@ function pluralOf(noun: string): string {
   return /(s|x|ch|sh)$/.test(noun) ? `${noun}es` : `${noun}s`;
 }
 
-/** `s1, s2, s3`; `nobody` for none. */
+/** Returns `s1, s2, s3`, or `none` for an empty list. */
 export function names(servers: readonly string[]): string {
   return servers.length === 0 ? 'none' : servers.join(', ');
 }

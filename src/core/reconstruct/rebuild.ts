@@ -124,7 +124,7 @@ const logPlanSchema = z.strictObject({
 
 export type LogPlan = Frozen<z.infer<typeof logPlanSchema>>;
 
-/** What a rebuild will write, and the evidence and the consents on which that rests. */
+/** The chain that a rebuild will write, with its evidence and the consents that it needs. */
 export const rebuildSchema = z.strictObject({
   generation: generationSchema,
   /** Whether the evidence was collected after this generation's fence was raised. */

@@ -19,7 +19,7 @@ import { type FollowerHost, type FollowRequest, startNative, startRestate } from
 import type { FollowEvent } from './status.ts';
 
 /**
- * Backs up every version of every log until it is told to stop, then finishes the current snapshot. Returns
+ * Backs up every version of every log until it is interrupted, then finishes the current snapshot. Returns
  * whether everything is backed up, or `undefined` if it was stopped before it had started.
  */
 export async function runFollower(

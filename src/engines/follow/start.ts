@@ -17,8 +17,7 @@ import { RestateInspector } from '../restate/follow/restateInspector.ts';
 import { SetFollower } from '../restate/follow/setFollower.ts';
 import type { FollowerPolicy, FollowerRetention } from '../retention.ts';
 import type { Inspector } from './checks/inspection.ts';
-import type { CheckSchedule } from './checks/repositoryChecker.ts';
-import { CountedRepository } from './checks/repositoryChecker.ts';
+import { type CheckSchedule, CountedRepository } from './checks/repositoryChecker.ts';
 import type { TestSchedule } from './checks/testRestorer.ts';
 import { type BackupFollower, Follower, type FollowStatus } from './follow.ts';
 import { retryPauseMs } from './loop.ts';
@@ -131,7 +130,7 @@ export async function startRestate(
 
 const PATIENCE_MS = 30_000;
 
-/** Retries `begin` after transient failures. Returns `undefined` if it is told to stop before it succeeds. */
+/** Retries `begin` after transient failures. Returns `undefined` if it is interrupted before it succeeds. */
 async function whenReady<T>(
   context: Pick<Cluster, 'clock' | 'random' | 'reporter'>,
   signal: AbortSignal,

@@ -106,7 +106,7 @@ export async function readChains(
 
 /**
  * Returns the chains, or the reason why they are unavailable. An empty MetaStore is either new or has lost
- * its data. The servers can tell which, because they remember whether they were ever given loglets.
+ * its data. The servers distinguish the two, because they remember whether they were ever given loglets.
  */
 async function readAllRegisters({ metaStore, logServers }: Cluster): Promise<readonly Chain[] | string> {
   const chains = await attempt(() => readRegisters(metaStore));

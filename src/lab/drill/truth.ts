@@ -1,8 +1,7 @@
 import { type Span, spanAt, union } from '../../core/archive.ts';
 import { hasConsent } from '../../core/consent.ts';
 import { assertNever } from '../../core/errors.ts';
-import type { Verdict } from '../../core/evidence.ts';
-import { isWithin } from '../../core/evidence.ts';
+import { isWithin, type Verdict } from '../../core/evidence.ts';
 import type { Interval, LogId, Position } from '../../core/ids.ts';
 import { listOf } from '../../core/text.ts';
 import type { AnyPlan } from '../../verbs/savedPlans.ts';

@@ -30,7 +30,7 @@ export interface RestateState
 export interface NodeInfo {
   readonly logServers: readonly AssessedServer[];
   /**
-   * Configured addresses that no node of the cluster uses any more. `movedTo` is absent if the node was
+   * Configured addresses that the nodes of the cluster no longer use. `movedTo` is absent if the node was
    * removed.
    */
   readonly outdatedAddresses: readonly {

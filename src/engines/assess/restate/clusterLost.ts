@@ -20,7 +20,7 @@ interface CheckedObservation {
 
 /**
  * Revises the findings if the repository shows that the cluster was replaced, or holds more than the nodes
- * do. The other checks cannot tell, because a node with a new disk looks like one that has lost only its
+ * do. The other checks cannot detect this, because a node with a new disk looks like one that has lost only its
  * metadata. An unreadable repository is a finding of its own.
  */
 export async function withRepository(

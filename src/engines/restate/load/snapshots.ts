@@ -125,7 +125,7 @@ const SNAPSHOTS_AT_A_TIME = 4;
 const RETRYING = { forMs: 30_000, everyMs: 250 };
 
 /**
- * Old records can tell a leader that its log may be trimmed beyond the restored snapshot, so new ones follow.
+ * Old records can allow a leader to trim its log beyond the restored snapshot, so new ones follow.
  */
 export async function takeSnapshots(
   { cluster, clock }: RestateContext,

@@ -192,7 +192,7 @@ export async function checkInvocations(messenger: Messenger): Promise<Applicatio
  * result is sent again. If the callee is gone, there is no way to know whether it ran, so the decision is
  * left to the operator.
  *
- * Calls from live traffic briefly look the same. Flushing the outboxes before each query tells them apart:
+ * Calls from live traffic briefly look the same. Flushing the outboxes before each query distinguishes them:
  * after a flush, a missing callee was never started, and a missing response was never sent.
  */
 async function settleCalls(

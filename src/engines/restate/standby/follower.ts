@@ -1,6 +1,5 @@
 import { z } from 'zod';
-import type { Frozen } from '../../../core/codec/common.ts';
-import { fingerprintSchema } from '../../../core/codec/common.ts';
+import { type Frozen, fingerprintSchema } from '../../../core/codec/common.ts';
 import { attempt, causeOf, DrError, type Failure, isPortError } from '../../../core/errors.ts';
 import {
   judgeStandby,

@@ -67,8 +67,8 @@ export async function replaceNode(
   const { dir, state } = before;
   const { restate } = state;
   if (restate === undefined || !restate.nodes.some((node) => node.id === lost))
-    throw usageError(`The sandbox has no Restate node ${lost}. Nothing was done.`);
-  if (memberIds(before).includes(id)) throw usageError(`The sandbox already has ${id}. Nothing was done.`);
+    throw usageError(`The sandbox has no Restate node ${lost}.`);
+  if (memberIds(before).includes(id)) throw usageError(`The sandbox already has ${id}.`);
   await wipeMembers(before, [lost], app.clock);
   const [port = 0, adminPort = 0, ingressPort = 0] = await freePorts(3);
   const others = <T extends { readonly id: string }>(all: readonly T[]) =>

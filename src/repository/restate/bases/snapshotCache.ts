@@ -5,8 +5,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import { withProgress } from '../../../system/progress.ts';
 import { listed, type Repository } from '../../repository.ts';
-import type { Bases } from './bases.ts';
-import { listFileParts } from './bases.ts';
+import { type Bases, listFileParts } from './bases.ts';
 import { type Base, type BaseFile, listFiles } from './format.ts';
 import { listLineage } from './origins.ts';
 

@@ -19,7 +19,7 @@ const STILL_RELEVANT: ReadonlySet<string> = new Set<FindingCode>([
   'REPOSITORY_UNREACHABLE',
 ]);
 
-/** What the repository has of a cluster. */
+/** The backups of a cluster that the repository holds. */
 interface StoredCluster {
   readonly fingerprint: bigint;
   readonly repository: string;
