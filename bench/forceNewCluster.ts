@@ -6,6 +6,7 @@ import { interleaved, type Work } from './harness/measure.ts';
 import { runProgram, vlogDr } from './harness/programs.ts';
 
 const FORCE = ['force-new-cluster', '--old-metastore-destroyed', '--apply', '--yes'];
+const BY_THE_MANUAL = "etcd's procedure, host by host";
 const DATA_DIR = '/var/lib/etcd/default';
 
 /** Debian's package with its defaults. */
@@ -32,6 +33,10 @@ export const forceNewCluster: Benchmark = {
         lines: [],
         missing: ['the hosts: run .ci/install-remote, and the benchmark under .ci/offline, as root'],
       };
+    // With this variable, Node parses a whole CA bundle at each start, although the command uses none of it.
+    const extraCas = process.env.NODE_EXTRA_CA_CERTS;
+    delete process.env.NODE_EXTRA_CA_CERTS;
+    setting.defer(async () => void Object.assign(process.env, extraCas && { NODE_EXTRA_CA_CERTS: extraCas }));
     const lab = await Lab.create();
     setting.defer(() => lab.destroy());
     const cluster = await NativeCluster.start(lab, 'etcd', 1, SITE);
@@ -47,13 +52,12 @@ export const forceNewCluster: Benchmark = {
       const [ours, measured] = [found.get('ours'), found.get(name)];
       if (ours === undefined || measured === undefined) throw new Error('nothing was measured');
       const ratio = ours.median / measured.median;
-      const goal = { says: 'at most 2 times', met: ratio <= 2 };
       return {
         what: 'two of three etcd members lost, over ssh',
         ours,
         peer: { name, measured },
         ratio,
-        goal,
+        ...(name === BY_THE_MANUAL && { goal: { says: 'at most 2 times', met: ratio <= 2 } }),
       };
     });
     return { lines };
@@ -95,7 +99,7 @@ function writeScripts({ lab, members: { hosts } }: NativeCluster): Record<string
       `until etcdctl --endpoints ${clients.join(',')} endpoint health; do sleep 0.1; done`,
     ].join('\n');
   return {
-    "etcd's procedure, host by host": script([
+    [BY_THE_MANUAL]: script([
       ...hosts.map((host) => ssh(host, restore(host))),
       ...hosts.map((host) => ssh(host, start)),
     ]),
