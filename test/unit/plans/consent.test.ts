@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { consentFlagSchema, decodeConsent, encodeConsent, toArguments } from '../../../src/core/consent.ts';
+import { consentFlagSchema } from '../../../src/core/codec/common.ts';
+import { decodeConsent, encodeConsent, toArguments } from '../../../src/core/consent.ts';
 import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { decodeSavedPlan, encodePlanFile } from '../../../src/plans/file.ts';
 import { planHead, withPlanId } from '../../../src/plans/plan.ts';

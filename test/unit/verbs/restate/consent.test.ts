@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { consentFlagSchema, decodeConsent } from '../../../../src/core/consent.ts';
+import { consentFlagSchema } from '../../../../src/core/codec/common.ts';
+import { decodeConsent } from '../../../../src/core/consent.ts';
 import { isGiven } from '../../../../src/verbs/rebuild-metastore/restate/consent.ts';
 import { node } from '../../../support/restate/evidence.ts';
 
