@@ -33,6 +33,11 @@ export const ABSENCE_MUTATIONS: readonly Mutation[] = [
     edits: [{ code: ' && trimPoint >= next.start', instead: '' }],
   },
   {
+    name: 'take a loglet for deleted although none of its disks answers, without saying so',
+    profiles: ['mixed'],
+    edits: [{ code: ' || !nodeset.some(({ storeId }) => answering.has(storeId))', instead: '' }],
+  },
+  {
     name: 'take the first known disk of a server for its first disk, without saying so',
     profiles: ['mixed'],
     edits: [{ code: '(one.canHost ? one.newDisks : [])', instead: '[]' }],

@@ -53,6 +53,11 @@ export const CONFIGURATION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'warn of the earlier disks of every server after a trim',
     profiles: ['long', 'calm'],
-    edits: [{ code: 'undated.length === 0 ? original : findOnlyDisks(witnesses);', instead: 'original;' }],
+    edits: [
+      {
+        code: 'undated.length === 0 ? original : findOnlyDisks(witnesses, answering);',
+        instead: 'original;',
+      },
+    ],
   },
 ];

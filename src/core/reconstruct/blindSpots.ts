@@ -30,7 +30,8 @@ export function findBlindSpots(witnesses: Witnesses): BlindSpots {
   );
   const original = oldStores(path[0]?.index === 0 ? [path[0]] : []);
   const undated = disks.filter(({ storeId }) => !original.has(storeId));
-  const unchanged = undated.length === 0 ? original : findOnlyDisks(witnesses);
+  const answering = new Set(disks.map(({ storeId }) => storeId));
+  const unchanged = undated.length === 0 ? original : findOnlyDisks(witnesses, answering);
   const newDisks = undated.filter(({ storeId }) => !unchanged.has(storeId));
   const blind = [...unheard, ...newDisks];
   const rules = new Set(loglets.map(({ descriptor }) => descriptor?.nextRules));
@@ -49,9 +50,13 @@ export function findBlindSpots(witnesses: Witnesses): BlindSpots {
  * Returns the disks that are as old as the oldest loglet that trims have left, and whose servers are not known
  * to have had another disk. It is empty if the log's first loglet was not trimmed.
  */
-function findOnlyDisks(witnesses: Witnesses): Set<StoreId> {
+function findOnlyDisks(witnesses: Witnesses, answering: ReadonlySet<StoreId>): Set<StoreId> {
   const { path, loglets } = witnesses;
-  const oldest = path.findIndex((_, index) => !isTrimmed(index, witnesses));
+  // A loglet below the trim point may have been lost instead of deleted, unless one of its own disks answers.
+  const oldest = path.findIndex(
+    ({ nodeset }, index) =>
+      !isTrimmed(index, witnesses) || !nodeset.some(({ storeId }) => answering.has(storeId)),
+  );
   if ((path[oldest]?.index ?? 0) === 0) return new Set();
   const old = oldStores(path.slice(0, oldest + 1));
   const onlyDisks = [...storesByServer(loglets).values()].flatMap((own) => (own.size === 1 ? [...own] : []));

@@ -81,6 +81,7 @@ describe('seeds that once failed', () => {
     ['mixed', 28621],
     ['mixed', 2299],
     ['mixed', 32865],
+    ['mixed', 34064],
   ])('%s %i violates no invariant', async (profile, seed) => {
     expect((await runSeed(profile, seed)).violations).toEqual([]);
   });

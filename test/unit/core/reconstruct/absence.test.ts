@@ -185,6 +185,22 @@ describe('the assumptions', () => {
     expect(assumptionsOf(world)).toContain('could be on any earlier disk of s4 and s5');
   });
 
+  test.each([
+    { replaced: ['s1', 's2', 's3'], isNamed: true },
+    { replaced: ['s1', 's2'], isNamed: false },
+  ])(
+    'take the first loglet for deleted only if one of its disks answers: $replaced',
+    ({ replaced, isNamed }) => {
+      const world = healthyWorld({ size: 6 });
+      world.replaceDisk('s4');
+      world.reconfigure('C', { on: ['s4', 's5', 's6'] });
+      world.trim(10n);
+      world.drop('A');
+      for (const id of replaced) world.replaceDisk(id);
+      expect(/such a fork could be on [^.]*s4/.test(assumptionsOf(world))).toBe(isNamed);
+    },
+  );
+
   test('include an earlier accepted loss only if the unreachable servers could hold its successor', () => {
     const world = healthyWorld({ size: 6 });
     world.silence('s4', 's5');
