@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
-import { openFileRepository } from '../../src/repository/backends/file.ts';
-import { runMain, validated } from '../support/inProcess.ts';
-import { SampleArchive } from '../support/restate/sampleArchive.ts';
-import { addBranch } from '../support/restate/sampleBranches.ts';
-import { keysWith } from '../support/restateRecords.ts';
+import { openFileRepository } from '../../../src/repository/backends/file.ts';
+import { runMain, validated } from '../../support/inProcess.ts';
+import { SampleArchive } from '../../support/restate/sampleArchive.ts';
+import { addBranch } from '../../support/restate/sampleBranches.ts';
+import { keysWith } from '../../support/restateRecords.ts';
 
 let dir: string;
 let first: SampleArchive;

@@ -3,9 +3,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { EvidenceNodeWatch, type NodeProbe } from '../../../../src/engines/restate/nodes/nodeWatch.ts';
-import { silentReporter } from '../../../../src/system/ports.ts';
-import { VirtualClock } from '../../../support/virtualClock.ts';
+import { EvidenceNodeWatch, type NodeProbe } from '../../../src/engines/restate/nodes/nodeWatch.ts';
+import { silentReporter } from '../../../src/system/ports.ts';
+import { VirtualClock } from '../../support/virtualClock.ts';
 
 const NODE = { name: 'n1', address: 'http://n1.invalid:5122' };
 

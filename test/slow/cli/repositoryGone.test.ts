@@ -1,6 +1,6 @@
 import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { CliSandbox } from '../support/cli.ts';
+import { CliSandbox } from '../../support/cli.ts';
 
 /**
  * The log requires snapshots, its repository is permanently lost, and the servers have restarted since. The

@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest';
-import { findExtent } from '../../../../src/core/restate/history.ts';
-import { formatInvocationId } from '../../../../src/core/restate/invocationId.ts';
-import type { StandbyCut } from '../../../../src/core/restate/standby.ts';
-import { SCHEMA } from '../../../../src/core/restate/values.ts';
-import { encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import { CutFinder } from '../../../../src/engines/restate/standby/cutFinder.ts';
-import { HistoryTail } from '../../../../src/repository/restate/records/historyTail.ts';
-import { RecordArchive } from '../../../../src/repository/restate/records/recordArchive.ts';
-import { encodeRun } from '../../../../src/repository/restate/records/runs.ts';
-import { type Command, encodeCommand } from '../../../model/formats.ts';
-import { MemoryRepository } from '../../../support/memory/repository.ts';
-import { emptyHistory, keysWith } from '../../../support/restateRecords.ts';
-import { SeededRandom } from '../../../support/seededRandom.ts';
+import { findExtent } from '../../../src/core/restate/history.ts';
+import { formatInvocationId } from '../../../src/core/restate/invocationId.ts';
+import type { StandbyCut } from '../../../src/core/restate/standby.ts';
+import { SCHEMA } from '../../../src/core/restate/values.ts';
+import { encodeFlexbuffers } from '../../../src/engines/restate/format/flexbuffers.ts';
+import { CutFinder } from '../../../src/engines/restate/standby/cutFinder.ts';
+import { HistoryTail } from '../../../src/repository/restate/records/historyTail.ts';
+import { RecordArchive } from '../../../src/repository/restate/records/recordArchive.ts';
+import { encodeRun } from '../../../src/repository/restate/records/runs.ts';
+import { type Command, encodeCommand } from '../../model/formats.ts';
+import { MemoryRepository } from '../../support/memory/repository.ts';
+import { emptyHistory, keysWith } from '../../support/restateRecords.ts';
+import { SeededRandom } from '../../support/seededRandom.ts';
 
 const LOGS = [0, 1, 2];
 
