@@ -30,7 +30,10 @@ export const ABSENCE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'take a lost loglet for a trimmed one if the trim point is inside it',
     profiles: ['mixed'],
-    edits: [{ code: ' && trimPoint >= next.start', instead: '' }],
+    edits: [
+      { code: ' && trimPoint >= next.start', instead: '' },
+      { code: ' || !nodeset.some(({ storeId }) => answering.has(storeId))', instead: '' },
+    ],
   },
   {
     name: 'take a loglet for deleted although none of its disks answers, without saying so',
