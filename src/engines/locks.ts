@@ -1,6 +1,7 @@
 import { lockNewestBackup } from '../repository/native/snapshots/locks.ts';
 import { listed } from '../repository/repository.ts';
 import { type LockScope, lockNewestMoment } from '../repository/restate/records/locks.ts';
+import { settingsPrefix } from '../repository/restate/settings.ts';
 import { requireBackups, requireRepository } from './backups.ts';
 import type { AnyConnection } from './connection.ts';
 import { takeSet } from './restate/backup/registerSets.ts';
@@ -17,5 +18,6 @@ export async function extendLocks(connection: AnyConnection, scope: LockScope = 
   const fingerprint = expected.fingerprint ?? (await takeSet(cluster, expected)).owner.fingerprint;
   await lockNewestMoment(backups, fingerprint, scope);
   const configs = await listed(backups.repository, configPrefix(fingerprint), (key) => key);
-  await backups.repository.locks?.extend(configs.slice(-1));
+  const settings = await listed(backups.repository, settingsPrefix(fingerprint), (key) => key);
+  await backups.repository.locks?.extend([...configs.slice(-1), ...settings.slice(-1)]);
 }

@@ -59,6 +59,10 @@ function findRange({ version, capabilities }: Candidate): Range | undefined {
     : { least: 0, most: RELEASE_1_8 - 1, text: '1.7 or earlier' };
 }
 
+function isTooOldFor18(version: string): boolean {
+  return !/^v?1\.7\.([3-9]|\d\d)/.test(version);
+}
+
 function findReason(needed: Requirements, node: Candidate): string | undefined {
   const [release, range] = [findRelease(needed), findRange(node)];
   if (range === undefined) return undefined;
@@ -70,6 +74,8 @@ function findReason(needed: Requirements, node: Candidate): string | undefined {
       `${runs} cannot load the data of Restate ${formatRelease(release)}, ` +
       'because Restate does not allow skipping a minor version'
     );
+  if (release === RELEASE_1_8 - 1 && range.least >= RELEASE_1_8 && needed.versions.every(isTooOldFor18))
+    return `${runs} cannot load the data of Restate ${needed.versions.join(', ')}, because it needs 1.7.3 or later`;
   const unknown = needed.features.filter((name) => node.capabilities?.features.includes(name) === false);
   return unknown.length === 0
     ? undefined
@@ -88,7 +94,21 @@ export function findIncompatibilities(needed: Requirements, nodes: readonly Cand
   });
 }
 
-/** What has to be assumed about the versions, because it cannot be checked. */
+/**
+ * A standby must not be older than production. An older node can apply a newer record differently without
+ * reporting an error.
+ */
+export function findOlderNodes(needed: Requirements, nodes: readonly Candidate[]): string | undefined {
+  const release = findRelease(needed) ?? 0;
+  const older = nodes.filter((node) => (findRange(node)?.most ?? release) < release).map(({ name }) => name);
+  if (older.length === 0) return undefined;
+  return (
+    `Production runs Restate ${formatRelease(release)}, and these nodes of the standby may apply its records ` +
+    `incorrectly with an earlier version: ${older.join(', ')}. Upgrade them.`
+  );
+}
+
+/** Returns the assumptions about the versions that cannot be checked. */
 export function listVersionAssumptions(needed: Requirements, nodes: readonly Candidate[]): string[] {
   const release = findRelease(needed);
   if (release === undefined)
@@ -99,6 +119,9 @@ export function listVersionAssumptions(needed: Requirements, nodes: readonly Can
   if (nodes.every((node) => (findRange(node)?.most ?? release) >= release)) return [];
   return [
     'The old cluster used no feature that prevents a downgrade. ' +
-      `It ran Restate ${formatRelease(release)}, and the new nodes run an earlier version.`,
+      `It ran Restate ${formatRelease(release)}, and the new nodes run an earlier version.` +
+      (release === RELEASE_1_8
+        ? ' They have `experimental-enable-vqueues`, which that downgrade requires.'
+        : ''),
   ];
 }

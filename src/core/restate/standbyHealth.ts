@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { type Frozen, positionSchema } from '../codec/common.ts';
 import { durationText, listOf, momentText } from '../text.ts';
 import { hasReached, SEED_AGAIN, type StandbyState } from './standby.ts';
+import type { Fit } from './standbyFit.ts';
 
 /**
  * Decides what is wrong with a standby. `standby status`, `standby follow` and `assess` all report this.
@@ -29,6 +30,7 @@ export interface StandbyObservation {
   readonly now: number;
   readonly nodes: readonly { readonly name: string; readonly isReachable: boolean }[];
   readonly partitions: readonly Partition[];
+  readonly fit: Fit;
   readonly archive: {
     /** The time up to which production's archive is complete. */
     readonly until?: number;
@@ -50,6 +52,7 @@ export const STANDBY_ALARMS = [
   'standbyDegraded',
   'standbyFailing',
   'trimFailing',
+  'standbyUnfit',
 ] as const;
 
 export const standbyAlarmSchema = z.object({ kind: z.enum(STANDBY_ALARMS), message: z.string() });
@@ -60,7 +63,7 @@ const SILENT_MS = 15_000;
 export const BEHIND_MS = 30_000;
 
 export function judgeStandby(observation: StandbyObservation): StandbyAlarm[] {
-  const { state, now, archive, nodes, partitions } = observation;
+  const { state, now, archive, nodes, partitions, fit } = observation;
   if (state.phase === 'promoted') return [];
   if (state.phase === 'seeding')
     return [
@@ -90,6 +93,8 @@ export function judgeStandby(observation: StandbyObservation): StandbyAlarm[] {
       kind: 'seedAgain',
       message: `${stale} The standby stays at ${momentText(state.cut.at)}. ${SEED_AGAIN}`,
     },
+    stale === undefined &&
+      fit.outgrown !== undefined && { kind: 'seedAgain', message: `${fit.outgrown} ${SEED_AGAIN}` },
     until !== undefined &&
       now - until > SILENT_MS && {
         kind: 'productionSilent',
@@ -110,6 +115,7 @@ export function judgeStandby(observation: StandbyObservation): StandbyAlarm[] {
           '`vlog-dr standby follow` is running, and that production is not saturated.',
       },
     degraded.length > 0 && { kind: 'standbyDegraded', message: degraded.join(' ') },
+    fit.problems.length > 0 && { kind: 'standbyUnfit', message: fit.problems.join(' ') },
   );
 }
 

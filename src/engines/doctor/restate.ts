@@ -1,8 +1,9 @@
-import { isPortError } from '../../core/errors.ts';
+import { ignorePortError, isPortError } from '../../core/errors.ts';
 import { findFilling } from '../../core/findings/metaStore.ts';
 import { listAnswered, type NodeEvidence } from '../../core/restate/evidence.ts';
 import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts';
+import { judgeStandby, type StandbyObservation } from '../../core/restate/standbyHealth.ts';
 import { SCHEMA } from '../../core/restate/values.ts';
 import { momentText } from '../../core/text.ts';
 import { describeNonVoters } from '../../core/voters.ts';
@@ -12,6 +13,8 @@ import type { RestateContext } from '../restate/context.ts';
 import { cachedNodes } from '../restate/observe/identity.ts';
 import { detectStoreKind } from '../restate/observe/observe.ts';
 import { assertTakesChains } from '../restate/registers/extend.ts';
+import { findCurrentCluster, observeStandby } from '../restate/standby/observe.ts';
+import { readState } from '../restate/standby/state.ts';
 import { clockChecks, readNodeClocks } from './clocks.ts';
 import { type DoctorCheck, failed, passed, warned } from './result.ts';
 
@@ -21,15 +24,19 @@ import { type DoctorCheck, failed, passed, warned } from './result.ts';
  */
 export async function examineRestate(context: RestateContext): Promise<DoctorCheck[]> {
   const nodes = await context.cluster.observe();
+  const standby = await ignorePortError(() => findStandbyOf(context));
+  // A standby has a fingerprint of its own, while its configuration names production's.
+  const expected = standby ? { ...context, fingerprint: BigInt(standby.state.fingerprint) } : context;
   const signs = await context.cluster.signsOfLife(nodes);
   const answering = listAnswered(nodes).map(({ address }) => address);
   return [
     ...nodes.map((node) => ({
       ...(node.answer.kind === 'silent'
         ? checkSilent(node.address, node.answer.reason, nodes, signs)
-        : checkNode(context, node.address, node.answer)),
+        : checkNode(expected, node.address, node.answer)),
       part: 'server' as const,
     })),
+    ...(standby ? [checkStandby(standby)] : []),
     ...checkVersions(nodes),
     ...clockChecks(await readNodeClocks(context, answering)),
     await checkAdminApi(context),
@@ -37,6 +44,27 @@ export async function examineRestate(context: RestateContext): Promise<DoctorChe
     await checkBackups(context),
     await checkProcessControl(context),
   ];
+}
+
+/** Returns `undefined` unless the nodes are a standby of the configured cluster, or of a cluster that replaced it. */
+async function findStandbyOf(context: RestateContext): Promise<StandbyObservation | undefined> {
+  const { cluster, backups, fingerprint } = context;
+  const state = await readState(cluster);
+  if (state === undefined || state.phase === 'promoted') return undefined;
+  const source = BigInt(state.source.fingerprint);
+  const isOurs =
+    (fingerprint ?? source) === source ||
+    (backups && fingerprint && (await findCurrentCluster(backups, fingerprint))) === source;
+  return isOurs ? await observeStandby(context, state) : undefined;
+}
+
+function checkStandby(observation: StandbyObservation): DoctorCheck {
+  const { source, cut } = observation.state;
+  const check = `Standby of cluster ${source.fingerprint}`;
+  const alarms = judgeStandby(observation).map(({ message }) => message);
+  return alarms.length > 0
+    ? warned(check, alarms.join(' '))
+    : passed(check, `its last proven cut is at ${momentText(cut.at)}`);
 }
 
 /** Says what the reachable nodes know about an address that does not answer. */

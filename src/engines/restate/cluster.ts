@@ -1,4 +1,5 @@
 import type { RegisterSet } from '../../core/registerSet.ts';
+import type { NodeApplicationSettings } from '../../core/restate/applicationSettings.ts';
 import type { Capabilities } from '../../core/restate/compatibility.ts';
 import type {
   DigestRange,
@@ -185,6 +186,8 @@ export interface RestateCluster {
   admins(): Promise<readonly AdminStatus[]>;
   /** The settings of the nodes that have joined; empty if this version does not expose them. */
   settings(): Promise<readonly NodeSettings[]>;
+  /** Like `settings`, for those on which an application depends. The values contain no secrets. */
+  applicationSettings(): Promise<readonly NodeApplicationSettings[]>;
   /**
    * Whether the answering node is configured with a partition snapshot repository. Never returns its
    * location.

@@ -19,6 +19,7 @@ import { TaskPool } from '../../system/concurrency.ts';
 import { systemClock } from '../../system/machine.ts';
 import { withMethods } from '../../system/ports.ts';
 import { adminAddresses, checkAdmins, queryAdmin } from './client/adminApi.ts';
+import { readApplicationSettings } from './client/applicationSettings.ts';
 import { RestateClient, type RestateClientOptions } from './client/client.ts';
 import { Fabric } from './client/fabric/fabric.ts';
 import { readCopy, readDigest } from './client/logServerCalls.ts';
@@ -196,6 +197,10 @@ export class GrpcRestateCluster implements RestateCluster {
 
   settings(): Promise<readonly NodeSettings[]> {
     return nodeSettings(this.#query);
+  }
+
+  applicationSettings(): ReturnType<RestateCluster['applicationSettings']> {
+    return readApplicationSettings(this.#query);
   }
 
   snapshotRepository(): Promise<'configured' | 'none' | 'unknown'> {

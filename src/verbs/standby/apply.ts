@@ -89,8 +89,8 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
         ends.from({
           name: 'stop production',
           describe:
-            'Pause production. When the standby can read all its records, seal its logs PERMANENTLY. If ' +
-            'the standby cannot, resume production.',
+            'Pause production. When the standby has applied all its records, seal its logs PERMANENTLY. If ' +
+            'it cannot, resume production.',
           run: checked(async (input) => await stopProduction(input, await input.connectTo(production))),
         }),
       production !== undefined
@@ -196,10 +196,14 @@ async function assertPlanHolds(input: Promoting, isProductionStopped: boolean): 
     state.fingerprint !== plan.fingerprint && 'The standby was seeded again after the plan was made.',
     ...(life?.signs.map(describeSign) ?? []),
     ...(plan.production === undefined || isProductionStopped
-      ? [!isAccepted && outdated, ...findPromotionObstacles(observation)]
+      ? [
+          !isAccepted && outdated,
+          !isAccepted && !isProductionStopped && observation.fit.outgrown,
+          ...findPromotionObstacles(observation),
+        ]
       : [
           ...findSwitchoverObstacles(observation),
-          ...(await checkProduction(await input.connectTo(plan.production), plan.source)),
+          ...(await checkProduction(input, await input.connectTo(plan.production), plan.source)),
         ]),
   );
   if (problems.length > 0)

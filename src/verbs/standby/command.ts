@@ -90,8 +90,10 @@ export const promoteCommand: Command<App, 'standby promote'> = async (app, _, op
 export const switchoverCommand: Command<App, 'standby switchover'> = async (app, _, options) => {
   const file = app.absolute(options.required('production'));
   const connection = await app.connectAny();
-  const evidence = await collectEvidence(openStandby(connection));
+  const standby = openStandby(connection);
+  const evidence = await collectEvidence(standby);
   const problems = await checkProduction(
+    standby,
     await app.connectRestateTo(file),
     evidence.observation.state.source.fingerprint,
   );

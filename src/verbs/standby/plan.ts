@@ -42,6 +42,7 @@ export function draftFailover(
   const shortfalls = listOf(
     failure !== undefined && `The repository cannot be read: ${failure}`,
     outdated,
+    observation.fit.outgrown,
     ...preview.obstacles,
     archivedUntil - at > BEHIND_MS &&
       `The last proven cut is ${durationText(archivedUntil - at)} before the end of the archive.`,
@@ -65,9 +66,12 @@ export function draftFailover(
       ...shortfalls,
       shortfalls.length > 0 &&
         'The repository may hold later work than the standby can apply. A restore may recover that work.',
+      ...observation.fit.problems,
+      ...observation.fit.differences,
       life === undefined && !isFenced && 'It is unknown whether production is still running.',
     ),
     assumptions: [
+      REACHES_DEPLOYMENTS,
       isFenced
         ? 'Production is fenced: it cannot reach its clients, its deployments or Kafka. This was not checked.'
         : 'Production no longer runs. A cluster that is unreachable and has no follower shows no sign of ' +
@@ -91,17 +95,19 @@ export function draftSwitchover(
     production: production.file,
     needs: [],
     given: [],
-    problems,
+    problems: [...new Set(problems), ...evidence.observation.fit.differences],
     assumptions: [
       'Clients repeat the calls that were not answered during the pause, at the address of the new cluster.',
+      'The nodes of the standby can reach the Kafka clusters of any subscriptions.',
     ],
   });
 }
 
 /** A switchover cannot be undone and is not urgent, so it needs a standby without any problem of its own. */
 export function findSwitchoverObstacles(observation: StandbyObservation): string[] {
+  // `checkProduction` compares the standby with the running production instead of its backups.
   const alarms = judgeStandby(observation).filter(
-    ({ kind }) => kind !== 'productionSilent' && kind !== 'promotionUnfinished',
+    ({ kind }) => kind !== 'productionSilent' && kind !== 'promotionUnfinished' && kind !== 'standbyUnfit',
   );
   return alarms.length > 0 ? alarms.map(({ message }) => message) : findPromotionObstacles(observation);
 }
@@ -141,7 +147,7 @@ function complete(
     services: preview.services,
     isRepositoryReadable: archive.failure === undefined,
     decision: isRefused ? 'refuse' : 'apply',
-    assumptions: [...particulars.assumptions, REACHES_DEPLOYMENTS, ...unsignedAssumption({ isSigned })],
+    assumptions: [...particulars.assumptions, ...unsignedAssumption({ isSigned })],
     ...(state.phase === 'promoted' && {
       decision: 'nothing to do',
       needs: [],

@@ -130,6 +130,7 @@ export function standingCluster({
     answers: async () => ({ state: 'yes' }),
     admins: async () => [{ address: 'http://n1:9070' }],
     settings: async () => [],
+    applicationSettings: async () => [],
     sequencers: async () => [],
     snapshotRepository: async () => 'none',
     defaultFeatures: async () => undefined,

@@ -21,6 +21,7 @@ import { decodeSet } from '../format/decode.ts';
 import { decodeSnapshotFiles, type SnapshotFile } from '../format/partitionSnapshots.ts';
 import { publishOrigins } from '../moments/unlisted.ts';
 import { readNewest } from '../observe/partitionSnapshots.ts';
+import { backUpSettings } from './nodeSettings.ts';
 import { takeSet } from './registerSets.ts';
 
 const PARTITIONS_AT_A_TIME = 4;
@@ -84,6 +85,7 @@ export async function takeBase(
     writtenBy,
   };
   await confirm?.(base);
+  await backUpSettings(context, owner.fingerprint);
   const written = await bases.write(base);
   await context.snapshotCache?.fill(context, bases, written);
   return written;

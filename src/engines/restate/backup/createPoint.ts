@@ -21,6 +21,7 @@ import { decodeSet } from '../format/decode.ts';
 import { readNewest } from '../observe/partitionSnapshots.ts';
 import { pauseLogs, type WatchedCluster } from './barrier.ts';
 import { copySnapshots } from './base.ts';
+import { backUpSettings } from './nodeSettings.ts';
 import { askForCopies, lackingText, setOf, type UnwrittenPoint } from './pointCopies.ts';
 import { copyRecords } from './pointRecords.ts';
 import { saveSet, takeSet } from './registerSets.ts';
@@ -183,6 +184,7 @@ export async function beginPointBase(
   const bases = new Bases(context.repository, fingerprint);
   const begunAt = await context.clock.read();
   const snapshots = await copySnapshots(context, bases, { partitions, begunAt, reuseWithin: REUSE_WITHIN });
+  await backUpSettings(context, fingerprint);
   const byLog = new Map(partitions.map(({ logId }, index) => [logId, snapshots[index]]));
   return (point) => completeBase(context, bases, { ...point, begunAt }, byLog);
 }

@@ -200,7 +200,7 @@ export async function snapshotDestinations(query: Query): Promise<readonly (stri
   return (rows ?? []).map(({ value }) => (value === 'null' ? null : toText(value)));
 }
 
-function toText(cell: unknown): string {
+export function toText(cell: unknown): string {
   return typeof cell === 'string' ? cell : '';
 }
 
@@ -208,7 +208,7 @@ function toLsn(cell: unknown): bigint | undefined {
   return typeof cell === 'bigint' || typeof cell === 'number' ? BigInt(cell) : undefined;
 }
 
-function nodeNumber(text: string): number[] {
+export function nodeNumber(text: string): number[] {
   const found = /^\s*N(\d+)\s*$/.exec(text);
   return found === null ? [] : [Number(found[1])];
 }

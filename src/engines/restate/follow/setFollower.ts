@@ -1,10 +1,12 @@
 import { DrError, ignorePortError, isFailure } from '../../../core/errors.ts';
+import { NODES } from '../../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RepositoryGuarantees } from '../../../repository/repository.ts';
 import { Alarms } from '../../follow/alarms.ts';
 import type { BackupFollower, FollowStatus } from '../../follow/follow.ts';
 import { runTask, type TaskContext } from '../../follow/loop.ts';
 import type { AlarmKind } from '../../follow/status.ts';
+import { backUpSettings } from '../backup/nodeSettings.ts';
 import { saveSet, type TakenSet, takeSet } from '../backup/registerSets.ts';
 import type { BackedUpRestate } from '../context.ts';
 
@@ -23,6 +25,11 @@ interface SetFollowerOptions extends BackedUpRestate, Pick<TaskContext, 'clock' 
  */
 const UNCACHED_CHECK_MS = 4_000;
 
+/** A node reloads some settings without a restart, which changes no register. */
+const SETTINGS_CHECK_MS = 300_000;
+/** The interval while no node reports its settings. */
+const SETTINGS_RETRY_MS = 10_000;
+
 /** Everything is backed up despite these alarms. */
 const HARMLESS: readonly AlarmKind[] = ['repositoryUnsafe', 'rolledBack', 'clockSkew', 'restoreTooSlow'];
 
@@ -40,7 +47,7 @@ const OF_OTHER_TASKS: readonly AlarmKind[] = [
 ];
 
 /**
- * Takes a backup whenever any register changes, until it is told to stop. Restate sends no change
+ * Takes a backup whenever any register changes, until it is interrupted. Restate sends no change
  * notifications, so the versions are polled. A value that lasts less than one interval can be missed; any
  * other is backed up.
  */
@@ -56,6 +63,7 @@ export class SetFollower implements BackupFollower {
   #savedAt: number | undefined;
   #saved: { readonly fingerprint: bigint; readonly id: string } | undefined;
   #mustSave = false;
+  #settingsDueAt = 0;
   #metaStore: MetaStoreHealth['health'] | undefined;
 
   constructor(deps: SetFollowerOptions, { problems }: Pick<RepositoryGuarantees, 'problems'>) {
@@ -99,6 +107,7 @@ export class SetFollower implements BackupFollower {
     await runTask(this.#deps.clock, signal, {
       round: async () => {
         await this.#check();
+        await this.#checkSettings();
         await checked();
         return this.#deps.checkMs;
       },
@@ -127,6 +136,8 @@ export class SetFollower implements BackupFollower {
     const saved = await this.#orAlarm('repositoryFailing', () => saveSet(this.#deps, taken));
     if (saved === undefined) return;
     this.alarms.clear(null, 'repositoryFailing');
+    // A node that restarts, possibly with other settings, changes this register.
+    if (saved.versions[NODES] !== this.#versions.get(NODES)) this.#settingsDueAt = 0;
     this.#versions = new Map(Object.entries(saved.versions));
     this.#savedAt = this.#deps.clock.now();
     this.#saved = { fingerprint: taken.owner.fingerprint, id: saved.id };
@@ -134,6 +145,17 @@ export class SetFollower implements BackupFollower {
     if (saved.outcome === 'there') return;
     this.#snapshots += 1;
     this.#deps.emit({ event: 'registers', ...saved });
+  }
+
+  /** A standby compares its settings with these, so they are saved sooner than with the next base. */
+  async #checkSettings(): Promise<void> {
+    const [saved, now] = [this.#saved, this.#deps.clock.now()];
+    const isEarly = now < this.#settingsDueAt && this.#settingsDueAt - now <= SETTINGS_CHECK_MS;
+    if (saved === undefined || isEarly || !this.#standsNothingBut(...HARMLESS, ...OF_OTHER_TASKS)) return;
+    const isSaved = await this.#orAlarm('repositoryFailing', () =>
+      backUpSettings(this.#deps, saved.fingerprint),
+    );
+    this.#settingsDueAt = now + (isSaved ? SETTINGS_CHECK_MS : SETTINGS_RETRY_MS);
   }
 
   #judge({ source, because }: TakenSet): void {

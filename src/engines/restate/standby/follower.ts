@@ -13,6 +13,7 @@ import { runTask } from '../../follow/loop.ts';
 import { rereadEpochs } from '../registers/patch.ts';
 import type { Standby } from './context.ts';
 import { raiseEpochs } from './epochs.ts';
+import { recordOutgrown } from './fit.ts';
 import { observeStandby } from './observe.ts';
 import { Replicator } from './replicator.ts';
 import { beginSeeding, finishSeeding } from './seed.ts';
@@ -192,6 +193,8 @@ export class StandbyFollower {
     if (state?.phase !== 'following' || state.fingerprint !== this.#announced) this.#replicator = undefined;
     if (state === undefined) return CHECK_MS;
     const observation = await observeStandby(this.#standby, state);
+    const { outgrown } = observation.fit;
+    if (outgrown !== undefined && state.phase === 'following') await recordOutgrown(this.#standby, outgrown);
     const earlier = this.status.observation ? judgeStandby(this.status.observation) : [];
     const found = judgeStandby(observation);
     this.status.observation = observation;

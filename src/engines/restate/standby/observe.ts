@@ -21,6 +21,7 @@ import { decodeChains, decodeNodes } from '../format/decode.ts';
 import { ServiceLedger } from '../moments/serviceLedger.ts';
 import type { Standby } from './context.ts';
 import { CutFinder } from './cutFinder.ts';
+import { observeFit } from './fit.ts';
 import { openHistory } from './replicator.ts';
 import { loadServices, readRegister } from './state.ts';
 
@@ -28,17 +29,19 @@ import { loadServices, readRegister } from './state.ts';
  * Reads the standby's nodes and production's archive. It changes nothing, and does not contact production.
  */
 export async function observeStandby(
-  { cluster, backups, clock }: RestateContext,
+  context: RestateContext,
   state: StandbyState,
 ): Promise<StandbyObservation> {
+  const { cluster, backups, clock } = context;
   // The time is read first, so that slow requests do not look like lag.
   const now = await readClusterTime({ cluster, clock });
-  const [observed, { nodes }, chains, replicas, archive] = await Promise.all([
+  const [observed, { nodes }, chains, replicas, archive, fit] = await Promise.all([
     cluster.observe(),
     readRegister(cluster, NODES, decodeNodes),
     readRegister(cluster, CHAINS, decodeChains),
     cluster.replicas(),
     observeArchive(backups, state),
+    observeFit(context, state),
   ]);
   const joined = observed.flatMap(
     ({ answer }) => (answer.kind === 'answered' && answer.ident.node?.id) || [],
@@ -68,6 +71,7 @@ export async function observeStandby(
     state,
     now,
     archive,
+    fit,
     partitions,
     nodes: inService.map(({ id, name }) => ({ name, isReachable: joined.includes(id) })),
   };

@@ -7,6 +7,7 @@ import type { RestateConnection } from '../../connection.ts';
 import { decodeNodes } from '../format/decode.ts';
 import { type ArchiveMarks, findClusterSigns } from '../load/oldCluster.ts';
 import type { Standby } from './context.ts';
+import { findMisfits } from './rehearsal.ts';
 import { readRegister } from './state.ts';
 
 /** The questions that a promotion asks about production. */
@@ -36,8 +37,9 @@ export async function findSignsOfLife(
   return { marks, signs: signs.filter((sign) => sign.fingerprint !== fingerprint) };
 }
 
-/** Lists the reasons why this connection cannot stop the cluster that the standby follows. */
+/** Lists the reasons why the standby cannot take over from the cluster behind this connection. */
 export async function checkProduction(
+  standby: Standby,
   { cluster, config }: RestateConnection,
   source: string,
 ): Promise<string[]> {
@@ -47,7 +49,7 @@ export async function checkProduction(
       `Production's metadata store cannot be read: ${causeOf(nodes)} If production is lost, run ` +
         '`vlog-dr standby promote`.',
     ];
-  if (String(nodes.fingerprint) === source) return [];
+  if (String(nodes.fingerprint) === source) return await findMisfits(standby.cluster, cluster);
   return [
     `The nodes in ${config.file} belong to cluster ${nodes.fingerprint}, but the standby follows ` +
       `cluster ${source}.`,

@@ -1,4 +1,5 @@
 import { PortError, refusal } from '../../../core/errors.ts';
+import { findOlderNodes } from '../../../core/restate/compatibility.ts';
 import type { StandbyCut } from '../../../core/restate/standby.ts';
 import {
   byMetadataServer,
@@ -16,12 +17,14 @@ import { decodePartitionTable } from '../format/decode.ts';
 import { decodeOwner } from '../format/partitionSnapshots.ts';
 import { assertOwnDestination, withDestination } from '../load/destination.ts';
 import { Loader } from '../load/loader.ts';
+import { readRequirements } from '../load/requirements.ts';
 import { observeTarget } from '../load/target.ts';
 import { listContinuedSources } from '../moments/candidates.ts';
 import { decodeBaseRegisters, readBase, SnapshotDamage, type Source } from '../moments/source.ts';
 import { writeUnlisted } from '../moments/unlisted.ts';
 import type { Standby } from './context.ts';
 import { CutFinder } from './cutFinder.ts';
+import { withIntendedReplication } from './intendedReplication.ts';
 import { findCurrentCluster } from './observe.ts';
 import { Replicator } from './replicator.ts';
 import { enterPhase, readRegister, type StoredState, saveServices, writeState } from './state.ts';
@@ -60,7 +63,7 @@ async function seedFrom(
 ): Promise<StoredState | undefined> {
   const { cluster, reporter } = standby;
   const { base } = source;
-  const loader = openLoader(standby, source);
+  const loader = await openLoader(standby, source);
   const nodes = await checkNodes(standby, base);
   loader.assertCompatible(nodes);
   const finder = CutFinder.fromBase(tail, base);
@@ -117,6 +120,7 @@ async function checkNodes(standby: Standby, base: Base): Promise<EmptyNode[]> {
     : await withDestination(standby, observed, { old, isCopy: false, testsWriting: true });
   const problems = listOf(
     ...findTargetObstacles(target, standby.name),
+    findOlderNodes(readRequirements(old), listEmptyNodes(target)),
     (isShared || (target.destination === undefined && base.logs.some(({ snapshot }) => snapshot))) &&
       'The standby needs a snapshot destination of its own. Set it as `worker.snapshots.destination` on ' +
         'its nodes, and as `partitionSnapshots`.',
@@ -139,7 +143,10 @@ export async function finishSeeding(standby: Standby, state: StoredState): Promi
 async function startPartitions(standby: Standby, state: StoredState): Promise<void> {
   const { cluster, partitionSnapshots: destination, backups } = standby;
   const bases = new Bases(backups.repository, BigInt(state.source.fingerprint));
-  const loader = openLoader(standby, { bases, base: await readBase(bases, bases.refOf(state.source.base)) });
+  const loader = await openLoader(standby, {
+    bases,
+    base: await readBase(bases, bases.refOf(state.source.base)),
+  });
   const fingerprint = BigInt(state.fingerprint);
   const addresses = (await cluster.observe()).map(({ address }) => address);
   const nodes = await loader.awaitMembers(addresses);
@@ -159,13 +166,13 @@ async function startPartitions(standby: Standby, state: StoredState): Promise<vo
   await loader.fill(fingerprint, nodes, () => new Replicator(standby, state).feed());
 }
 
-function openLoader(standby: Standby, source: Source): Loader {
+async function openLoader(standby: Standby, source: Source): Promise<Loader> {
   const { base } = source;
   const plannedAt = Math.floor(standby.clock.now() / 1_000);
   return new Loader(standby, {
     purpose: 'standby',
     source,
-    old: decodeBaseRegisters(base),
+    old: await withIntendedReplication(standby.backups, decodeBaseRegisters(base)),
     logs: base.logs,
     plannedAt,
     runId: base.id,

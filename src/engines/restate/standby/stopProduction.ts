@@ -14,6 +14,7 @@ import { decodeChains, decodeEpoch, requireDecoded } from '../format/decode.ts';
 import { encodeEpoch, patchChains } from '../format/encode.ts';
 import { patchRegister, rereadEpochs } from '../registers/patch.ts';
 import type { Standby } from './context.ts';
+import { awaitApplied } from './rehearsal.ts';
 import { openHistory } from './replicator.ts';
 import { loadServices, RETRYING, readRegister, requireState, saveServices } from './state.ts';
 
@@ -26,7 +27,7 @@ const FOLLOWER_MS = 2_000;
 
 /**
  * Ends production's logs for a switchover. They are first paused, as for a restore point. Only when the
- * standby has read every record are the seals made permanent, in one write. A failure before that write
+ * standby has applied every record are the seals made permanent, in one write. A failure before that write
  * resumes production.
  */
 export async function stopProduction(
@@ -40,6 +41,7 @@ export async function stopProduction(
       await assertNotFinal(standby);
       const ends = await pause(production);
       await awaitArchived(standby, production, await requireState(standby.cluster), ends);
+      await awaitApplied(standby, ends);
       await assertNotFinal(standby);
       await sealPermanently(production, ends);
     } catch (error) {

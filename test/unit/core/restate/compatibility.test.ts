@@ -25,7 +25,7 @@ test.each([
   ['the compact encoding on 1.8', backup('1.8.1', { hasCompactSchema: true }), waiting(6)],
   [
     'a backup that still lists a node from before an upgrade',
-    backup('', { versions: ['1.6.2', '1.7.0'] }),
+    backup('', { versions: ['1.6.2', '1.7.3'] }),
     waiting(6),
   ],
   ['a backup without versions', backup('', { versions: [] }), waiting(6)],
@@ -36,6 +36,7 @@ test.each([
 test.each([
   [backup('1.8.1', { hasCompactSchema: true }), waiting(3), /compact encoding.*Run Restate 1\.8 on n1/],
   [backup('', { versions: [], hasCompactSchema: true }), waiting(3), /compact encoding/],
+  [backup('1.7.2'), waiting(6), /needs 1\.7\.3 or later\. Run Restate 1\.7 /],
   [backup('1.6.2'), waiting(6), /skipping a minor version/],
   [backup('1.7.12'), member('1.9.0'), /1\.9\.0 cannot load the data of Restate 1\.7/],
   [backup('1.10.0'), member('1.8.1'), /Run Restate 1\.10 /],

@@ -24,6 +24,7 @@ const HEALTHY: StandbyObservation = {
   nodes: [{ name: 'b1', isReachable: true }],
   partitions: [partition],
   archive: { until: 100_500 },
+  fit: { problems: [], differences: [] },
 };
 const NO_CONSENT = { life: { signs: [], marks: {} }, isFenced: false, acceptsLoss: false };
 const PRODUCTION = { file: 'production.yaml', problems: [] };
@@ -48,6 +49,9 @@ test.each([
   [['repositoryFailing'], { now: 200_000, archive: { failure: 'Timeout.' } }],
   [['standbyDegraded'], { partitions: [{ ...partition, replicas: null }] }],
   [['seedAgain'], { partitions: [{ ...partition, hasDiverged: true }] }],
+  [['seedAgain'], { fit: { outgrown: 'Older.', problems: [], differences: [] } }],
+  [['standbyUnfit'], { fit: { problems: ['No key.'], differences: [] } }],
+  [[], { fit: { problems: [], differences: ['Fewer copies.'] } }],
 ])('reports exactly the alarms %j', (kinds, changes) => {
   expect(judgeStandby({ ...HEALTHY, ...changes }).map(({ kind }) => kind)).toEqual(kinds);
 });
@@ -71,6 +75,7 @@ test('a standby that cannot catch up needs a consent, and allows no switchover',
   for (const evidence of [
     toEvidence({ archive: { outdated: 'New history.' } }),
     toEvidence({}, ['Damage.']),
+    toEvidence({ fit: { outgrown: 'Older.', problems: [], differences: [] } }),
   ]) {
     expect(draftFailover(evidence, NO_CONSENT)).toMatchObject({
       decision: 'refuse',
@@ -90,6 +95,15 @@ test.each([{ hasDiverged: true }, { isWritable: false }, { replicas: 0 }])(
     expect(draftSwitchover(evidence, PRODUCTION).decision).toBe('refuse');
   },
 );
+
+test('a failover shows missing settings and fewer copies, and is not refused for them', () => {
+  const evidence = toEvidence({ fit: { problems: ['No key.'], differences: ['Fewer copies.'] } });
+  expect(draftFailover(evidence, NO_CONSENT)).toMatchObject({
+    decision: 'apply',
+    problems: ['No key.', 'Fewer copies.'],
+  });
+  expect(draftSwitchover(evidence, PRODUCTION).problems).toEqual(['Fewer copies.']);
+});
 
 test('a standby is out of date after a prune, a new history, and another promotion', async () => {
   const sample = await SampleArchive.filled();

@@ -1,0 +1,93 @@
+import { expect, test } from 'vitest';
+import { PortError } from '../../../../src/core/errors.ts';
+import {
+  HEADER_PREFIX,
+  IDENTITY_KEY,
+  KAFKA_PREFIX,
+} from '../../../../src/core/restate/applicationSettings.ts';
+import { judgeFit } from '../../../../src/core/restate/standbyFit.ts';
+import { awaitApplied } from '../../../../src/engines/restate/standby/rehearsal.ts';
+
+function site(versions, { features = ['sharding'], copies = 2 } = {}) {
+  const nodes = versions.map((version, at) => ({
+    id: at + 1,
+    name: `n${at + 1}`,
+    roles: ['worker'],
+    version,
+  }));
+  return { nodes: { nodes, features }, replication: { node: copies } };
+}
+
+const RETENTION = { 'default-journal-retention': '1d' };
+const production = (versions, settings = {}, shape = {}) => ({
+  ...site(versions, shape),
+  settings: { 'default-journal-retention': ['1d'], ...settings },
+});
+const standby = (versions, values = [], shape = {}) => ({
+  ...site(versions, shape),
+  settings: versions.map((_, at) => ({ nodeId: at + 1, values: { ...RETENTION, ...values[at] } })),
+});
+
+test.each(['1.7.3', '1.7.12', '1.8.1'])('a standby on %s fits a production on 1.7.12', (version) => {
+  expect(judgeFit(production(['1.7.12']), standby([version]))).toEqual({ problems: [], differences: [] });
+});
+
+test('one upgraded node of production outgrows a standby with one older node', () => {
+  const { outgrown } = judgeFit(production(['1.7.12', '1.8.1']), standby(['1.8.1', '1.7.12']));
+  expect(outgrown).toMatch(/Restate 1\.8.*: n2\./);
+});
+
+test.each([IDENTITY_KEY, `${HEADER_PREFIX}authorization`, `${KAFKA_PREFIX}events`])(
+  'every node of the standby needs %s',
+  (key) => {
+    const old = production(['1.7.12'], { [key]: ['set'] });
+    const versions = ['1.7.12', '1.7.12'];
+    expect(judgeFit(old, standby(versions, [{ [key]: 'set' }])).problems).toEqual([
+      expect.stringContaining('on n2 too'),
+    ]);
+    expect(judgeFit(old, standby(versions, [{ [key]: 'set' }, { [key]: 'set' }])).problems).toEqual([]);
+  },
+);
+
+test('a missing feature is a problem, and other settings and fewer copies are differences', () => {
+  const values = [{ 'default-journal-retention': '1h' }];
+  expect(judgeFit(production(['1.7.12']), standby(['1.7.12'], values, { features: [], copies: 1 }))).toEqual({
+    problems: [expect.stringContaining('features of production: sharding')],
+    differences: [expect.stringContaining('fewer copies'), expect.stringContaining('is 1h instead of 1d')],
+  });
+});
+
+test('says that the settings were not compared if either side reports none', () => {
+  const [old, current] = [production(['1.7.12'], { [IDENTITY_KEY]: ['set'] }), standby(['1.7.12'])];
+  for (const fit of [
+    judgeFit({ ...old, settings: undefined }, current),
+    judgeFit(old, { ...current, settings: [] }),
+  ])
+    expect(fit).toEqual({ problems: [], differences: [expect.stringContaining('could not be compared')] });
+});
+
+test.each([
+  ['is one record behind', [{ appliedLsn: 8n }]],
+  ['is broken', [{ appliedLsn: 9n, broken: 'version barrier' }]],
+  ['is missing', []],
+])('a switchover does not seal production while a replica %s', async (_, replicas) => {
+  let now = 0;
+  const clock = { now: () => now, sleep: async () => void (now += 1_000) };
+  const down = () => Promise.reject(new PortError('unavailable', { subject: 'store', message: 'down' }));
+  const reporting = (own) => ({
+    clock,
+    cluster: {
+      registers: { get: down },
+      replicas: async () => [
+        { partitionId: 0, appliedLsn: 4n },
+        ...own.map((one) => ({ ...one, partitionId: 1 })),
+      ],
+    },
+  });
+  const ends = new Map([
+    [0, 5n],
+    [1, 10n],
+  ]);
+  await expect(awaitApplied(reporting(replicas), ends)).rejects.toThrow(/partitions in time: 1\./);
+  await awaitApplied(reporting([...replicas, { appliedLsn: 9n }]), ends);
+});
