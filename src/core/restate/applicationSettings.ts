@@ -42,6 +42,16 @@ export function listRequired(settings: ApplicationSettings): string[] {
   return Object.keys(settings).flatMap((key) => describeRequired(key) ?? []);
 }
 
+/** Returns the settings of the nodes that call deployments, with the names of those nodes. */
+export function nameWorkers(
+  reported: readonly NodeApplicationSettings[],
+  nodes: readonly { readonly id: number; readonly name: string; readonly roles: readonly string[] }[],
+): (NodeApplicationSettings & { readonly name: string })[] {
+  return nodes
+    .filter(({ roles }) => roles.includes('worker'))
+    .flatMap(({ id, name }) => reported.flatMap((one) => (one.nodeId === id ? { ...one, name } : [])));
+}
+
 export interface SettingsComparison {
   /** One sentence for each required setting that a new node lacks. */
   readonly missing: readonly string[];
@@ -57,7 +67,7 @@ export function compareSettings(
     const setting = describeRequired(key);
     const lacking = nodes.filter(({ values }) => values[key] === undefined).map(({ name }) => name);
     if (setting === undefined || lacking.length === 0) return [];
-    return `The old nodes have ${setting}. Configure it on ${listed(lacking)} too, followed by a restart.`;
+    return `The old nodes have ${setting}. Configure it on ${listed(lacking)} too, and restart them.`;
   });
   const current = mergeSettings(nodes);
   const differences = [...new Set([...Object.keys(old), ...Object.keys(current)])].sort().flatMap((key) => {

@@ -3,6 +3,7 @@ import {
   type ApplicationSettings,
   compareSettings,
   type NodeApplicationSettings,
+  nameWorkers,
 } from './applicationSettings.ts';
 import { findIncompatibilities, findOlderNodes } from './compatibility.ts';
 import { copiesIn } from './endLog.ts';
@@ -32,9 +33,7 @@ export function judgeFit(
   const versions = production.nodes.nodes.flatMap(({ version }) => version ?? []);
   const needed = { versions, features: [], hasCompactSchema: false };
   const workers = standby.nodes.nodes.filter(({ roles }) => roles.includes('worker'));
-  const reported = workers.flatMap(({ id, name }) =>
-    standby.settings.flatMap((one) => (one.nodeId === id ? { ...one, name } : [])),
-  );
+  const reported = nameWorkers(standby.settings, workers);
   const { missing, differing } = compareSettings(
     production.settings ?? {},
     production.settings ? reported : [],

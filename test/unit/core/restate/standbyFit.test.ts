@@ -72,7 +72,12 @@ test.each([
   ['is missing', []],
 ])('a switchover does not seal production while a replica %s', async (_, replicas) => {
   let now = 0;
-  const clock = { now: () => now, sleep: async () => void (now += 1_000) };
+  const clock = {
+    now: () => now,
+    sleep: async () => {
+      now += 1_000;
+    },
+  };
   const down = () => Promise.reject(new PortError('unavailable', { subject: 'store', message: 'down' }));
   const reporting = (own) => ({
     clock,

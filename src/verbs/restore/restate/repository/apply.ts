@@ -16,6 +16,7 @@ import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts
 import { assertOwnDestination } from '../../../../engines/restate/load/destination.ts';
 import { Loader, type Members, membersStepSchema } from '../../../../engines/restate/load/loader.ts';
 import { awaitPartitions } from '../../../../engines/restate/load/replay.ts';
+import { warnOfSettings } from '../../../../engines/restate/load/settings.ts';
 import { takeSnapshots } from '../../../../engines/restate/load/snapshots.ts';
 import { digestContent } from '../../../../engines/restate/load/target.ts';
 import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
@@ -106,7 +107,11 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       members.from({
         name: 'await the nodes',
         describe: 'Wait until every node has joined.',
-        run: awaitNodes,
+        run: async (input: Restoring) => {
+          const joined = await awaitNodes(input);
+          if (!isCopy) await warnOfSettings(input, plan.source.fingerprint, joined);
+          return joined;
+        },
       }),
       {
         name: 'store records',

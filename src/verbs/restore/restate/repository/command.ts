@@ -5,6 +5,7 @@ import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts
 import { withDestination } from '../../../../engines/restate/load/destination.ts';
 import { findClusterSigns, findQuietArchives } from '../../../../engines/restate/load/oldCluster.ts';
 import { readRequirements } from '../../../../engines/restate/load/requirements.ts';
+import { readRequiredSettings } from '../../../../engines/restate/load/settings.ts';
 import { digestContent, observeTarget } from '../../../../engines/restate/load/target.ts';
 import { type Selected, selectMoment, useMoment } from '../../../../engines/restate/moments/select.ts';
 import { finishPlan } from '../../../../plans/flow.ts';
@@ -48,6 +49,7 @@ export async function restoreFromRepository(
       copy,
       life,
       requirements: readRequirements(copy ? isolateRegisters(old, copy, plannedAt) : old),
+      requiredSettings: copy ? [] : await readRequiredSettings(connection, selection.source.fingerprint),
       acceptRunning: options.texts('acceptRunning'),
       isSigned: connection.backups?.repository.signed !== undefined,
       acceptUnproven: options.texts('acceptUnproven').length > 0,

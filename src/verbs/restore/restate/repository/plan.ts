@@ -96,6 +96,8 @@ interface Request {
   /** The fingerprints that were given with `--accept-running`. */
   readonly acceptRunning: readonly string[];
   readonly requirements: Requirements;
+  /** The settings without which the application fails. */
+  readonly requiredSettings?: readonly string[];
   readonly copy?: CopyMapping | undefined;
   /** The signs of life of the old clusters. A copy does not look for them. */
   readonly life?: { readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks } | undefined;
@@ -198,6 +200,7 @@ function listAssumptions(selection: Selection, target: Target, request: Request)
     [...(request.copy?.deployments ?? []), ...(request.copy?.kafkaClusters ?? [])].some(({ to }) => to) &&
       'The mapped addresses do not lead to production. The copy resumes its unfinished invocations there.',
     ...listVersionAssumptions(request.requirements, listEmptyNodes(target)),
+    ...(request.requiredSettings ?? []).map((setting) => `Like the old nodes, the new ones have ${setting}.`),
     destination !== undefined &&
       request.copy === undefined &&
       `\`worker.snapshots.destination\` of every new node is ${destination}.`,
