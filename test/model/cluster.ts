@@ -51,6 +51,7 @@ export class ModelCluster {
       copies: call(() => []),
       readTime: call(readTime),
       findTail: call((logId: number) => ({ state: 'open', lsn: tailOf(this.#truth.log(logId)) })),
+      applicationSettings: call(() => [{ nodeId: 1, values: { 'default-journal-retention': '1d' } }]),
       snapshotPartition: call((logId: number) => this.snapshot(logId)),
     };
     return cluster as unknown as RestateCluster;

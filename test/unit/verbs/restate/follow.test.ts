@@ -4,8 +4,11 @@ import { type FollowEvent, followEventSchema } from '../../../../src/engines/fol
 import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { RoundPacer } from '../../../../src/engines/restate/follow/roundPacer.ts';
 import { SetFollower } from '../../../../src/engines/restate/follow/setFollower.ts';
+import { listed } from '../../../../src/repository/repository.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
+import { loadSettings, settingsPrefix } from '../../../../src/repository/restate/settings.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
+import { FINGERPRINT } from '../../../support/restate/evidence.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
@@ -22,6 +25,7 @@ async function followed(...rounds: readonly ('serves' | 'lost')[]) {
   const now = (): RestateCluster => standingCluster({ ...standing, store: rounds[round] ?? 'serves' });
   const cluster = {
     observe: () => now().observe(),
+    applicationSettings: async () => [{ nodeId: 1, values: { 'default-journal-retention': '1d' } }],
     registers: { readAll: () => now().registers.readAll(), versions: () => now().registers.versions() },
   } as unknown as RestateCluster;
   const told = rounds.map((): string[] => []);
@@ -30,7 +34,11 @@ async function followed(...rounds: readonly ('serves' | 'lost')[]) {
     told[round]?.push('kind' in event ? `${event.event} ${event.kind}` : event.event);
   };
   const expected = { name: 'lab' };
-  const follower = new SetFollower({ cluster, backups, expected, clock, checkMs: 1, emit }, { problems: [] });
+  const { repository } = backups;
+  const follower = new SetFollower(
+    { cluster, backups, repository, expected, clock, checkMs: 1, emit },
+    { problems: [] },
+  );
   const stop = new AbortController();
   const isBackedUp: boolean[] = [];
   await follower.run(stop.signal, async () => {
@@ -38,7 +46,7 @@ async function followed(...rounds: readonly ('serves' | 'lost')[]) {
     round += 1;
     if (round === rounds.length) stop.abort();
   });
-  return { told, isBackedUp, metrics: listMetrics(follower.status(), clock.now()) };
+  return { repository, told, isBackedUp, metrics: listMetrics(follower.status(), clock.now()) };
 }
 
 test('backs up unchanged registers once, and again when the metadata store is lost or comes back', async () => {
@@ -51,6 +59,15 @@ test('backs up unchanged registers once, and again when the metadata store is lo
     ['cleared metaStoreFailing', 'registers'],
   ]);
   expect(isBackedUp).toEqual([true, true, false, false, true]);
+});
+
+test('saves the settings of the nodes once while they do not change', async () => {
+  const { repository } = await followed('serves', 'lost', 'serves');
+  const keys = await listed(repository, settingsPrefix(FINGERPRINT), (key) => key);
+  expect(keys).toHaveLength(1);
+  expect((await loadSettings(repository, FINGERPRINT))?.settings).toEqual({
+    'default-journal-retention': ['1d'],
+  });
 });
 
 test('uses the same metric names as on native clusters, so that the same alert rules apply', async () => {
