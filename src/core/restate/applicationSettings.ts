@@ -13,11 +13,12 @@ export interface NodeApplicationSettings {
   readonly values: Readonly<Record<string, string>>;
 }
 
-export const IDENTITY_KEY = 'request-identity-private-key-pem-file';
 export const HEADER_PREFIX = 'additional-request-headers.';
 export const KAFKA_PREFIX = 'ingress.kafka-clusters.';
-/** Restate sets this header itself. */
-const OWN_HEADER = `${HEADER_PREFIX}x-restate-cluster-name`;
+
+/** Restate reports this setting as redacted whether or not it is set, so only a call to a deployment tests it. */
+export const SIGNING_KEY_ASSUMPTION =
+  'If the deployments verify requests, the new nodes have the old `request-identity-private-key-pem-file`.';
 
 export function mergeSettings(nodes: readonly NodeApplicationSettings[]): ApplicationSettings {
   const merged = new Map<string, Set<string>>();
@@ -30,10 +31,9 @@ export function mergeSettings(nodes: readonly NodeApplicationSettings[]): Applic
 
 /** Describes a setting without which deployments reject calls, or subscriptions receive nothing. */
 function describeRequired(key: string): string | undefined {
-  if (key === IDENTITY_KEY) return `a key that signs requests (\`${IDENTITY_KEY}\`)`;
   if (key.startsWith(KAFKA_PREFIX))
     return `the Kafka cluster ${key.slice(KAFKA_PREFIX.length)} (\`ingress.kafka-clusters\`)`;
-  if (key.startsWith(HEADER_PREFIX) && key !== OWN_HEADER)
+  if (key.startsWith(HEADER_PREFIX))
     return `the request header ${key.slice(HEADER_PREFIX.length)} (\`additional-request-headers\`)`;
   return undefined;
 }

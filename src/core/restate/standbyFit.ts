@@ -54,7 +54,7 @@ export function judgeFit(
       ...differing,
       isUncompared &&
         'The settings of the two clusters could not be compared. Check that the standby has production’s ' +
-          'signing key, request headers and Kafka clusters.',
+          'request headers and Kafka clusters.',
     ),
   };
 }

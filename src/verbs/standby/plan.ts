@@ -1,5 +1,6 @@
 import { planConsents, type Risk } from '../../core/consent.ts';
 import { logId } from '../../core/ids.ts';
+import { SIGNING_KEY_ASSUMPTION } from '../../core/restate/applicationSettings.ts';
 import type { ClusterSign } from '../../core/restate/clusterSigns.ts';
 import {
   BEHIND_MS,
@@ -72,6 +73,7 @@ export function draftFailover(
     ),
     assumptions: [
       REACHES_DEPLOYMENTS,
+      SIGNING_KEY_ASSUMPTION,
       isFenced
         ? 'Production is fenced: it cannot reach its clients, its deployments or Kafka. This was not checked.'
         : 'Production no longer runs. A cluster that is unreachable and has no follower shows no sign of ' +

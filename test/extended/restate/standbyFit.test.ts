@@ -67,7 +67,7 @@ describeWith('s3', 'a standby of a production that signs its requests', () => {
     const switchover = () =>
       west.ask('standby', 'switchover', '--production', east.config, '--apply', '--yes');
     const { message } = (await switchover()).error;
-    expect(message).toMatch(/request header x-token.*a key that signs requests/s);
+    expect(message).toMatch(/request header x-token.*but the standby cannot/s);
     expect(
       JSON.stringify([
         message,

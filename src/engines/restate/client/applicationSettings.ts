@@ -1,6 +1,5 @@
 import {
   HEADER_PREFIX,
-  IDENTITY_KEY,
   KAFKA_PREFIX,
   type NodeApplicationSettings,
 } from '../../../core/restate/applicationSettings.ts';
@@ -21,7 +20,9 @@ const PUBLIC = [
   'worker.invoker.message-size-limit',
 ];
 /** Of these settings, the nodes report only whether they are set. */
-const SECRET = [`%${IDENTITY_KEY}`, `%${HEADER_PREFIX}%`, '%aws-assume-role-external-id', '%http-proxy'];
+const SECRET = [`%${HEADER_PREFIX}%`, '%aws-assume-role-external-id', '%http-proxy'];
+/** Restate sets this header by default. */
+const OWN_HEADER = `%${HEADER_PREFIX}x-restate-cluster-name`;
 
 function matching(patterns: readonly string[]): string {
   return patterns.map((pattern) => `key LIKE '${pattern}'`).join(' OR ');
@@ -31,7 +32,8 @@ function matching(patterns: readonly string[]): string {
 export async function readApplicationSettings(query: Query): Promise<readonly NodeApplicationSettings[]> {
   const rows = await query(
     `SELECT plain_node_id, key, CASE WHEN ${matching(SECRET)} THEN 'set' ELSE value END AS shown ` +
-      `FROM config WHERE value <> 'null' AND (${matching([...PUBLIC, ...SECRET])})`,
+      `FROM config WHERE value <> 'null' AND key NOT LIKE '${OWN_HEADER}' ` +
+      `AND (${matching([...PUBLIC, ...SECRET])})`,
   );
   const nodes = new Map<number, Record<string, string>>();
   for (const row of rows ?? []) {

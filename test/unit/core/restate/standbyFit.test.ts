@@ -1,10 +1,6 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
-import {
-  HEADER_PREFIX,
-  IDENTITY_KEY,
-  KAFKA_PREFIX,
-} from '../../../../src/core/restate/applicationSettings.ts';
+import { HEADER_PREFIX, KAFKA_PREFIX } from '../../../../src/core/restate/applicationSettings.ts';
 import { judgeFit } from '../../../../src/core/restate/standbyFit.ts';
 import { awaitApplied } from '../../../../src/engines/restate/standby/rehearsal.ts';
 
@@ -37,7 +33,7 @@ test('one upgraded node of production outgrows a standby with one older node', (
   expect(outgrown).toMatch(/Restate 1\.8.*: n2\./);
 });
 
-test.each([IDENTITY_KEY, `${HEADER_PREFIX}authorization`, `${KAFKA_PREFIX}events`])(
+test.each([`${HEADER_PREFIX}authorization`, `${KAFKA_PREFIX}events`])(
   'every node of the standby needs %s',
   (key) => {
     const old = production(['1.7.12'], { [key]: ['set'] });
@@ -58,7 +54,10 @@ test('a missing feature is a problem, and other settings and fewer copies are di
 });
 
 test('says that the settings were not compared if either side reports none', () => {
-  const [old, current] = [production(['1.7.12'], { [IDENTITY_KEY]: ['set'] }), standby(['1.7.12'])];
+  const [old, current] = [
+    production(['1.7.12'], { [`${KAFKA_PREFIX}events`]: ['set'] }),
+    standby(['1.7.12']),
+  ];
   for (const fit of [
     judgeFit({ ...old, settings: undefined }, current),
     judgeFit(old, { ...current, settings: [] }),

@@ -3,6 +3,7 @@ import { type Frozen, pointIdSchema } from '../../../../core/codec/common.ts';
 import { encodeConsent } from '../../../../core/consent.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { applicationResultSchema } from '../../../../core/restate/application.ts';
+import { SIGNING_KEY_ASSUMPTION } from '../../../../core/restate/applicationSettings.ts';
 import { type ClusterSign, judgeSigns } from '../../../../core/restate/clusterSigns.ts';
 import {
   findIncompatibilities,
@@ -199,6 +200,7 @@ function listAssumptions(selection: Selection, target: Target, request: Request)
         'The restored one calls the same deployments, and repeats the steps that came after this moment.',
     [...(request.copy?.deployments ?? []), ...(request.copy?.kafkaClusters ?? [])].some(({ to }) => to) &&
       'The mapped addresses do not lead to production. The copy resumes its unfinished invocations there.',
+    request.copy === undefined && SIGNING_KEY_ASSUMPTION,
     ...listVersionAssumptions(request.requirements, listEmptyNodes(target)),
     ...(request.requiredSettings ?? []).map((setting) => `Like the old nodes, the new ones have ${setting}.`),
     destination !== undefined &&
