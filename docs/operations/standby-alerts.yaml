@@ -29,8 +29,8 @@ groups:
           summary: "The standby has stopped following ({{ $labels.kind }})."
           action: Run `vlog-dr standby status`.
       - alert: VlogDrStandbyDegraded
-        expr: vlog_dr_standby_alarms{kind=~"standbyDegraded|trimFailing"} > 0 or rate(vlog_dr_standby_failures_total[5m]) > 0.1
+        expr: vlog_dr_standby_alarms{kind=~"standbyDegraded|standbyUnfit|trimFailing"} > 0 or rate(vlog_dr_standby_failures_total[5m]) > 0.1
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: The standby lacks a node, cannot trim its logs, or keeps retrying.
+          summary: The standby lacks a node or a setting, cannot trim its logs, or keeps retrying.
