@@ -14,6 +14,7 @@ import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { prepareDataBackup } from '../../engines/native/repairData.ts';
 import { backupRecords, type RecordsBackup } from '../../engines/restate/backup/backupRecords.ts';
 import { logsIn, saveSet, takeSet } from '../../engines/restate/backup/registerSets.ts';
+import { assertNotReplaced } from '../../engines/restate/moments/successor.ts';
 import { byLogs } from '../../plans/text.ts';
 import { orInterrupted } from '../../system/retry.ts';
 import type { App } from '../app.ts';
@@ -77,6 +78,7 @@ async function backupRegisters(
   options: Options<'backup'>,
 ): Promise<ExitCode> {
   options.refuse(['log'], 'does not apply to Restate, which keeps the chains of all logs in one register');
+  await assertNotReplaced(connection);
   const stage = app.reporter.stage('backing up the registers');
   const context = { ...requireBackups(connection), signal: app.signal };
   const taken = await takeSet(context.cluster, context.expected);

@@ -4,6 +4,7 @@ import { usageError } from '../../core/errors.ts';
 import { requireRepository } from '../../engines/backups.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { type TestRestoreResult, testRestore } from '../../engines/native/restore/testSnapshots.ts';
+import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
 import type { App } from '../app.ts';
 import { testPoint } from './testPoint.ts';
@@ -21,7 +22,8 @@ export const backupsTestRestoreCommand: Command<App, 'backups test-restore'> = a
   const isRecorded = options.flag('record');
   if (isRecorded && (ids.length > 0 || (point ?? 'latest') !== 'latest'))
     throw usageError('--record tests the newest backup, so no other can be named.');
-  const connection = await app.connectAny();
+  const opened = await app.connectAny();
+  const connection = opened.engine === 'restate' ? await followSuccessor(opened) : opened;
   if (ids.length > 0 && connection.engine === 'restate')
     throw usageError('A Restate cluster is restored as a whole. Name the moment with --point.');
   if (ids.length > 0 && point !== undefined)

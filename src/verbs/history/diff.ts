@@ -14,6 +14,7 @@ import { findChanges, openMoment } from '../../engines/restate/history/pastMomen
 import { readServiceState } from '../../engines/restate/history/serviceState.ts';
 import { requireRestate } from '../../engines/restate/moments/lineage.ts';
 import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
+import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import type { App } from '../app.ts';
 import { assertServiceExists, selectObjects } from '../objectOptions.ts';
 
@@ -22,7 +23,7 @@ export const diffCommand: Command<App, 'history diff'> = async (app, _, options)
   const { service } = selected;
   const criteria = { handlers: options.texts('handler'), deployments: options.texts('deployment') };
   const [fromText, toText] = [options.required('from'), options.text('to')];
-  const connection = requireRestate(await app.connectAny(), '`history`');
+  const connection = await followSuccessor(requireRestate(await app.connectAny(), '`history`'));
   const open = (wanted: string) => openMoment(app, connection, { wanted, nearestProven: false });
   const from = await resolveMomentFlag(connection, '--from', fromText);
   const to = toText && (await resolveMomentFlag(connection, '--to', toText));

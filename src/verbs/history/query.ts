@@ -10,6 +10,7 @@ import { type OpenMoment, openMoment } from '../../engines/restate/history/pastM
 import { type QueryResult, runQuery } from '../../engines/restate/history/query.ts';
 import { requireRestate } from '../../engines/restate/moments/lineage.ts';
 import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
+import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { orInterrupted } from '../../system/retry.ts';
 import type { App } from '../app.ts';
 
@@ -23,7 +24,7 @@ export const queryCommand: Command<App, 'history query'> = async (app, [sql], op
   if (sql === undefined && format === 'csv') throw usageError('--format csv needs a query.');
   const at = options.required('at');
   const open = async (): Promise<OpenMoment> => {
-    const connection = requireRestate(await app.connectAny(), '`history`');
+    const connection = await followSuccessor(requireRestate(await app.connectAny(), '`history`'));
     const wanted = await resolveMomentFlag(connection, '--at', at);
     return await openMoment(app, connection, { wanted, nearestProven: options.flag('nearestProven') });
   };

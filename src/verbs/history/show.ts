@@ -13,6 +13,7 @@ import { readTimeline, type Timeline, type TimelineEvent } from '../../engines/r
 import { findClusterAt, requireRestate } from '../../engines/restate/moments/lineage.ts';
 import { resolveTimeFlag } from '../../engines/restate/moments/relativeTime.ts';
 import { describeDamage } from '../../engines/restate/moments/source.ts';
+import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
 import type { App } from '../app.ts';
 
@@ -20,7 +21,7 @@ const DEFAULT_LIMIT = 1_000;
 
 export const showCommand: Command<App, 'history show'> = async (app, [service = '', key = ''], options) => {
   const limit = options.count('limit', 1) ?? DEFAULT_LIMIT;
-  const connection = requireRestate(await app.connectAny(), '`history`');
+  const connection = await followSuccessor(requireRestate(await app.connectAny(), '`history`'));
   const [fromText, toText = 'latest'] = [options.text('from'), options.text('to')];
   const from = fromText === undefined ? 0 : await resolveTimeFlag(connection, '--from', fromText);
   const to = await resolveTimeFlag(connection, '--to', toText);

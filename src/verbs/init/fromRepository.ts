@@ -14,6 +14,7 @@ import { readPrivateKey } from '../../engines/signing.ts';
 import { type Driver, listClusters, type StoredCluster } from '../../engines/storedClusters.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { SetBackups } from '../../repository/restate/registerSets.ts';
+import { findSuccession } from '../../repository/restate/succession.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
 import type { App } from '../app.ts';
 import { reportUnusedFlags } from './flags.ts';
@@ -152,7 +153,15 @@ async function findStoredCluster(
     const name = all.find((cluster) => cluster.name === wanted)?.name;
     if (name !== wanted)
       app.reporter.warn(`--name has no effect, because the repository holds no cluster named ${wanted}.`);
-    return { repository, access, cluster: choose(repository, all, { driver, id, name }) };
+    const cluster = choose(repository, all, { driver, id, name });
+    const current =
+      cluster.driver === 'restate' && (await findSuccession(backups, BigInt(cluster.id))).current;
+    if (current !== false && String(current) !== cluster.id)
+      app.reporter.warn(
+        `Cluster ${current} has replaced cluster ${cluster.id}, so a restore uses its backups. ` +
+          `To recover its configuration instead, pass --cluster-id ${current}.`,
+      );
+    return { repository, access, cluster };
   }
   throw usageError(`${access.url} holds no backup of any cluster. Check the URL, including its prefix.`);
 }

@@ -11,6 +11,7 @@ import { resumeLogs } from '../../engines/restate/backup/barrier.ts';
 import { verifyRestatePoint } from '../../engines/restate/backup/pointVolumes.ts';
 import { findPoint } from '../../engines/restate/moments/lineage.ts';
 import { verifyPointData } from '../../engines/restate/moments/select.ts';
+import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { openPoints, restatePoint } from '../../engines/restorePoints.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 import { pickPoint, unknownPoint } from '../../repository/restorePoints.ts';
@@ -120,7 +121,7 @@ export const restorePointShowCommand: Command<App> = async (app, [wanted = '']) 
 export const restorePointVerifyCommand: Command<App> = async (app, names) => {
   const connection = await app.connectAny();
   const points = await (connection.engine === 'restate'
-    ? verifyOfRestate(connection, names)
+    ? verifyOfRestate(await followSuccessor(connection), names)
     : verifyNative(connection, names));
   const ok = points.length > 0 && points.every((point) => statusOf(point) === 'ok');
   const result = {

@@ -8,6 +8,7 @@ import { extendLocks } from '../../engines/locks.ts';
 import { createNativePoint } from '../../engines/native/createPoint.ts';
 import { prepareDataBackup } from '../../engines/native/repairData.ts';
 import { createRestatePoint } from '../../engines/restate/backup/createPoint.ts';
+import { assertNotReplaced } from '../../engines/restate/moments/successor.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import type { CreatedPoint } from '../../repository/restorePoints.ts';
@@ -18,6 +19,7 @@ import type { PointCreated } from './results.ts';
 /** Creates a restore point of a native or a Restate cluster. */
 export async function createPoint(app: App, connection: AnyConnection, name?: string): Promise<PointCreated> {
   const points = openPoints(connection);
+  if (connection.engine === 'restate') await assertNotReplaced(connection);
   const taken = name && (await points.list(clusterIdIn(connection.config))).find((ref) => ref.name === name);
   if (taken)
     throw refusal('E_EXISTS', {

@@ -8,6 +8,7 @@ import { withoutPassword } from '../../engines/restate/load/copySchema.ts';
 import { prefersVolumes } from '../../engines/restate/load/target.ts';
 import { requireRestate, withUnlistedClusters } from '../../engines/restate/moments/lineage.ts';
 import { toAbsoluteTime } from '../../engines/restate/moments/relativeTime.ts';
+import { assertNotReplaced, followSuccessor } from '../../engines/restate/moments/successor.ts';
 import type { App } from '../app.ts';
 
 interface RestateJob {
@@ -19,6 +20,8 @@ interface RestateJob {
 /** Restores a whole Restate cluster from the repository, onto empty nodes. */
 export interface RepositoryJob extends RestateJob {
   readonly kind: 'repository';
+  /** The same connection, for the cluster that has replaced the configured one, if any has. */
+  readonly current: RestateConnection;
   /** Present with `--as-copy`. */
   readonly copy: CopyRequest | undefined;
 }
@@ -79,10 +82,15 @@ export async function chooseJob(
     );
   const job = { connection: withUnlistedClusters(connection), wanted: await toAbsoluteTime(connection, to) };
   const copy = parseCopyRequest(options);
-  if (await usesVolumes(job, options)) return { ...job, kind: 'volumes' };
+  const current = options.text('from') === 'volumes' ? job.connection : await followSuccessor(job.connection);
+  if (await usesVolumes({ ...job, connection: current }, options)) {
+    // The volumes bring back the configured cluster itself, without the work of its successor.
+    await assertNotReplaced(job.connection, { onlyIfPromoted: job.wanted !== 'latest' });
+    return { ...job, kind: 'volumes' };
+  }
   if (options.texts('acceptUnproven').some((value) => value !== 'cluster'))
     throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
-  return { ...job, kind: 'repository', copy };
+  return { ...job, kind: 'repository', current, copy };
 }
 
 async function chooseStateJob(
@@ -98,6 +106,7 @@ async function chooseStateJob(
   else options.refuse([...SELECTING, 'to', 'nearestProven'], 'cannot be combined with --undo');
   const waitMs = options.duration('wait') ?? WAIT_MS;
   const connection = requireRestate(await app.connectAny(), subject);
+  if (runId === undefined) await assertNotReplaced(connection);
   return runId === undefined
     ? { kind: 'objects', connection, waitMs }
     : { kind: 'undo', connection, waitMs, runId };

@@ -93,6 +93,7 @@ function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner
         `expects cluster ${expected.name} with fingerprint ${expected.fingerprint ?? 'any'}.`,
       effect: NOTHING_WRITTEN,
       hint:
+        `If a restore or a promotion created these nodes, set \`cluster.fingerprint\` to "${fingerprint}". ` +
         'If the cluster was provisioned again after its metadata was lost, stop it: ' +
         'its nodes overwrite the old log-stores.',
       context: { name, fingerprint: String(fingerprint) },

@@ -73,7 +73,7 @@ export async function listRetainedBranches(backups: SetBackups, current: bigint)
   return retained;
 }
 
-async function findLastBackup(
+export async function findLastBackup(
   backups: SetBackups,
   { fingerprint }: Branch,
   bases: readonly BaseRef[],

@@ -225,7 +225,8 @@ async function checkStartedNodes(input: Restoring): Promise<void> {
 async function recordOrigin(input: Restoring, fingerprint: string): Promise<boolean> {
   const { plan, backups, partitionSnapshots: destination, reporter } = input;
   const source = { fingerprint: plan.source.fingerprint, at: plan.at };
-  const origin = { fingerprint, replaces: plan.cluster.id, source, restoredAt: await readClusterTime(input) };
+  const { replaces = plan.cluster.id } = plan;
+  const origin = { fingerprint, replaces, source, restoredAt: await readClusterTime(input) };
   const failure = await attempt(() => writeOrigin(backups.repository, origin));
   if (!isPortError(failure)) return true;
   reporter.warn(`Cannot write to ${backups.repository.url}: ${reasonOf(failure)} The restore continues.`);

@@ -18,7 +18,7 @@ import { RestoreTimer } from './measure.ts';
 /** `restore --to` for Restate, onto empty nodes. */
 export async function restoreFromRepository(
   app: App,
-  { connection, wanted, copy: copyRequest }: RepositoryJob,
+  { connection, current, wanted, copy: copyRequest }: RepositoryJob,
   options: Options<'restore'>,
 ): Promise<ExitCode> {
   const timer = new RestoreTimer(connection);
@@ -45,6 +45,7 @@ export async function restoreFromRepository(
     const target = await withDestination(connection, observed, use);
     const plan = planRestoreCluster(selection, target, {
       cluster,
+      current: current.fingerprint?.toString(),
       plannedAt,
       copy,
       life,
@@ -59,8 +60,8 @@ export async function restoreFromRepository(
   try {
     // A plan that is only shown or is saved for later must have been checked completely.
     if (options.flag('apply') && options.text('planOut') === undefined)
-      return await useMoment(connection, { wanted, nearestProven }, restore);
-    return await restore(await selectMoment(connection, wanted, { nearestProven }));
+      return await useMoment(current, { wanted, nearestProven }, restore);
+    return await restore(await selectMoment(current, wanted, { nearestProven }));
   } finally {
     watching.abort();
     await since;

@@ -48,6 +48,8 @@ export const restoreClusterPlanSchema = z.strictObject({
   nearestProven: timeSchema.exactOptional(),
   point: z.strictObject({ id: pointIdSchema, name: pointNameSchema.exactOptional() }).exactOptional(),
   source: selectedSourceSchema,
+  /** The cluster that the new one replaces, if that is a successor of the configured cluster. */
+  replaces: z.string().exactOptional(),
   /** The deployments and rules that were in force at the cut. */
   services: servicesSchema.exactOptional(),
   /** The versions of Restate that the old nodes ran, and the features of their cluster. */
@@ -91,6 +93,8 @@ export const restoreClusterResultSchema = plannedResult(restoreClusterPlanSchema
 
 interface Request {
   readonly cluster: RestoreClusterPlan['cluster'];
+  /** The configured cluster, or the last of its successors. */
+  readonly current?: string | undefined;
   readonly plannedAt: number;
   readonly isSigned: boolean;
   readonly acceptUnproven: boolean;
@@ -120,7 +124,10 @@ export function draftRestoreCluster(
     warnings,
     ...selected
   } = selection;
-  const { requirements, copy, life } = request;
+  const { requirements, copy, life, current = request.cluster.id } = request;
+  // A successor that the operator lets run on is not replaced.
+  const replacesSuccessor =
+    current !== request.cluster.id && !life?.signs.some(({ fingerprint }) => fingerprint === current);
   const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
   const obstacles = listOf(
     ...running.obstacles,
@@ -143,6 +150,7 @@ export function draftRestoreCluster(
     kind: 'restore-cluster',
     cluster: request.cluster,
     ...selected,
+    ...(replacesSuccessor && { replaces: current }),
     verdict: selection.proof === undefined ? 'unproven' : 'proven',
     ...(target.destination !== undefined && { destination: target.destination }),
     restate: { versions: requirements.versions, features: requirements.features },

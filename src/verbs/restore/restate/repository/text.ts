@@ -27,8 +27,12 @@ export function restoreClusterText(plan: RestoreClusterPlan): string {
     nearestProven !== undefined &&
       `The nearest proven cut is ${durationText(at - nearestProven)} earlier, ` +
         `at ${formatTime(nearestProven)}. --nearest-proven restores it.`,
-    source.fingerprint !== plan.cluster.id &&
-      `The data is that of cluster ${source.fingerprint}, which an earlier restore has replaced.`,
+    plan.replaces !== undefined &&
+      `The configuration names cluster ${plan.cluster.id}, which cluster ${plan.replaces} has replaced.`,
+    source.fingerprint !== plan.cluster.id && `The data is that of cluster ${source.fingerprint}.`,
+    plan.replaces !== undefined &&
+      plan.replaces !== source.fingerprint &&
+      `None of the work of cluster ${plan.replaces} is restored.`,
     plan.restate?.versions[0] !== undefined &&
       `The old nodes ran Restate ${plan.restate.versions.join(' and ')}.`,
     nodes.length > 0 && `New nodes: ${nodes.map(({ address }) => address).join(', ')}`,
