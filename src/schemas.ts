@@ -74,6 +74,7 @@ import { restoreResultSchema } from './verbs/restore/native/log/plan.ts';
 import { restorePointResultSchema } from './verbs/restore/native/point/plan.ts';
 import { restoreClusterResultSchema } from './verbs/restore/restate/repository/plan.ts';
 import { restoreStateResultSchema } from './verbs/restore/restate/state/schema.ts';
+import { resumedSubscriptionsSchema } from './verbs/restore/restate/subscriptions.ts';
 import {
   pointCreatedSchema,
   pointReleasedSchema,
@@ -141,6 +142,7 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
     restorePointResultSchema,
     restoreClusterResultSchema,
     restoreStateResultSchema,
+    resumedSubscriptionsSchema,
   ]),
   'history-query': historyQuerySchema,
   'history-diff': historyDiffSchema,

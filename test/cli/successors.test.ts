@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { openFileRepository } from '../../src/repository/backends/file.ts';
 import { writePromotion } from '../../src/repository/restate/bases/promotions.ts';
@@ -14,12 +14,18 @@ let dir: string;
 /** Cluster 7, whose last backup is at 101. */
 let first: SampleArchive;
 
-beforeEach(async () => {
+// The commands share a repository in which a standby, cluster 8, has replaced cluster 7.
+beforeAll(async () => {
   dir = await mkdtemp(join(tmpdir(), 'vlog-dr-successors-'));
   first = await SampleArchive.filled(await openFileRepository(`file://${dir}/repository`, { create: true }));
   await first.addSet(1);
+  await promote(7n, 8n, 120);
 });
-afterEach(() => rm(dir, { recursive: true }));
+afterAll(() => rm(dir, { recursive: true }));
+beforeEach(async () => {
+  first = await SampleArchive.filled();
+  await first.addSet(1);
+});
 
 function restore(replaces: bigint, fingerprint: bigint, restoredAt: number, isBackedUp = true) {
   return addBranch(first.repository, { fingerprint, replaces, restoredAt }, { isBackedUp });
@@ -75,7 +81,6 @@ test('a promotion that was interrupted before its first backup has no data to fo
 });
 
 test('history show reads the archive of the successor', async () => {
-  await promote(7n, 8n, 120);
   const { stdout, stderr } = await run('history', 'show', 'cart', 'alice', '--json');
   expect(JSON.parse(stdout)).toMatchObject({ archivedUntil: 181 });
   expect(stderr).toContain('Cluster 8 has replaced cluster 7');
@@ -86,8 +91,7 @@ test.each([
   ['restore-point', 'create'],
   ['restore', '--to', 'latest', '--from', 'volumes'],
   ['restore', '--to', 'latest', '--service', 'cart', '--key', 'alice'],
-])('%s %s refuses a replaced cluster, and names the successor', async (...args) => {
-  await promote(7n, 8n, 120);
+])('%s refuses a replaced cluster, and names the successor (case %#)', async (...args) => {
   const { code, stdout } = await run(...args, '--json');
   expect(code).toBe(4);
   expect(JSON.parse(stdout).error).toMatchObject({ code: 'E_WRONG_CLUSTER', context: { successor: '8' } });

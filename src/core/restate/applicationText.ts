@@ -116,7 +116,7 @@ const LONGEST_NAME = 60;
  * Callers choose the keys, so a key may hold a line break or a terminal escape. These lines get pasted into a
  * shell.
  */
-function printable(text: string): string {
+export function printable(text: string, longest = LONGEST_NAME): string {
   const safe = text.replace(/[\p{C}\u2028\u2029`]/gu, '?');
-  return safe.length > LONGEST_NAME ? `${safe.slice(0, LONGEST_NAME)}…` : safe;
+  return safe.length > longest ? `${safe.slice(0, longest)}…` : safe;
 }

@@ -27,9 +27,13 @@ export function formatDeploymentId(high: bigint, low: bigint): string {
   return `dp_1${toBase62((reverseBytes(low) << 64n) | reverseBytes(high), 22)}`;
 }
 
+/** Returns the ULID in the id of a subscription or a deployment, with its lowest byte first. */
+export function parseResourceId(id: string): Uint8Array {
+  return Buffer.from(fromBase62(id.slice(-22)).toString(16).padStart(32, '0'), 'hex');
+}
+
 export function parsePartitionKey(invocationId: string): bigint {
-  const digits = [...invocationId.slice(PREFIX.length, PREFIX.length + KEY_DIGITS)];
-  return reverseBytes(digits.reduce((sum, digit) => sum * 62n + BigInt(DIGITS.indexOf(digit)), 0n));
+  return reverseBytes(fromBase62(invocationId.slice(PREFIX.length, PREFIX.length + KEY_DIGITS)));
 }
 
 /** The partition that owns an invocation. */
@@ -45,6 +49,10 @@ function reverseBytes(key: bigint): bigint {
   let reversed = 0n;
   for (let shift = 0n; shift < 64n; shift += 8n) reversed = (reversed << 8n) | ((key >> shift) & 255n);
   return reversed;
+}
+
+function fromBase62(text: string): bigint {
+  return [...text].reduce((sum, digit) => sum * 62n + BigInt(DIGITS.indexOf(digit)), 0n);
 }
 
 function toBase62(value: bigint, length: number): string {

@@ -14,6 +14,7 @@ import { observeAndPlan, restoreKind } from './native/log/apply.ts';
 import { planRestorePoint, restorePointKind } from './native/point/apply.ts';
 import { restoreFromRepository } from './restate/repository/command.ts';
 import { restoreObjects } from './restate/state/command.ts';
+import { resumePausedSubscriptions } from './restate/subscriptions.ts';
 import { planRestore, restoreRegistersKind } from './restate/volumes/apply.ts';
 
 export const restoreCommand: Command<App, 'restore'> = async (app, [name], options) => {
@@ -48,6 +49,8 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
       const typed = app.typed && replaceValue(app.typed, '--to', job.wanted);
       return await restoreFromRepository({ ...app, ...omitUndefined({ typed }) }, job, options);
     }
+    case 'subscriptions':
+      return await resumePausedSubscriptions(app, job.connection, options);
     case 'objects':
     case 'undo':
       return await restoreObjects(app, job, options);

@@ -2,6 +2,8 @@ import type { Options } from '../../cli/options.ts';
 import { usageError } from '../../core/errors.ts';
 import { parseTime } from '../../core/moment.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
+import { ALL_OBJECTS } from '../../core/restate/objectState.ts';
+import { RESUME_FLAG } from '../../core/restate/subscriptions.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
 import type { CopyRequest } from '../../engines/restate/load/copyMapping.ts';
 import { withoutPassword } from '../../engines/restate/load/copySchema.ts';
@@ -36,11 +38,12 @@ type RestoreJob =
   | { readonly kind: 'native log'; readonly connection: Connection; readonly name: string }
   | { readonly kind: 'native point'; readonly connection: Connection; readonly wanted: string }
   | ({ readonly kind: 'volumes' } & RestateJob)
+  | { readonly kind: 'subscriptions'; readonly connection: RestateConnection }
   | RepositoryJob
   | StateJob;
 
 const SELECTING = ['service', 'key', 'keysFrom', 'scope', 'handler', 'deployment', 'damagedUntil'] as const;
-const APPLYING = ['acceptOverwrite', 'skipChanged', 'showValues', 'wait'] as const;
+const APPLYING = ['skipChanged', 'showValues', 'wait'] as const;
 const OF_RESTATE = [
   'acceptUnproven',
   'from',
@@ -59,14 +62,18 @@ export async function chooseJob(
   name: string | undefined,
   options: Options<'restore'>,
 ): Promise<RestoreJob> {
+  if (options.flag('resumeSubscriptions')) return await chooseSubscriptionsJob(app, name, options);
   if (options.has('service', 'undo')) return await chooseStateJob(app, name, options);
   // Without this check, a forgotten `--service` would restore the whole cluster.
   options.refuse([...SELECTING, ...APPLYING], 'needs --service');
+  if (options.texts('acceptOverwrite').some((key) => key !== ALL_OBJECTS))
+    options.refuse(['acceptOverwrite'], 'needs --service');
   const to = options.text('to');
   if ((to === undefined) === (name === undefined))
     throw usageError('Specify a log, or pass --to POINT to restore a whole cluster.');
   const connection = await app.connectAny({ create: to !== undefined && !options.flag('asCopy') });
   if (connection.engine === 'native') {
+    options.refuse(['acceptOverwrite'], 'needs --service');
     if (options.has(...OF_RESTATE, 'nearestProven'))
       throw usageError(
         '--from, --nearest-proven, --accept-unproven, --accept-running, ' +
@@ -91,6 +98,29 @@ export async function chooseJob(
   if (options.texts('acceptUnproven').some((value) => value !== 'cluster'))
     throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
   return { ...job, kind: 'repository', current, copy };
+}
+
+async function chooseSubscriptionsJob(
+  app: App,
+  log: string | undefined,
+  options: Options<'restore'>,
+): Promise<RestoreJob> {
+  if (log !== undefined) throw usageError(`${RESUME_FLAG} cannot be combined with a log.`);
+  options.refuse(
+    [
+      ...SELECTING,
+      ...APPLYING,
+      ...OF_RESTATE,
+      'acceptOverwrite',
+      'to',
+      'nearestProven',
+      'undo',
+      'lost',
+      'planOut',
+    ],
+    `cannot be combined with ${RESUME_FLAG}`,
+  );
+  return { kind: 'subscriptions', connection: requireRestate(await app.connectAny(), RESUME_FLAG) };
 }
 
 async function chooseStateJob(

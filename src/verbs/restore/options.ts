@@ -54,6 +54,10 @@ export const restore = [
         'Restate: restore although this related cluster may still be running',
         'repeat',
       ],
+      [
+        '--resume-subscriptions',
+        'Restate: resume the paused Kafka subscriptions, once their consumer groups are rewound',
+      ],
       ['--lost <NODE>', 'Restate: a node for which there is no volume copy', 'repeat'],
       ['--accept-loss <LOG>', 'give up entries of this log that are not in the repository either', 'repeat'],
       ...OBJECT_OPTIONS,

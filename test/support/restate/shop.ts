@@ -1,6 +1,6 @@
 import '../../../src/lab/sandbox/restate/withResolvers.ts';
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer, type Http2Server } from 'node:http2';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -120,6 +120,29 @@ tmp-dir = "${join(this.dir, 'tmp')}"
 
   async stopFollowing(): Promise<void> {
     await this.#follower?.stop();
+  }
+
+  /** Replaces the node with an empty one, which waits for a restore. */
+  async loseDisk(): Promise<void> {
+    const { dataDir, configFile } = this.#node;
+    await this.#follower?.stop('SIGKILL');
+    await this.#control.stop(this.#node, 'at once');
+    await rm(dataDir, { recursive: true });
+    await writeFile(configFile, `auto-provision = false\n${await readFile(configFile, 'utf8')}`);
+    await this.#control.start(this.#node);
+    await eventually('the empty node', async () => (await this.run('assess')).stdout.includes('restore'));
+  }
+
+  closeDeployments(): void {
+    this.#server?.close();
+  }
+
+  get address(): string {
+    return this.#urls.fabric;
+  }
+
+  async admin(path: string, body: object): Promise<void> {
+    await post(`${this.#urls.admin}${path}`, body);
   }
 
   async stop(): Promise<void> {

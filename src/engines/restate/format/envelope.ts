@@ -63,6 +63,24 @@ export function decodeFacts(body: Uint8Array): RecordFacts | undefined {
   return readEnvelope(body, ({ facts }) => facts);
 }
 
+/** Returns the whole command of a record that makes a call, and `undefined` for any other record. */
+export function decodeCall(body: Uint8Array): Value | undefined {
+  return readEnvelope(body, ({ isCall, readCommand }) => (isCall() ? readCommand() : undefined));
+}
+
+const OLD_COMMANDS = (['Invoke', 'InvokerEffect', 'PatchState', 'VQSchedulerDecisions'] as const).map(
+  (name) => ({ name, path: toPath('command', name) }),
+);
+
+/** Recognizes the commands that show how Restate 1.7 runs calls and edits. It ignores the format of 1.8. */
+export function readOldCommandName(body: Uint8Array): (typeof OLD_COMMANDS)[number]['name'] | undefined {
+  if (body[0] !== CODEC.flexbuffers) return undefined;
+  return readEnvelope(body, () => {
+    const envelope = findRoot(unframeFlexbuffer(body, 1));
+    return OLD_COMMANDS.find(({ path }) => findMember(envelope, path) !== undefined)?.name;
+  });
+}
+
 interface Envelope {
   readonly facts: RecordFacts;
   readonly isCall: () => boolean;

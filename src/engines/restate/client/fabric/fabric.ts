@@ -168,6 +168,26 @@ export class Fabric implements RecordAccess {
     });
   }
 
+  async askLastReceived(address: string, partitionId: number, producer: bigint): Promise<bigint | undefined> {
+    const halves: Field[] = [
+      [0, producer >> 64n],
+      [1, BigInt.asUintN(64, producer)],
+    ];
+    const reply = await this.#call(address, {
+      service: SERVICE.partitionLeader,
+      type: 'DedupSequenceNrQueryRequest',
+      sortCode: BigInt(partitionId),
+      payload: encodeMessage([[2, { message: halves }]]),
+      changes: false,
+    });
+    if (decoded(address, () => reply.message(1).has(1)))
+      return decoded(address, () => (reply.has(2) ? reply.number(2) : undefined));
+    throw new PortError('unavailable', {
+      subject: `restate DedupSequenceNrQueryRequest at ${address}`,
+      message: `the node did not answer for partition ${partitionId}`,
+    });
+  }
+
   /** Returns the LSN of the new snapshot. Unlike the other messages, this one is in FlexBuffers. */
   async createSnapshot(address: string, partitionId: number, timeoutMs: number): Promise<bigint> {
     const reply = await (await this.#connect(address)).call({

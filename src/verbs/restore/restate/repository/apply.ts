@@ -1,11 +1,13 @@
 import { z } from 'zod';
 import { sameCommand } from '../../../../cli/typed.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
+import { omitUndefined } from '../../../../core/compare.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { attempt, causeOf, DrError, isPortError, reasonOf } from '../../../../core/errors.ts';
 import { type ApplicationResult, applicationResultSchema } from '../../../../core/restate/application.ts';
 import { needsAttention } from '../../../../core/restate/applicationText.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
+import { pausedSubscriptionSchema, RESUME_FLAG } from '../../../../core/restate/subscriptions.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
 import { requireBackups } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
@@ -18,12 +20,14 @@ import { Loader, type Members, membersStepSchema } from '../../../../engines/res
 import { awaitPartitions } from '../../../../engines/restate/load/replay.ts';
 import { warnOfSettings } from '../../../../engines/restate/load/settings.ts';
 import { takeSnapshots } from '../../../../engines/restate/load/snapshots.ts';
+import { pauseSubscriptions, resumeRewound } from '../../../../engines/restate/load/subscriptions.ts';
 import { digestContent } from '../../../../engines/restate/load/target.ts';
 import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
 import { openSource } from '../../../../engines/restate/moments/source.ts';
 import { writeUnlisted } from '../../../../engines/restate/moments/unlisted.ts';
 import { identAt, pollNodes } from '../../../../engines/restate/nodes/nodeControl.ts';
 import { startNodeStep } from '../../../../engines/restate/nodes/steps.ts';
+import { findFailingInvocations } from '../../../../engines/restate/observe/failingInvocations.ts';
 import { checkInvocations, checkMessages } from '../../../../engines/restate/observe/messages.ts';
 import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
@@ -56,6 +60,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
   const [members, tails] = [stepResult(membersStepSchema), stepResult(restoredLogsStepSchema)];
   const [hasOrigin, hasBackup] = [stepResult(z.boolean()), stepResult(z.boolean().default(true))];
   const application = new StepResult<ApplicationResult>(applicationResultSchema);
+  const subscriptions = stepResult(z.array(pausedSubscriptionSchema));
   const isServing = (): boolean => tails.value.every(({ writable }) => writable);
   const { destination, nodes } = plan;
   const isCopy = plan.copy !== undefined;
@@ -166,6 +171,13 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
           isNeeded: isServing,
           run: (input) => checkApplication(input, members.value),
         }),
+      plan.subscriptions !== undefined &&
+        subscriptions.from({
+          name: 'resume subscriptions',
+          describe: 'Ask Kafka, and resume only the subscriptions whose consumer groups are rewound.',
+          isNeeded: isServing,
+          run: (input: Restoring) => resumeRewound(input),
+        }),
       destination !== undefined && {
         name: 'take snapshots',
         describe:
@@ -192,6 +204,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       replication: input.loader.layOut(members.value).placement.logReplication,
       partitions: tails.value,
       application: application.optional ?? {},
+      ...omitUndefined({ pausedSubscriptions: subscriptions.optional }),
     }),
   };
 }
@@ -306,7 +319,9 @@ export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
     const { backups } = requireBackups(connection);
     const { source, old: saved } = await openSource(backups, plan.source);
     const { logs, plannedAt, copy } = plan;
-    const old = copy ? isolateRegisters(saved, copy, plannedAt) : saved;
+    const old = copy
+      ? isolateRegisters(saved, copy, plannedAt)
+      : { ...saved, registers: pauseSubscriptions(saved.registers, plan.subscriptions ?? []) };
     const loader = new Loader(connection, {
       purpose: 'restore',
       source,
@@ -316,14 +331,19 @@ export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
       runId: journal.runId,
     });
     const input = { ...connection, plan, journal, backups, old, loader };
-    const restored = await runProcedure(restoreSteps(plan), input);
-    const isWhole =
-      restored.partitions.every(({ writable }) => writable) && !needsAttention(restored.application);
+    const done = await runProcedure(restoreSteps(plan), input);
+    const isServing = done.partitions.every(({ writable }) => writable);
+    // The invocations of a copy are expected to fail, unless their deployments are mapped.
+    const failingInvocations = isServing && !copy ? await findFailingInvocations(connection) : undefined;
+    const restored = { ...done, ...omitUndefined({ failingInvocations }) };
+    const isPaused =
+      plan.subscriptions !== undefined && !done.pausedSubscriptions?.every(({ isResumed }) => isResumed);
+    const isWhole = isServing && !isPaused && !needsAttention(restored.application);
     const next = isWhole && restored.backedUp ? nextCommand('restore-point create') : undefined;
     return {
       results: restored,
       text: restoredClusterText(plan, restored, connection.config.file),
-      next: copy ? COPY_ADVICE : next,
+      next: copy ? COPY_ADVICE : isPaused ? nextCommand('restore', RESUME_FLAG, '--apply') : next,
       exit: isWhole ? EXIT.done : EXIT.attention,
     };
   },

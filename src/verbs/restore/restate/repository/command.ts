@@ -1,13 +1,17 @@
 import type { Options } from '../../../../cli/options.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
+import { requireBackups } from '../../../../engines/backups.ts';
+import { findReplayedEdits } from '../../../../engines/restate/history/replayedEdits.ts';
 import { resolveMapping } from '../../../../engines/restate/load/copyMapping.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
 import { withDestination } from '../../../../engines/restate/load/destination.ts';
+import { planSubscriptions } from '../../../../engines/restate/load/kafkaOffsets.ts';
 import { findClusterSigns, findQuietArchives } from '../../../../engines/restate/load/oldCluster.ts';
 import { readRequirements } from '../../../../engines/restate/load/requirements.ts';
 import { readRequiredSettings } from '../../../../engines/restate/load/settings.ts';
 import { digestContent, observeTarget } from '../../../../engines/restate/load/target.ts';
 import { type Selected, selectMoment, useMoment } from '../../../../engines/restate/moments/select.ts';
+import { openSource } from '../../../../engines/restate/moments/source.ts';
 import { finishPlan } from '../../../../plans/flow.ts';
 import type { App } from '../../../app.ts';
 import type { RepositoryJob } from '../../job.ts';
@@ -37,6 +41,12 @@ export async function restoreFromRepository(
     const observed = await observeTarget(connection, old, content);
     const empty = observed.nodes.filter(({ state }) => state === 'empty');
     const search = describeSearch({ cluster, source: selection.source }, old, empty);
+    const { source } = await openSource(requireBackups(connection).backups, selection.source);
+    // A copy has consumer groups of its own.
+    const subscriptions = copy
+      ? []
+      : ((await planSubscriptions(old.registers, source, selection)) ?? 'unreadable');
+    const replayedEdits = await findReplayedEdits(source, selection.logs, readRequirements(old).versions);
     const life = copy ? undefined : await findClusterSigns(connection, { ...search, since });
     // A saved plan may be applied with other credentials, and a running cluster's destination is never
     // written.
@@ -49,6 +59,9 @@ export async function restoreFromRepository(
       plannedAt,
       copy,
       life,
+      subscriptions,
+      replayedEdits,
+      acceptOverwrite: options.texts('acceptOverwrite').length > 0,
       requirements: readRequirements(copy ? isolateRegisters(old, copy, plannedAt) : old),
       requiredSettings: copy ? [] : await readRequiredSettings(connection, selection.source.fingerprint),
       acceptRunning: options.texts('acceptRunning'),

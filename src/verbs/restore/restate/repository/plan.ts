@@ -1,5 +1,7 @@
 import { z } from 'zod';
 import { type Frozen, pointIdSchema } from '../../../../core/codec/common.ts';
+import { inlineCommand } from '../../../../core/commandLine.ts';
+import { grouped } from '../../../../core/compare.ts';
 import { encodeConsent } from '../../../../core/consent.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { applicationResultSchema } from '../../../../core/restate/application.ts';
@@ -11,12 +13,19 @@ import {
   type Requirements,
 } from '../../../../core/restate/compatibility.ts';
 import { copiesIn } from '../../../../core/restate/endLog.ts';
+import { failingInvocationsSchema } from '../../../../core/restate/failingInvocations.ts';
+import { ALL_OBJECTS, listObjects } from '../../../../core/restate/objectState.ts';
 import {
   type Selection,
   selectedLogsSchema,
   selectedSourceSchema,
 } from '../../../../core/restate/selection.ts';
 import { servicesSchema } from '../../../../core/restate/services.ts';
+import {
+  pausedSubscriptionSchema,
+  type Subscription,
+  subscriptionSchema,
+} from '../../../../core/restate/subscriptions.ts';
 import {
   byMetadataServer,
   type CopyMapping,
@@ -27,6 +36,7 @@ import {
 } from '../../../../core/restate/target.ts';
 import { listOf } from '../../../../core/text.ts';
 import { replicationSchema, restateHead } from '../../../../engines/restate/format/planHead.ts';
+import type { ReplayedEdit } from '../../../../engines/restate/history/replayedEdits.ts';
 import type { ArchiveMarks } from '../../../../engines/restate/load/oldCluster.ts';
 import { type Draft, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
@@ -54,6 +64,12 @@ export const restoreClusterPlanSchema = z.strictObject({
   services: servicesSchema.exactOptional(),
   /** The versions of Restate that the old nodes ran, and the features of their cluster. */
   restate: z.strictObject({ versions: z.array(z.string()), features: z.array(z.string()) }).exactOptional(),
+  /** The Kafka subscriptions, which the new cluster receives paused. */
+  subscriptions: z.array(subscriptionSchema).exactOptional(),
+  /** The objects on which Restate will run an edit of the admin API again, on top of their later changes. */
+  replayedEdits: z
+    .array(z.strictObject({ service: z.string(), key: z.string(), scope: z.string().exactOptional() }))
+    .exactOptional(),
   /** Present with `--as-copy`. */
   copy: copyMappingSchema.exactOptional(),
   /**
@@ -86,6 +102,10 @@ const restoredSchema = z.object({
   replication: replicationSchema,
   partitions: restoredLogsStepSchema,
   application: applicationResultSchema,
+  /** Present if the plan has subscriptions, and the partitions answer. */
+  pausedSubscriptions: z.array(pausedSubscriptionSchema).exactOptional(),
+  /** Absent if the invocations were not checked. */
+  failingInvocations: failingInvocationsSchema.exactOptional(),
 });
 export type RestoredCluster = Frozen<z.infer<typeof restoredSchema>>;
 
@@ -103,12 +123,18 @@ interface Request {
   readonly requirements: Requirements;
   /** The settings without which the application fails. */
   readonly requiredSettings?: readonly string[];
+  /** `unreadable` if the deployments are in an encoding that hides them. */
+  readonly subscriptions?: readonly Subscription[] | 'unreadable';
+  readonly replayedEdits?: readonly ReplayedEdit[];
+  readonly acceptOverwrite?: boolean;
   readonly copy?: CopyMapping | undefined;
   /** The signs of life of the old clusters. A copy does not look for them. */
   readonly life?: { readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks } | undefined;
 }
 
 export const ACCEPT_UNPROVEN = encodeConsent({ kind: 'accept-unproven', subject: 'cluster' });
+
+const ACCEPT_OVERWRITE = encodeConsent({ kind: 'accept-overwrite', subject: ALL_OBJECTS });
 
 /** Plans the restore of a cluster onto empty nodes. Pure. */
 export function draftRestoreCluster(
@@ -128,6 +154,7 @@ export function draftRestoreCluster(
   // A successor that the operator lets run on is not replaced.
   const replacesSuccessor =
     current !== request.cluster.id && !life?.signs.some(({ fingerprint }) => fingerprint === current);
+  const { subscriptions = [], replayedEdits = [] } = request;
   const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
   const obstacles = listOf(
     ...running.obstacles,
@@ -138,9 +165,11 @@ export function draftRestoreCluster(
   const needs = listOf(
     selection.proof === undefined && ACCEPT_UNPROVEN,
     ...running.doubts.map(({ need }) => need),
+    replayedEdits.length > 0 && ACCEPT_OVERWRITE,
   );
   const accepted = listOf(
     request.acceptUnproven && ACCEPT_UNPROVEN,
+    request.acceptOverwrite === true && ACCEPT_OVERWRITE,
     ...request.acceptRunning.map((subject) => encodeConsent({ kind: 'accept-running', subject })),
   );
   const given = needs.filter((need) => accepted.includes(need));
@@ -154,6 +183,8 @@ export function draftRestoreCluster(
     verdict: selection.proof === undefined ? 'unproven' : 'proven',
     ...(target.destination !== undefined && { destination: target.destination }),
     restate: { versions: requirements.versions, features: requirements.features },
+    ...(subscriptions !== 'unreadable' && subscriptions.length > 0 && { subscriptions }),
+    ...(replayedEdits.length > 0 && { replayedEdits }),
     ...(copy && { copy }),
     ...(life && { archiveMarks: life.marks }),
     plannedAt: request.plannedAt,
@@ -167,12 +198,22 @@ export function draftRestoreCluster(
       ...obstacles,
       ...running.doubts.map(({ problem }) => problem),
       ...warnings,
+      ...describeReplayedEdits(replayedEdits, selection.at),
       selection.proof === undefined &&
         'The records do not prove that this cut is consistent, ' +
           'because messages between partitions were in flight.',
     ),
     assumptions: listAssumptions(selection, target, request),
   };
+}
+
+export function describeReplayedEdits(edits: readonly ReplayedEdit[], at: number): string[] {
+  return [...grouped(edits, ({ service }) => service)].map(
+    ([service, objects]) =>
+      `These objects of ${service} go back to the state that an edit of the admin API gave them, and lose ` +
+      `their later changes: ${listObjects(objects)}. Restate 1.7 with vqueues runs a replayed edit again. ` +
+      `${inlineCommand('history show', service, 'KEY', '--to', formatTime(at))} lists the changes of an object.`,
+  );
 }
 
 const NO_DESTINATION =
@@ -209,6 +250,9 @@ function listAssumptions(selection: Selection, target: Target, request: Request)
     [...(request.copy?.deployments ?? []), ...(request.copy?.kafkaClusters ?? [])].some(({ to }) => to) &&
       'The mapped addresses do not lead to production. The copy resumes its unfinished invocations there.',
     request.copy === undefined && SIGNING_KEY_ASSUMPTION,
+    request.subscriptions === 'unreadable' &&
+      'The cluster has no Kafka subscription, or its consumer groups are already rewound to before this ' +
+        'moment. The deployments are in the compact encoding, in which subscriptions cannot be paused.',
     ...listVersionAssumptions(request.requirements, listEmptyNodes(target)),
     ...(request.requiredSettings ?? []).map((setting) => `Like the old nodes, the new ones have ${setting}.`),
     destination !== undefined &&

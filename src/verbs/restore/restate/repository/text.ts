@@ -1,13 +1,15 @@
 import { formatTime } from '../../../../core/moment.ts';
 import { describeApplication } from '../../../../core/restate/applicationText.ts';
+import { describeFailing } from '../../../../core/restate/failingInvocations.ts';
 import { describeServices } from '../../../../core/restate/services.ts';
+import { describePlannedPause, describeSubscriptions } from '../../../../core/restate/subscriptions.ts';
 import type { CopyMapping, Mapped } from '../../../../core/restate/target.ts';
 import { formatReplication } from '../../../../core/restate/values.ts';
 import { durationText, listOf, truncateLines } from '../../../../core/text.ts';
 import { describeUnconfirmed } from '../../../../engines/restate/observe/tails.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import { bytesText } from '../../../../system/progress.ts';
-import type { RestoreClusterPlan, RestoredCluster } from './plan.ts';
+import { describeReplayedEdits, type RestoreClusterPlan, type RestoredCluster } from './plan.ts';
 
 const PROOFS = {
   barrier: 'proven. All logs were paused at this cut.',
@@ -43,6 +45,7 @@ export function restoreClusterText(plan: RestoreClusterPlan): string {
       }),
     ),
     ...(plan.copy ? describeCopy(plan.copy) : describeServices(plan.services)),
+    ...describePlannedPause(plan.subscriptions ?? []),
     ...endingText(plan),
   ).join('\n');
 }
@@ -84,7 +87,13 @@ export function restoredClusterText(
       plan.destination !== undefined &&
       `Check that every node can read its snapshots from ${plan.destination}.`,
     ...describeApplication(application),
+    ...describeFailing(restored.failingInvocations),
+    ...describeReplayedEdits(plan.replayedEdits ?? [], plan.at).map((problem) => `WARN: ${problem}`),
     ...describeIdentity(plan, restored, configFile),
+    ...describeSubscriptions(restored.pausedSubscriptions ?? []),
+    plan.subscriptions !== undefined &&
+      restored.pausedSubscriptions === undefined &&
+      'PAUSED: the Kafka subscriptions deliver no events until you resume them.',
   ).join('\n');
 }
 

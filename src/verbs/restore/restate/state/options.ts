@@ -15,7 +15,11 @@ export const OBJECT_OPTIONS = [
   ['--damaged-until <MOMENT>', 'with --service: the damage was done up to this time'],
   ['--undo <RUN_ID>', 'Restate: put back the values that an earlier restore of objects replaced'],
   ['--skip-changed', 'leave the objects that have other changes than the damage as they are'],
-  ['--accept-overwrite <KEY>', 'give up the other changes of this object, or of `all`', 'repeat'],
+  [
+    '--accept-overwrite <KEY>',
+    'give up the other changes of this object, or of `all` that the plan lists',
+    'repeat',
+  ],
   ['--show-values', 'include the values of the objects in JSON, and in the output of an unattended apply'],
   ['--wait <DURATION>', 'how long to wait for objects that a running handler has locked (default: 60s)'],
 ] as const;

@@ -1,0 +1,83 @@
+import { attempt, causeOf, isPortError } from '../../../core/errors.ts';
+import type { RegisterSet } from '../../../core/registerSet.ts';
+import {
+  judgeGroup,
+  type Offsets,
+  type PausedSubscription,
+  type Subscription,
+} from '../../../core/restate/subscriptions.ts';
+import { SCHEMA } from '../../../core/restate/values.ts';
+import { retry } from '../../../system/retry.ts';
+import { readCommittedOffsets } from '../client/kafka.ts';
+import type { RestateContext } from '../context.ts';
+import { withVersion } from '../format/flexbuffers.ts';
+import {
+  listSubscriptions,
+  type StoredSubscription,
+  withPaused,
+  withResumed,
+} from '../format/subscriptions.ts';
+import { patchRegister, RETRYING } from '../registers/patch.ts';
+import { completeOffsets } from './kafkaOffsets.ts';
+
+/** Keeps the Kafka subscriptions of a restored or promoted cluster off until their groups are rewound. */
+
+/** Returns the registers that the new cluster must receive instead. */
+export function pauseSubscriptions(
+  registers: RegisterSet,
+  subscriptions: readonly Subscription[],
+): RegisterSet {
+  const register = registers.get(SCHEMA);
+  if (register === undefined || subscriptions.length === 0) return registers;
+  return new Map([...registers, [SCHEMA, { ...register, bytes: withPaused(register.bytes, subscriptions) }]]);
+}
+
+/** Lists the paused subscriptions, and compares their offsets with those in Kafka. Changes nothing. */
+export async function inspectSubscriptions(context: RestateContext): Promise<PausedSubscription[]> {
+  const register = await retry(context.clock, RETRYING, () => context.cluster.registers.get(SCHEMA));
+  const stored = (register && listSubscriptions(register.bytes)) ?? [];
+  return await Promise.all(stored.filter(({ isPaused }) => isPaused).map((one) => inspect(context, one)));
+}
+
+async function inspect(context: RestateContext, stored: StoredSubscription): Promise<PausedSubscription> {
+  const { subscription } = stored;
+  const committed = await askKafka(stored);
+  const partitions = typeof committed === 'string' ? [] : committed.map(({ partition }) => partition);
+  const completed = await attempt(() => completeOffsets(context, subscription, partitions));
+  const offsets = isPortError(completed) ? subscription.offsets : completed;
+  const head = { ...subscription, offsets, isResumed: false };
+  const incomplete = isPortError(completed) ? ` The offsets may be incomplete: ${causeOf(completed)}` : '';
+  const { position, reason } =
+    typeof committed === 'string'
+      ? ({ position: 'unchecked', reason: committed } as const)
+      : judgeGroup(offsets, committed);
+  return { ...head, position, ...(reason !== undefined && { reason: `${reason}${incomplete}` }) };
+}
+
+/** Returns the reason if the group's offsets cannot be read. */
+async function askKafka({ subscription, isPlaintext }: StoredSubscription): Promise<Offsets | string> {
+  const { brokers, group, topic } = subscription;
+  const unchecked = 'The offsets of the group were not checked';
+  if (brokers === undefined) return `${unchecked}, because only the nodes know the brokers.`;
+  if (!isPlaintext) return `${unchecked}, because the brokers need TLS or credentials.`;
+  const committed = await attempt(() => readCommittedOffsets({ brokers, group, topic }));
+  return isPortError(committed) ? `${unchecked}: ${causeOf(committed)}` : committed;
+}
+
+/** Resumes the chosen subscriptions, and returns all of them. Idempotent. */
+export async function resumeSubscriptions(
+  context: RestateContext,
+  paused: readonly PausedSubscription[],
+  isChosen: (subscription: PausedSubscription) => boolean,
+): Promise<PausedSubscription[]> {
+  const ids = paused.filter(isChosen).map(({ id }) => id);
+  if (ids.length > 0)
+    await patchRegister(context, SCHEMA, (bytes, version) => withVersion(withResumed(bytes, ids), version));
+  return paused.map((one) => ({ ...one, isResumed: ids.includes(one.id) }));
+}
+
+/** Resumes the subscriptions whose groups Kafka shows to be rewound. The partitions must have leaders. */
+export async function resumeRewound(context: RestateContext): Promise<PausedSubscription[]> {
+  const paused = await inspectSubscriptions(context);
+  return await resumeSubscriptions(context, paused, ({ position }) => position === 'rewound');
+}
