@@ -208,12 +208,16 @@ export function draftRestoreCluster(
 }
 
 export function describeReplayedEdits(edits: readonly ReplayedEdit[], at: number): string[] {
-  return [...grouped(edits, ({ service }) => service)].map(
-    ([service, objects]) =>
+  return [...grouped(edits, ({ service }) => service)].map(([service, objects]) => {
+    // Callers choose the keys, and the command gets pasted into a shell.
+    const example = objects.find(({ key, scope }) => scope === undefined && /^\w[\w.@-]*$/.test(key));
+    const command = example && inlineCommand('history show', service, example.key, '--to', formatTime(at));
+    return listOf(
       `These objects of ${service} go back to the state that an edit of the admin API gave them, and lose ` +
-      `their later changes: ${listObjects(objects)}. Restate 1.7 with vqueues runs a replayed edit again. ` +
-      `${inlineCommand('history show', service, 'KEY', '--to', formatTime(at))} lists the changes of an object.`,
-  );
+        `their later changes: ${listObjects(objects)}. Restate 1.7 with vqueues runs a replayed edit again.`,
+      command && `${command} lists the changes of one.`,
+    ).join(' ');
+  });
 }
 
 const NO_DESTINATION =
