@@ -6,7 +6,7 @@ import { readPromotion } from './bases/promotions.ts';
 import { findLastBackup } from './records/pruneBranches.ts';
 import type { SetBackups } from './registerSets.ts';
 
-/** What the repository knows about the clusters that came after a given one. */
+/** The clusters that came after a given one, according to the repository. */
 export interface Succession {
   /** The last of the clusters that have replaced the given one in turn, or that cluster itself. */
   readonly current: bigint;

@@ -41,7 +41,7 @@ export async function resumePausedSubscriptions(
   const needs = [...new Set(ahead)].map((subject) => encodeConsent({ kind: 'accept-loss', subject }));
   if (needs.length > 0)
     throw refusal('E_CONSENT_MISSING', {
-      message: `These consumer groups are not rewound, so events would be lost for good: ${ahead.join(', ')}.`,
+      message: `These consumer groups are not rewound, and would lose events permanently: ${ahead.join(', ')}.`,
       hint: `Rewind them and repeat the command, or give up the events with ${needs.join(' ')}.`,
       context: { needs },
     });
