@@ -46,7 +46,9 @@ steps:
         clusters run the same invocations.
       accept-loss: The repository may hold later work than the standby can apply. That work is given up.
     verify: { writable: true, not: { finding: STANDBY } }
-    ifItFails: No data was deleted. Resume the playbook.
+    ifItFails: >-
+      No data was deleted. Resume the playbook. If production has returned and the standby has no leaders yet,
+      `vlog-dr standby abandon` keeps production instead.
     undo: A promotion cannot be undone. To move back, make the old nodes a standby and switch over.
 afterwards:
   - Send your clients to the new cluster, and keep the old nodes stopped.

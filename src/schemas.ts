@@ -86,7 +86,7 @@ import { runResultSchema, runsResultSchema } from './verbs/runs/command.ts';
 import { severalLogsResultDocumentSchema } from './verbs/savedPlans.ts';
 import { sealResultSchema } from './verbs/seal/native/plan.ts';
 import { endLogPlanSchema } from './verbs/seal/restate/plan.ts';
-import { promoteResultSchema, standbyStatusSchema } from './verbs/standby/schema.ts';
+import { abandonResultSchema, promoteResultSchema, standbyStatusSchema } from './verbs/standby/schema.ts';
 
 /** `rebuild-metastore` and `force-new-cluster` of a Restate cluster. */
 const registersResultSchema = plannedResult(registersPlanSchema.shape, {
@@ -192,6 +192,7 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   'sandbox-strand': sandboxStrandSchema,
   'sandbox-up': sandboxStatusSchema,
   'sandbox-wipe': sandboxVerbSchema,
+  'standby-abandon': abandonResultSchema,
   'standby-follow': standbyEventSchema,
   'standby-promote': promoteResultSchema,
   'standby-status': standbyStatusSchema,

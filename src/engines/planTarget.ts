@@ -1,4 +1,4 @@
-import type { Files } from '../cli/app.ts';
+import type { Cli, Files } from '../cli/app.ts';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
 import { metaStoreAt } from '../config/normalize.ts';
 import { refusal } from '../core/errors.ts';
@@ -20,6 +20,8 @@ import type { RegisterKeep } from './restate/cluster.ts';
 import type { RestateContext } from './restate/context.ts';
 import { isRestatePlan } from './restate/format/planHead.ts';
 
+type Host = Files & Drivers & Pick<Cli, 'signal' | 'defer'>;
+
 /** The context of an apply to a native cluster. The plan was made with the same `into` and `extra`. */
 interface NativeRun {
   readonly cluster: Cluster;
@@ -32,7 +34,11 @@ interface NativeRun {
 }
 
 /** The context of an apply to a Restate cluster. */
-interface RestateRun extends RestateContext, Pick<Drivers, 'openThrowAwayRestate' | 'connectRestateTo'> {
+interface RestateRun
+  extends RestateContext,
+    Pick<Drivers, 'openThrowAwayRestate' | 'connectRestateTo' | 'startWatchdog'> {
+  /** Its signal is aborted on an interrupt, and the process does not exit before the deferred work is done. */
+  readonly command: Pick<Cli, 'signal' | 'defer'>;
   readonly connection: RestateConnection;
   readonly evidence: EvidenceOptions;
   readonly journal: Journal;
@@ -56,16 +62,12 @@ export interface RestateApplying<P extends Plan> extends RestateContext {
 }
 
 /** Presents a connection of either engine to the plan flow. */
-export function openPlanTarget(
-  drivers: Files & Drivers,
-  connection: AnyConnection,
-  runs: RunStore,
-): PlanTarget {
+export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: RunStore): PlanTarget {
   return {
     cluster: connection.config.cluster,
     runs,
     nameMetaStore: (evidence) => nameTarget(connection.config, evidence),
-    assertOwns: (plan) => assertSameCluster(connection, plan),
+    assertOwns: (plan, isResumed) => assertSameCluster(connection, plan, isResumed),
     assertChangeable: async () => {
       if (connection.engine === 'native') await assertOneCluster(connection.cluster);
     },
@@ -75,7 +77,7 @@ export function openPlanTarget(
 }
 
 async function openRun(
-  drivers: Files & Drivers,
+  drivers: Host,
   connection: AnyConnection,
   evidence: EvidenceOptions,
   journal: Journal,
@@ -95,6 +97,8 @@ async function openRun(
     evidence,
     keep: drivers.registerKeep(connection.config),
     connectRestateTo: drivers.connectRestateTo,
+    command: drivers,
+    startWatchdog: drivers.startWatchdog,
     openThrowAwayRestate: drivers.openThrowAwayRestate,
     registerStoreAdmin: () => drivers.openRegisterStoreAdmin(connection.config),
   };
@@ -134,8 +138,11 @@ function withoutSecrets(url: string): string {
   return url.replace(/\/\/[^/]*@/, '//').replace(/[?#].*/, '');
 }
 
-function assertSameCluster({ engine, config }: AnyConnection, plan: Plan): void {
-  if (isOfCluster(config, plan.cluster) && (engine === 'restate') === isRestatePlan(plan)) return;
+function assertSameCluster({ engine, config }: AnyConnection, plan: Plan, isResumed = false): void {
+  // The last step of a promotion changes the configuration. The run store has checked that the run is its own.
+  const isHandedOver = isResumed && plan.kind === 'promote-standby';
+  if ((isHandedOver || isOfCluster(config, plan.cluster)) && (engine === 'restate') === isRestatePlan(plan))
+    return;
   throw refusal('E_WRONG_CLUSTER', {
     message:
       `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}), but the configuration ` +

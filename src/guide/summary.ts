@@ -108,6 +108,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   ARCHIVE_GAP: ['The record archive has a gap, so some moments cannot be restored.'],
   ARCHIVE_BEHIND: ['The record archive is behind the cluster.'],
   LOG_ROLLED_BACK: ['A log has gone back in time, and has lost acknowledged records.'],
+  ARCHIVE_MISSING: ['Nothing archives the records of this cluster.'],
   ARCHIVE_DAMAGED: ['The record archive is damaged.'],
   RESTORE_POINT_DAMAGED: ['The newest restore point is damaged.'],
   TEST_RESTORE_FAILED: ['The last test restore failed.'],
@@ -161,6 +162,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'A standby was promoted in place of this cluster.',
     'Do not recover the old nodes, and keep them stopped.',
   ],
+  SWITCHOVER_UNFINISHED: ['A switchover has not finished.', 'Do not repair the old cluster.'],
   PROMOTION_UNFINISHED: [
     'The promotion of this standby has not finished.',
     'Do not restart the old cluster.',

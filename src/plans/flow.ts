@@ -24,7 +24,7 @@ export interface PlanTarget {
   /** Names the MetaStore to which a plan with this evidence writes. */
   nameMetaStore(evidence: EvidenceOptions): string;
   /** Throws `E_WRONG_CLUSTER` if the plan was made for another cluster or another engine. */
-  assertOwns(plan: Plan): void;
+  assertOwns(plan: Plan, isResumed?: boolean): void;
   /** Throws if the running cluster must not be changed, whatever the plan says. */
   assertChangeable(): Promise<void>;
   /** Opens the context of `PlanKind.apply`. After `assertOwns`, it is the context that the kind expects. */
@@ -194,9 +194,16 @@ export async function runPlan<P extends Plan, Connection>(
   let outcome: RunOutcome = 'interrupted';
   let finished: Promise<void> | undefined;
   const finish = () => (finished ??= run.finish(outcome));
+  const proposeResume = (event: string): void => {
+    if (finished === undefined && app.isLed !== true)
+      app.reporter.warn(`Run ${run.runId} ${event}. Resume it with \`vlog-dr runs resume ${run.runId}\`.`);
+  };
   // Register this before any step runs, so that an interrupt also ends the run in the journal and releases
   // the lock.
-  app.defer(finish);
+  app.defer(async () => {
+    proposeResume('was interrupted');
+    await finish();
+  });
   let applied: Applied;
   let earlier: readonly StepReport[] = [];
   try {
@@ -206,8 +213,7 @@ export async function runPlan<P extends Plan, Connection>(
   } catch (error) {
     const failure = explainFailure(error, { ...run, steps: kind.steps(saved.plan).steps, earlier });
     outcome = failure.outcome;
-    if (outcome === 'failed' && app.isLed !== true)
-      app.reporter.warn(`Run ${run.runId} stopped. Resume it with \`vlog-dr runs resume ${run.runId}\`.`);
+    if (outcome === 'failed') proposeResume('stopped');
     throw failure.error;
   } finally {
     await finish();
@@ -240,10 +246,10 @@ function textAfter(
 function showPlan<P extends Plan>(
   app: Cli,
   target: PlanTarget,
-  { plan, evidence, targetMetaStore, earlier }: SavedPlan<P>,
+  { plan, evidence, targetMetaStore, earlier, begun }: SavedPlan<P> & { readonly begun?: string },
   kind: PlanKind<P, never>,
 ): void {
-  target.assertOwns(plan);
+  target.assertOwns(plan, begun !== undefined);
   // A plan that an earlier release saved lists the steps of that release. The operator must see those that
   // will be run now.
   const actions = hasWork(plan) ? listActions(kind.steps(plan).steps) : plan.actions;

@@ -30,7 +30,7 @@ import { restoreStatePlanSchema } from './restore/restate/state/schema.ts';
 import { restoreRegistersPlanSchema } from './restore/restate/volumes/plan.ts';
 import { sealPlanSchema } from './seal/native/plan.ts';
 import { endLogPlanSchema } from './seal/restate/plan.ts';
-import { promotePlanSchema } from './standby/schema.ts';
+import { abandonPlanSchema, promotePlanSchema } from './standby/schema.ts';
 
 const severalLogsPlanSchema = z.strictObject({
   ...severalLogsShape,
@@ -62,6 +62,7 @@ const anyPlanSchema = z.discriminatedUnion('kind', [
   restateRepairPlanSchema,
   emptyNodesPlanSchema,
   promotePlanSchema,
+  abandonPlanSchema,
 ]);
 
 type Kinds = {
@@ -97,6 +98,7 @@ const KINDS: Kinds = {
   repair: async () => (await import('./repair/native/apply.ts')).repairKind,
   'restate-repair': async () => (await import('./repair/restate/apply.ts')).restateRepairKind,
   'promote-standby': async () => (await import('./standby/apply.ts')).promoteKind,
+  'abandon-promotion': async () => (await import('./standby/abandon.ts')).abandonKind,
   'empty-nodes': async () => (await import('./empty-nodes/apply.ts')).emptyNodesKind,
 };
 

@@ -43,6 +43,7 @@ export interface RunningCli {
   /** Resolves to true when the command pauses at `holdAtRecord`, or to false if it exits first. */
   readonly held: Promise<boolean>;
   goOn(): void;
+  kill(signal: NodeJS.Signals): void;
   readonly ended: Promise<CliResult>;
 }
 
@@ -92,7 +93,7 @@ export function startCli(args: readonly string[], options: CliOptions = {}): Run
     control.once('data', () => resolve(true));
     child.once('exit', () => resolve(false));
   });
-  return { held, ended, goOn: () => void control.write('on') };
+  return { held, ended, goOn: () => void control.write('on'), kill: (signal) => void child.kill(signal) };
 }
 
 /**

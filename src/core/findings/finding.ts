@@ -62,6 +62,7 @@ const CODES = {
   // parts.
   RESTORE_UNFINISHED: { severity: 'critical' },
   CLUSTER_REPLACED: { severity: 'critical' },
+  SWITCHOVER_UNFINISHED: { severity: 'critical' },
   PROMOTION_UNFINISHED: { severity: 'critical' },
   PRODUCTION_SILENT: { severity: 'critical' },
   METASTORE_SPLIT: { severity: 'critical', next: nextCommand('force-new-cluster') },
@@ -344,6 +345,7 @@ const CODES = {
   ARCHIVE_GAP: { severity: 'critical' },
   ARCHIVE_BEHIND: { severity: 'critical' },
   LOG_ROLLED_BACK: { severity: 'warning' },
+  ARCHIVE_MISSING: { severity: 'warning' },
   ARCHIVE_DAMAGED: { severity: 'warning' },
   ARCHIVE_WITHOUT_BASE: { severity: 'warning' },
   RESTORE_POINT_DAMAGED: { severity: 'warning' },

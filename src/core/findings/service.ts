@@ -14,7 +14,10 @@ export type Served = Pick<Assessment, 'cluster' | 'verdict' | 'logs' | 'findings
  */
 export function describeService({ cluster, verdict, logs, findings }: Served): string {
   if (verdict === 'unreachable') return 'No server and no MetaStore is reachable.';
-  if (findings.some(({ code }) => code === 'STANDBY')) return 'This is a warm standby.';
+  const has = (wanted: string): boolean => findings.some(({ code }) => code === wanted);
+  const isMoving = has('SWITCHOVER_UNFINISHED') || has('PROMOTION_UNFINISHED');
+  if (has('STANDBY')) return isMoving ? 'The move to this standby is unfinished.' : 'This is a warm standby.';
+  if (logs.length === 0 && (isMoving || has('CLUSTER_REPLACED'))) return 'This cluster takes no calls.';
   if (logs.length === 0)
     return findings.some(({ code }) => code === 'METASTORE_ACCESS_FAILED')
       ? 'The logs could not be examined.'

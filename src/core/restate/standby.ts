@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { type Frozen, fingerprintSchema, pointIdSchema, positionSchema } from '../codec/common.ts';
-import type { Loglet, Segment } from './values.ts';
+import { withoutHold } from './inspection.ts';
+import type { Chains, Loglet, Segment } from './values.ts';
 
 const count = z.number().int().min(0);
 
@@ -41,8 +42,23 @@ export const standbyStateSchema = z.object({
   }),
   /** The cut is written before its records are stored, so no log ever holds a record beyond it. */
   cut: cutSchema,
+  /** Set once, in the phase `final`: either just before the first election, or instead of it. */
+  outcome: z.enum(['committed', 'abandoned']).exactOptional(),
 });
 export type StandbyState = Frozen<z.infer<typeof standbyStateSchema>>;
+
+/** The register in which a switchover announces itself to both clusters. */
+export const switchoverMarkSchema = z.object({
+  schemaVersion: z.literal(1),
+  /** The configuration files of the two clusters, on the machine that ran the switchover. */
+  production: z.string(),
+  standby: z.string(),
+  /** Only in production's copy, once the standby serves. */
+  finished: z
+    .object({ fingerprint: fingerprintSchema, successor: fingerprintSchema, promotedAt: count })
+    .exactOptional(),
+});
+export type SwitchoverMark = Frozen<z.infer<typeof switchoverMarkSchema>>;
 
 /** The work that a promotion gives up. */
 export const lossSchema = z.strictObject({
@@ -83,6 +99,12 @@ export function isFed(segment: Segment | undefined): boolean {
 /** Whether a leader of the standby itself has extended the log. */
 export function hasOwnSegment(segments: readonly Segment[]): boolean {
   return segments.some((segment) => segment.kind !== 'sealed' && !isFed(segment));
+}
+
+/** Whether a switchover has sealed every log permanently. The seal of an inspection does not count. */
+export function isStopped({ logs }: Chains): boolean {
+  const ends = [...logs.values()].map((segments) => withoutHold(segments).at(-1));
+  return ends.length > 0 && ends.every((last) => last?.kind === 'sealed' && last.permanent);
 }
 
 export function hasReached({ phase }: Pick<StandbyState, 'phase'>, wanted: Phase): boolean {

@@ -1,7 +1,8 @@
 import { z } from 'zod';
 import { type Frozen, positionSchema } from '../codec/common.ts';
+import { inlineCommand } from '../commandLine.ts';
 import { durationText, listOf, momentText } from '../text.ts';
-import { hasReached, SEED_AGAIN, type StandbyState } from './standby.ts';
+import { hasReached, SEED_AGAIN, type StandbyState, type SwitchoverMark } from './standby.ts';
 import type { Fit } from './standbyFit.ts';
 
 /**
@@ -39,7 +40,11 @@ export interface StandbyObservation {
     /** Why the standby can never catch up with production. */
     readonly outdated?: string;
     readonly replacedBy?: string;
+    /** The repository names this standby as production's successor. */
+    readonly isPromotionRecorded?: true;
   };
+  /** Present if a switchover to this standby has begun. */
+  readonly switchover?: SwitchoverMark;
 }
 
 /** These names are permanent, because alert rules use them. */
@@ -72,15 +77,11 @@ export function judgeStandby(observation: StandbyObservation): StandbyAlarm[] {
         message: 'The standby is not seeded yet. Keep `vlog-dr standby follow` running.',
       },
     ];
-  if (hasReached(state, 'promoting'))
-    return [
-      {
-        kind: 'promotionUnfinished',
-        message:
-          'A promotion has begun, and has not finished. If it was interrupted, resume its run or ' +
-          'promote again.',
-      },
-    ];
+  const unfinished: StandbyAlarm | false = isMoveUnfinished(observation) && {
+    kind: 'promotionUnfinished',
+    message: describeUnfinished(observation),
+  };
+  if (hasReached(state, 'promoting')) return [unfinished || { kind: 'seedAgain', message: ABANDONED }];
   const { until, failure, outdated } = archive;
   const unreachable = nodes.flatMap(({ name, isReachable }) => (isReachable ? [] : [name]));
   const degraded = listOf(
@@ -89,6 +90,7 @@ export function judgeStandby(observation: StandbyObservation): StandbyAlarm[] {
   );
   const stale = describeDiverged(observation) ?? outdated;
   return listOf<StandbyAlarm>(
+    unfinished,
     stale !== undefined && {
       kind: 'seedAgain',
       message: `${stale} The standby stays at ${momentText(state.cut.at)}. ${SEED_AGAIN}`,
@@ -122,7 +124,46 @@ export function judgeStandby(observation: StandbyObservation): StandbyAlarm[] {
 /** The reasons why a promotion could not finish. No consent overrides them. */
 export function findPromotionObstacles(observation: StandbyObservation): string[] {
   if (observation.state.phase === 'seeding') return ['The standby is not seeded yet.'];
+  if (observation.state.outcome === 'abandoned') return [ABANDONED];
   return listOf(describeDiverged(observation), ...listUnready(observation.partitions));
+}
+
+const ABANDONED = `The promotion of this standby was abandoned. ${SEED_AGAIN}`;
+
+export const TO_KEEP_PRODUCTION =
+  'The standby has served nothing. To keep production instead, run `vlog-dr standby abandon`.';
+
+/** Whether a promotion, a switchover or the abandonment of either has begun, and has not ended. */
+export function isMoveUnfinished({ state, switchover, archive }: StandbyObservation): boolean {
+  if (state.outcome === 'abandoned') return archive.isPromotionRecorded === true || switchover !== undefined;
+  return state.phase !== 'promoted' && (hasReached(state, 'promoting') || switchover !== undefined);
+}
+
+export function findAbandonObstacle({ state, partitions }: StandbyObservation): string | undefined {
+  // Earlier releases stored no outcome, so their promotions are recognized by the leaders.
+  const mayHaveServed =
+    state.outcome === 'committed' ||
+    state.phase === 'promoted' ||
+    (state.phase === 'final' && partitions.some(({ hasDiverged }) => hasDiverged));
+  return mayHaveServed
+    ? 'The standby was allowed to elect leaders, and may have served calls, so the move cannot be abandoned.'
+    : undefined;
+}
+
+function describeUnfinished(observation: StandbyObservation): string {
+  const { state, switchover } = observation;
+  if (state.outcome === 'abandoned')
+    return 'The promotion is only partly abandoned. Run `vlog-dr standby abandon` again.';
+  if (switchover === undefined)
+    return (
+      'A promotion has begun, and has not finished. If it was interrupted, resume its run or promote again. ' +
+      (findAbandonObstacle(observation) ?? TO_KEEP_PRODUCTION)
+    );
+  const finish = inlineCommand('standby switchover', '--production', switchover.production);
+  const production = hasReached(state, 'promoting')
+    ? 'Production is sealed permanently.'
+    : 'Production may be paused or sealed. Unless it is sealed, `vlog-dr standby abandon` keeps it.';
+  return `A switchover has begun, and has not finished. If it was interrupted, ${finish} finishes it. ${production}`;
 }
 
 function describeDiverged({ state, partitions }: StandbyObservation): string | undefined {

@@ -1,4 +1,5 @@
 import type { RestateConfig } from '../../config/config.ts';
+import { inlineCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
@@ -41,7 +42,7 @@ export async function connectRestate(
   const writtenBy = `vlog-dr ${context.version}`;
   const backups = repository && new BackupsWithConfig({ repository, clock, writtenBy }, config.text);
   const { name, fingerprint } = config.cluster;
-  const { recoveryTimeObjectiveMs } = config;
+  const { recoveryTimeObjectiveMs, standby: standbyConfig } = config;
   const connection: RestateConnection = {
     engine: 'restate',
     config,
@@ -52,13 +53,22 @@ export async function connectRestate(
     clock,
     random,
     reporter,
-    ...omitUndefined({ fingerprint, backups, partitionSnapshots, snapshotCache, recoveryTimeObjectiveMs }),
+    configFile: config.file,
+    ...omitUndefined({
+      fingerprint,
+      backups,
+      partitionSnapshots,
+      snapshotCache,
+      recoveryTimeObjectiveMs,
+      standbyConfig,
+    }),
   };
+  // The advice names the file, because a switchover connects to two clusters.
   const disconnect = async () => {
     if (decodedOrUndefined(cluster.lastChains, decodeChains)?.isWithheld)
       reporter.warn(
-        'No log can get a new segment, because a restore point is being created or was interrupted. ' +
-          'If none is being created, run `vlog-dr restore-point release`.',
+        'No log can get a new segment, because a restore point or a switchover has paused them. If neither ' +
+          `is running, run ${inlineCommand('restore-point release', '--config', config.file)}.`,
       );
     if (processControl instanceof DriverNodeControl) processControl.close();
     await cluster.close();

@@ -21,6 +21,9 @@ export interface RestateContext {
   readonly partitionSnapshots?: Repository;
   readonly snapshotCache?: SnapshotCache;
   readonly recoveryTimeObjectiveMs?: number;
+  /** The configuration files of this cluster and of its standby, for the commands that findings propose. */
+  readonly configFile?: string;
+  readonly standbyConfig?: string;
 }
 
 /** A Restate cluster with a repository, as `requireBackups` returns it. */

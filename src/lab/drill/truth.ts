@@ -42,6 +42,7 @@ export function toVerdict(plan: AnyPlan): Verdict {
     case 'restore-state':
     case 'restore-point':
     case 'promote-standby':
+    case 'abandon-promotion':
       return 'proven';
     default:
       return assertNever(plan);
@@ -88,6 +89,7 @@ export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
     case 'empty-nodes':
     case 'restate-repair':
     case 'restore-state':
+    case 'abandon-promotion':
       return [];
     default:
       return assertNever(plan);

@@ -20,8 +20,11 @@ import { bytesText } from '../../system/progress.ts';
  * Summarizes the infrastructure: one line each for the MetaStore, the servers in each state, and the backup.
  */
 export function clusterText(assessment: Assessment, isVerbose = false): string[] {
-  // A standby has no leaders and no backups of its own.
-  if (assessment.findings.some(({ code }) => code === 'STANDBY')) return ['', ...serversText(assessment)];
+  // A standby has no leaders and no backups of its own, and neither has a cluster that it has stopped.
+  const isStopped = (code: string): boolean =>
+    assessment.logs.length === 0 && (code === 'SWITCHOVER_UNFINISHED' || code === 'CLUSTER_REPLACED');
+  if (assessment.findings.some(({ code }) => code === 'STANDBY' || isStopped(code)))
+    return ['', ...serversText(assessment)];
   return [
     '',
     ...metaStoreText(assessment),
@@ -87,9 +90,11 @@ function serverName({ id, node }: AssessedServer): string {
   return node === undefined ? id : `${id} (${node.id ?? 'id not known'})`;
 }
 
-function backupText({ backup }: Assessment): string {
+function backupText({ backup, findings }: Assessment): string {
   if (backup.lastVersion === null) return 'Backup      none';
   const age = backup.ageSeconds === null ? '' : `, ${ageText(backup.ageSeconds)} old`;
+  if (findings.some(({ code }) => code === 'ARCHIVE_MISSING' || code === 'CLUSTER_REPLACED'))
+    return `Backup      WARN  version ${backup.lastVersion}${age}; new records are not archived`;
   const word = backup.behind === 0 || backup.behind === null ? 'OK' : 'WARN';
   const behind = backup.behind === null || backup.behind === 0 ? '' : `, ${backup.behind} behind`;
   return `Backup      ${word.padEnd(4)}  version ${backup.lastVersion}${behind}${age}`;

@@ -116,8 +116,10 @@ function logsSummary({ logs }: Assessment): string[] {
 export function nextAfterAssess(assessment: Assessment): string {
   const { next, verdict, cluster, findings } = assessment;
   if (verdict === 'ok') return 'nothing to do.';
-  if (findings.some(({ code }) => code === 'CLUSTER_REPLACED'))
+  if (next === null && findings.some(({ code }) => code === 'CLUSTER_REPLACED'))
     return 'use the configuration of the promoted cluster.';
+  if (next === null && findings.some(({ code }) => code === 'SWITCHOVER_UNFINISHED'))
+    return 'finish the switchover, with the configuration of the standby.';
   if (verdict === 'unreachable')
     return (
       `check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.` +

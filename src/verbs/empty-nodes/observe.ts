@@ -41,12 +41,19 @@ export async function observeForEmptying(context: RestateContext): Promise<Empty
   const promotion =
     context.backups && (await readPromotion(context.backups.repository, backedUp.fingerprint));
   const standby = await ignorePortError(() => readState(context.cluster));
+  // The origin of an abandoned promotion stays in the repository, but its cluster never served.
+  const isAbandoned = standby?.outcome === 'abandoned' && promotion?.successor !== standby.fingerprint;
+  const nodes = remains.nodes.map((node) => {
+    if (!isAbandoned || String(node.other?.fingerprint) !== standby.fingerprint || !node.other) return node;
+    const { restoredAt: _, ...other } = node.other;
+    return { ...node, other: { ...other, isInUse: false, mayHaveWork: false } };
+  });
   return {
     isReplaced: promotion !== undefined,
-    isStandby: standby !== undefined && !hasReached(standby, 'final'),
+    isStandby: standby !== undefined && (isAbandoned || !hasReached(standby, 'final')),
     baseDirs: new Map(baseDirs),
     backedUp,
-    remains,
+    remains: { ...remains, nodes },
     controlledBy,
     locations,
     storeKind: detectStoreKind(context.cluster.registers),

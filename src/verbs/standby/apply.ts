@@ -1,12 +1,17 @@
 import { z } from 'zod';
 import { positionSchema } from '../../core/codec/common.ts';
-import { nextCommand } from '../../core/commandLine.ts';
+import { inlineCommand, nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { hasConsent } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { causeOf, DrError } from '../../core/errors.ts';
 import { lossSchema } from '../../core/restate/standby.ts';
-import { findPromotionObstacles } from '../../core/restate/standbyHealth.ts';
+import {
+  findAbandonObstacle,
+  findPromotionObstacles,
+  isMoveUnfinished,
+  TO_KEEP_PRODUCTION,
+} from '../../core/restate/standbyHealth.ts';
 import { listOf } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { RestatePlanKind } from '../../engines/planTarget.ts';
@@ -15,7 +20,11 @@ import { takeSnapshots } from '../../engines/restate/load/snapshots.ts';
 import { findTail } from '../../engines/restate/observe/tails.ts';
 import { openStandby, type Standby } from '../../engines/restate/standby/context.ts';
 import { observeStandby } from '../../engines/restate/standby/observe.ts';
-import { checkProduction, findSignsOfLife } from '../../engines/restate/standby/production.ts';
+import {
+  checkProduction,
+  checkStillStopped,
+  findSignsOfLife,
+} from '../../engines/restate/standby/production.ts';
 import {
   activateServices,
   electLeaders,
@@ -25,7 +34,12 @@ import {
   sealAtCut,
 } from '../../engines/restate/standby/promotion.ts';
 import { enterPhase, requireState } from '../../engines/restate/standby/state.ts';
-import { stopElections, stopProduction } from '../../engines/restate/standby/stopProduction.ts';
+import {
+  markReplaced,
+  type PauseGuard,
+  stopElections,
+  stopProduction,
+} from '../../engines/restate/standby/stopProduction.ts';
 import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { adoptFingerprint } from '../../plans/runs/directory.ts';
@@ -33,15 +47,18 @@ import type { Journal } from '../../plans/runs/journal.ts';
 import { type Procedure, runProcedure, stepResult } from '../../plans/steps.ts';
 import { describeSign, findSwitchoverObstacles } from './plan.ts';
 import { type Promoted, type PromotePlan, promotedSchema } from './schema.ts';
-import { planText, promotedText, summarizeLoss } from './text.ts';
+import { describeArchiveAge, planText, promotedText, summarizeLoss } from './text.ts';
 
-interface Promoting extends Standby {
+interface Promoting extends Standby, PauseGuard {
+  /** The command does not exit before this work has ended, even on an interrupt. */
+  readonly shield: <T>(work: Promise<T>) => Promise<T>;
   readonly plan: PromotePlan;
   readonly journal: Journal;
   readonly connectTo: (file: string) => Promise<RestateConnection>;
 }
 
 const CHECK_HOLDS_MS = 15_000;
+const PLAN_IS_FRESH_MS = 120_000;
 
 const endsSchema = z.object({
   at: z.number(),
@@ -91,7 +108,10 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
           describe:
             'Pause production. When the standby has applied all its records, seal its logs PERMANENTLY. If ' +
             'it cannot, resume production.',
-          run: checked(async (input) => await stopProduction(input, await input.connectTo(production))),
+          run: checked(async (input) => {
+            const connection = await input.connectTo(production);
+            return await input.shield(stopProduction(input, connection, input));
+          }),
         }),
       production !== undefined
         ? {
@@ -138,11 +158,18 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
         name: 'stop the old elections',
         describe:
           'Freeze the elections of the old cluster, whose partitions would keep trying to get a leader.',
-        run: async (input) =>
+        run: async (input) => {
+          const connection = await input.connectTo(production);
           await stopElections(
-            await input.connectTo(production),
+            connection,
             ends.value.logs.map(({ logId }) => logId),
-          ),
+          );
+          await markReplaced(connection, {
+            fingerprint: plan.source,
+            successor: fingerprint,
+            promotedAt: ends.value.at,
+          });
+        },
         onError: (error, { reporter }) =>
           reporter.warn(`The old elections were not frozen: ${causeOf(error)} Stop the old nodes.`),
       },
@@ -167,8 +194,10 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
         describe:
           'Mark the standby as promoted, and write its fingerprint into the configuration file of vlog-dr.',
         run: async (input: Promoting) => {
+          // A promoted standby cannot be promoted again, so the configuration must not be left for later.
+          const isUpdated = await adoptFingerprint(input.config, { from: plan.cluster.id, to: fingerprint });
           await enterPhase(input, 'promoted');
-          return await adoptFingerprint(input.config, { from: plan.cluster.id, to: fingerprint });
+          return isUpdated;
         },
       }),
     ],
@@ -186,15 +215,17 @@ async function assertPlanHolds(input: Promoting, isProductionStopped: boolean): 
   const state = await requireState(cluster);
   // An unreachable repository is not waited for again.
   const { backups: _, ...withoutRepository } = input;
+  const isResumed = input.journal.report().some(({ skipped }) => skipped);
+  const isFresh = !isResumed && input.clock.now() - plan.plannedAt * 1_000 < PLAN_IS_FRESH_MS;
   const [observation, life] = await Promise.all([
     observeStandby(plan.isRepositoryReadable ? input : withoutRepository, state),
-    plan.archiveMarks && findSignsOfLife(input, plan),
+    plan.archiveMarks && findSignsOfLife(input, plan, isFresh),
   ]);
   const { outdated, replacedBy = plan.replaces } = observation.archive;
   const isAccepted = hasConsent(plan.given, 'accept-loss') && replacedBy === plan.replaces;
   const problems = listOf(
     state.fingerprint !== plan.fingerprint && 'The standby was seeded again after the plan was made.',
-    ...(life?.signs.map(describeSign) ?? []),
+    ...(life?.signs.map((sign) => describeSign(sign, state)) ?? []),
     ...(plan.production === undefined || isProductionStopped
       ? [
           !isAccepted && outdated,
@@ -203,17 +234,30 @@ async function assertPlanHolds(input: Promoting, isProductionStopped: boolean): 
         ]
       : [
           ...findSwitchoverObstacles(observation),
-          ...(await checkProduction(input, await input.connectTo(plan.production), plan.source)),
+          ...(await checkProduction(input, await input.connectTo(plan.production), state)),
         ]),
+    ...(plan.production !== undefined && isProductionStopped
+      ? await checkStillStopped(await input.connectTo(plan.production))
+      : []),
   );
-  if (problems.length > 0)
-    throw new DrError('E_PLAN_OUT_OF_DATE', { message: problems.join(' '), hint: 'Plan again.' });
+  if (problems.length === 0) return;
+  const flags = plan.production === undefined ? [] : ['--production', plan.production];
+  const canKeepProduction =
+    Boolean(life?.signs.length) &&
+    isMoveUnfinished(observation) &&
+    findAbandonObstacle(observation) === undefined;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: problems.join(' '),
+    hint: canKeepProduction
+      ? TO_KEEP_PRODUCTION
+      : `Plan again with ${inlineCommand(plan.command, ...flags)}.`,
+  });
 }
 
 export const promoteKind: RestatePlanKind<PromotePlan> = {
   steps: promoteSteps,
   text: planText,
-  recap: ({ loss }) => [summarizeLoss(loss)],
+  recap: (plan) => [summarizeLoss(plan.loss), ...describeArchiveAge(plan)],
   // A command that can be pasted must not claim that a running production is fenced.
   next: (plan, typed) =>
     plan.decision === 'refuse' && hasConsent(plan.needs, 'production-fenced')
@@ -221,12 +265,18 @@ export const promoteKind: RestatePlanKind<PromotePlan> = {
       : nextByDecision(plan, typed),
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_STANDBY'),
-  apply: async (plan, { connection, journal, connectRestateTo: connectTo }) => {
+  apply: async (plan, { connection, journal, connectRestateTo: connectTo, command, startWatchdog }) => {
     const promoted = await runProcedure(promoteSteps(plan), {
       ...openStandby(connection),
       plan,
       journal,
       connectTo,
+      startWatchdog,
+      signal: command.signal,
+      shield: (work) => {
+        command.defer(async () => void (await Promise.allSettled([work])));
+        return work;
+      },
     });
     return {
       results: promoted,

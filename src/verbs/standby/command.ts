@@ -95,7 +95,7 @@ export const switchoverCommand: Command<App, 'standby switchover'> = async (app,
   const problems = await checkProduction(
     standby,
     await app.connectRestateTo(file),
-    evidence.observation.state.source.fingerprint,
+    evidence.observation.state,
   );
   const draft = draftSwitchover(evidence, { file, problems });
   return await finishPlan(app, connection, { plan: completePlan(draft, kind.steps), kind }, options);

@@ -58,4 +58,15 @@ export const standby = [
     options: [['--production <FILE>', 'the configuration file of production'], ...PLAN_OPTIONS],
     load: async () => (await import('./command.ts')).switchoverCommand,
   },
+  {
+    path: 'standby abandon',
+    summary: 'give up an unfinished promotion or switchover, and keep production',
+    description:
+      "Resumes a paused production, and withdraws the record of the promotion, so that production's " +
+      'follower writes again. It is refused once the standby may elect leaders, or production is sealed ' +
+      'permanently. Without --apply, it only prints the plan.',
+    examples: ['vlog-dr standby abandon --config standby.yaml --apply'],
+    options: [...PLAN_OPTIONS],
+    load: async () => (await import('./abandon.ts')).abandonCommand,
+  },
 ] as const;

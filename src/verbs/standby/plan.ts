@@ -2,18 +2,22 @@ import { planConsents, type Risk } from '../../core/consent.ts';
 import { logId } from '../../core/ids.ts';
 import { SIGNING_KEY_ASSUMPTION } from '../../core/restate/applicationSettings.ts';
 import type { ClusterSign } from '../../core/restate/clusterSigns.ts';
+import { hasReached, type StandbyState } from '../../core/restate/standby.ts';
 import {
   BEHIND_MS,
+  findAbandonObstacle,
   findPromotionObstacles,
+  isMoveUnfinished,
   judgeStandby,
   type StandbyObservation,
+  TO_KEEP_PRODUCTION,
 } from '../../core/restate/standbyHealth.ts';
 import { durationText, listOf } from '../../core/text.ts';
 import type { ArchiveMarks } from '../../engines/restate/load/oldCluster.ts';
 import type { Preview } from '../../engines/restate/standby/observe.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { unsignedAssumption } from '../../plans/text.ts';
-import type { PromotePlan } from './schema.ts';
+import type { AbandonPlan, PromotePlan } from './schema.ts';
 
 export interface Evidence extends Pick<PromotePlan, 'cluster' | 'plannedAt' | 'takesSnapshots'> {
   readonly observation: StandbyObservation;
@@ -37,7 +41,7 @@ export function draftFailover(
   { life, isFenced, acceptsLoss }: FailoverRequest,
 ): Draft<PromotePlan> {
   const { observation, preview } = evidence;
-  const { failure, outdated } = observation.archive;
+  const { failure, outdated, until } = observation.archive;
   const obstacles = findPromotionObstacles(observation);
   const { at, archivedUntil = at } = preview.loss;
   const shortfalls = listOf(
@@ -58,12 +62,16 @@ export function draftFailover(
   return complete(evidence, obstacles.length > 0 || needs.length > given.length, {
     command: 'standby promote',
     loss: preview.loss,
+    ...(until !== undefined && { archiveAgeMs: Math.max(0, Math.round(observation.now - until)) }),
     ...(life && { archiveMarks: life.marks }),
     needs: obstacles.length > 0 ? given : needs,
     given,
     problems: listOf(
       ...obstacles,
-      ...(life?.signs.map(describeSign) ?? []),
+      ...(life?.signs.map((sign) => describeSign(sign, observation.state)) ?? []),
+      Boolean(life?.signs.length) &&
+        isMoveUnfinished(observation) &&
+        (findAbandonObstacle(observation) ?? TO_KEEP_PRODUCTION),
       ...shortfalls,
       shortfalls.length > 0 &&
         'The repository may hold later work than the standby can apply. A restore may recover that work.',
@@ -114,21 +122,59 @@ export function findSwitchoverObstacles(observation: StandbyObservation): string
   return alarms.length > 0 ? alarms.map(({ message }) => message) : findPromotionObstacles(observation);
 }
 
-export function describeSign({ fingerprint, sign, address }: ClusterSign): string {
+export function describeSign({ fingerprint, sign, address }: ClusterSign, state: StandbyState): string {
   const evidence = {
     answers: `is still running: a node answers at ${address}`,
     archive: 'is still running: a follower keeps extending its archive',
     rejects: `may still be running: ${address} rejects our credentials or fails the TLS handshake`,
   }[sign];
-  return (
-    `Cluster ${fingerprint} ${evidence}. Both clusters would call the same deployments. Stop its nodes, ` +
-    'or make a switchover, which loses nothing.'
-  );
+  const remedy = hasReached(state, 'final')
+    ? 'To finish the promotion, stop its nodes.'
+    : 'Stop its nodes, or make a switchover, which loses nothing.';
+  return `Cluster ${fingerprint} ${evidence}. Both clusters would call the same deployments. ${remedy}`;
+}
+
+/** Plans to give up an unfinished move. `problem` is the reason why production cannot resume. Pure. */
+export function draftAbandon(
+  observation: StandbyObservation,
+  cluster: AbandonPlan['cluster'],
+  problem: string | undefined,
+): Draft<AbandonPlan> {
+  const { state, switchover, archive } = observation;
+  const problems = listOf(findAbandonObstacle(observation) ?? problem);
+  // An unreadable repository may still hold the record of an abandoned promotion.
+  const hasWork =
+    isMoveUnfinished(observation) || (state.outcome === 'abandoned' && archive.failure !== undefined);
+  return {
+    schemaVersion: 1,
+    kind: 'abandon-promotion',
+    command: 'standby abandon',
+    cluster,
+    fingerprint: state.fingerprint,
+    source: state.source.fingerprint,
+    ...(switchover && { production: switchover.production }),
+    mustBeSeededAgain: hasReached(state, 'final'),
+    decision: problems.length > 0 ? 'refuse' : hasWork ? 'apply' : 'nothing to do',
+    problems,
+    needs: [],
+    given: [],
+    assumptions: listOf(
+      hasWork && problems.length === 0 && 'Production has all its data, and will keep running.',
+    ),
+  };
 }
 
 type Particulars = Pick<
   PromotePlan,
-  'command' | 'production' | 'loss' | 'archiveMarks' | 'needs' | 'given' | 'problems' | 'assumptions'
+  | 'command'
+  | 'production'
+  | 'loss'
+  | 'archiveAgeMs'
+  | 'archiveMarks'
+  | 'needs'
+  | 'given'
+  | 'problems'
+  | 'assumptions'
 >;
 
 function complete(

@@ -21,6 +21,8 @@ export const promotePlanSchema = z.strictObject({
   production: z.string().exactOptional(),
   /** The most that is lost. A switchover has none. */
   loss: lossSchema.exactOptional(),
+  /** Only in a failover: how long ago the archive ended when the plan was made, by the standby's clocks. */
+  archiveAgeMs: z.number().int().min(0).exactOptional(),
   /** The promoted logs have at least the records before these ends. */
   logs: z.array(z.strictObject({ logId: logIdSchema, end: positionSchema })),
   services: servicesSchema,
@@ -48,6 +50,18 @@ export const promotedSchema = z.object({
 export type Promoted = Frozen<z.infer<typeof promotedSchema>>;
 
 export const promoteResultSchema = plannedResult(promotePlanSchema.shape, promotedSchema.shape);
+
+export const abandonPlanSchema = z.strictObject({
+  ...restateHead,
+  kind: z.literal('abandon-promotion'),
+  command: z.literal('standby abandon'),
+  ...promotePlanSchema.pick({ fingerprint: true, source: true, production: true }).shape,
+  /** False if the standby has no final cut yet, and can simply follow production again. */
+  mustBeSeededAgain: z.boolean(),
+});
+export type AbandonPlan = Frozen<z.infer<typeof abandonPlanSchema>>;
+
+export const abandonResultSchema = plannedResult(abandonPlanSchema.shape, {});
 
 export const standbyStatusSchema = z.object({
   phase: z.enum(PHASES),

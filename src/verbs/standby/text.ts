@@ -18,6 +18,14 @@ export function summarizeLoss(loss: StandbyLoss | undefined): string {
   return `Loss: the work that production did after ${formatTime(loss.at)}.${between}`;
 }
 
+export function describeArchiveAge({ archiveAgeMs }: Pick<PromotePlan, 'archiveAgeMs'>): string[] {
+  return listOf(
+    archiveAgeMs !== undefined &&
+      `The archive ended ${durationText(archiveAgeMs)} before this plan. If production ran for longer, ` +
+        'that work is lost too.',
+  );
+}
+
 function describeLoss(loss: StandbyLoss | undefined): string[] {
   if (loss === undefined) return [summarizeLoss(loss)];
   const { archivedUntil, records, calls, setBack } = loss;
@@ -78,7 +86,7 @@ export function planText(plan: PromotePlan): string {
   const body =
     decision === 'nothing to do'
       ? ['The standby has already been promoted.']
-      : [...describeLoss(loss), ...describeServices(services)];
+      : [...describeLoss(loss), ...describeArchiveAge(plan), ...describeServices(services)];
   return [title, ...body, ...endingText(plan, { remedy: 'Remove the cause' })].join('\n');
 }
 

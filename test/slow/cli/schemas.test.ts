@@ -154,6 +154,7 @@ const ELSEWHERE = [
   'standby status',
   'standby promote',
   'standby switchover',
+  'standby abandon',
   ...FILE_ONLY,
   'sandbox up',
   'sandbox down',

@@ -15,6 +15,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'none of them until the outdated members are stopped or removed from the configuration.',
   CLUSTER_REPLACED:
     'A standby was promoted in place of the configured cluster, whose nodes must stay stopped.',
+  SWITCHOVER_UNFINISHED: 'A switchover has begun, and has not finished. Production may be paused or sealed.',
   PROMOTION_UNFINISHED: 'The promotion of a standby has begun, and has not finished.',
   PRODUCTION_SILENT:
     "On a standby: production's archive has not grown for 15 seconds, or the repository cannot be read.",
@@ -89,6 +90,9 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'Restate: the record archive is more than a minute behind the cluster. ' +
     'Start `vlog-dr backup --follow --data`, or read its alarms. ' +
     'If you have stopped it permanently, run `vlog-dr backup --data --stop-following`.',
+  ARCHIVE_MISSING:
+    'Restate: a promoted or restored cluster has no record archive, although its predecessor had one. ' +
+    'Start `vlog-dr backup --follow --data`. After a restore, which may have made a copy, this is only a note.',
   ARCHIVE_DAMAGED:
     'Restate: an object of the record archive is damaged or missing. Run `vlog-dr backups verify --data`.',
   RESTORE_POINT_DAMAGED: 'An object that the newest restore point needs is missing or damaged.',

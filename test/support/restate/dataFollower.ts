@@ -52,6 +52,10 @@ class EventProcess<Event extends { event: string }> {
     return Number(new RegExp(`^vlog_dr_${name} (\\S+)$`, 'm').exec(await response.text())?.[1]);
   }
 
+  get isRunning(): boolean {
+    return (this.#child.exitCode ?? this.#child.signalCode) === null;
+  }
+
   /** Returns the exit code. */
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<unknown> {
     this.#child.kill(signal);

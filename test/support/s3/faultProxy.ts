@@ -23,6 +23,7 @@ export class FaultProxy {
   isReadOnly = false;
   faults = 0;
   requests = 0;
+  #stalled: Promise<void> | undefined;
   readonly #server: Server;
   readonly #random: SeededRandom;
   readonly #upstream: URL;
@@ -32,7 +33,10 @@ export class FaultProxy {
     this.#upstream = new URL(upstream);
     this.#random = new SeededRandom(seed);
     this.endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    server.on('request', (incoming, outgoing) => this.#pass(incoming, outgoing));
+    server.on('request', (incoming, outgoing) => {
+      if (this.#stalled === undefined) this.#pass(incoming, outgoing);
+      else void this.#stalled.then(() => outgoing.destroy());
+    });
   }
 
   static async start(upstream: string, seed: number): Promise<FaultProxy> {
@@ -45,6 +49,18 @@ export class FaultProxy {
   async stop(): Promise<void> {
     this.#server.close();
     this.#server.closeAllConnections();
+  }
+
+  /** Answers no request until the returned function is called, which drops the waiting requests. */
+  stall(): () => void {
+    let release = (): void => {};
+    this.#stalled = new Promise((resolve) => {
+      release = resolve;
+    });
+    return () => {
+      this.#stalled = undefined;
+      release();
+    };
   }
 
   #fate({ method, url = '' }: IncomingMessage): Fate {

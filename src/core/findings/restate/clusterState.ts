@@ -13,6 +13,8 @@ export interface RestateState
     CopyInfo {
   readonly partitions: NonNullable<Assessment['partitions']>;
   readonly saved: RegistersBackupState;
+  /** Present if the cluster has no archive, but has replaced one that had. */
+  readonly archivedPredecessor?: { readonly fingerprint: string; readonly wasStandby: boolean } | undefined;
   /** Present if etcd refused this machine. Its contents are then unknown, not lost. */
   readonly storeAccessFailure: AccessFailure | undefined;
   /** Why the store is out of date, if it is. */

@@ -16,6 +16,7 @@ import { outdatedStore } from '../../restate/registers/cached.ts';
 import { lastTestRestore, newestPoint } from '../backups.ts';
 import { withRepository } from './clusterLost.ts';
 import { assessCopies } from './copies.ts';
+import { findArchivedPredecessor, findSealedProduction } from './moves.ts';
 import { assessNodes } from './nodes.ts';
 import { assessArchive, assessBackup } from './repository.ts';
 import { describeStandby, findStandby } from './standby.ts';
@@ -31,7 +32,8 @@ export async function assessOnce(
     cluster.settings(),
   ]);
   const { evidence, store } = observation;
-  const standby = await findStandby(context, observation.nodes);
+  const standby =
+    (await findStandby(context, observation.nodes)) ?? (await findSealedProduction(context, observation));
   if (standby !== undefined)
     return { observation, assessment: describeStandby(context, observation, standby) };
   const answering = listAnswered(observation.nodes).map(({ address }) => address);
@@ -66,6 +68,10 @@ export async function assessOnce(
     ...nodeInfo,
     ...copyInfo,
     saved,
+    archivedPredecessor:
+      state.archive || saved.problem
+        ? undefined
+        : await findArchivedPredecessor(context, observation, fingerprint),
     storeAccessFailure: store.accessFailure,
     evidence,
     rebuilt,

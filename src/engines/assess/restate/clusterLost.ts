@@ -1,7 +1,5 @@
 import type { Finding } from '../../../core/findings/finding.ts';
 import { withPredecessor, withRemains } from '../../../core/findings/restate/checks/clusterLost.ts';
-import { reportReplacement } from '../../../core/findings/restate/checks/standby.ts';
-import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import {
   listCurrentClusters,
@@ -12,6 +10,7 @@ import {
 import { cachedNodes } from '../../restate/observe/identity.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
 import { isMarkedLost, observeRemains } from '../../restate/observe/remains.ts';
+import { findReplacement } from './moves.ts';
 
 interface CheckedObservation {
   readonly observation: RestateObservation;
@@ -27,12 +26,10 @@ export async function withRepository(
   context: RestateContext,
   checked: CheckedObservation,
 ): Promise<Finding[]> {
-  const { backups, fingerprint } = context;
+  const { fingerprint } = context;
   const isReadable = checked.findings.every(({ code }) => code !== 'REPOSITORY_UNREACHABLE');
-  if (backups && fingerprint && isReadable) {
-    const { value: promotion } = await orUnreadable(() => readPromotion(backups.repository, fingerprint));
-    if (promotion !== undefined) return [reportReplacement(promotion)];
-  }
+  const replacement = isReadable && (await findReplacement(context));
+  if (replacement) return [replacement];
   const { value } = await orUnreadable(async () => {
     const backedUp =
       isReadable && mayBeLost(context, checked.observation) ? await readBackedUp(context) : undefined;

@@ -6,6 +6,7 @@ import { reportFindings } from '../../../core/findings/restate/findings.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { hasOwnSegment, isFed } from '../../../core/restate/standby.ts';
+import { isMoveUnfinished } from '../../../core/restate/standbyHealth.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import { readOrigin } from '../../../repository/restate/bases/origins.ts';
 import type { RestateContext } from '../../restate/context.ts';
@@ -16,6 +17,7 @@ import { orUnreadable } from '../../restate/observe/backedUp.ts';
 import { cachedNodes } from '../../restate/observe/identity.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
 import { observeStandby } from '../../restate/standby/observe.ts';
+import { isProductionAnswering } from '../../restate/standby/production.ts';
 import { readState } from '../../restate/standby/state.ts';
 
 /**
@@ -47,8 +49,16 @@ export async function findStandby(
       ? undefined
       : await observeStandby(context, state);
   });
-  if (!isPortError(observation)) return observation && checkStandby(observation);
-  return looksLikeStandby ? reportUnreadableStandby(causeOf(observation)) : undefined;
+  if (isPortError(observation))
+    return looksLikeStandby ? reportUnreadableStandby(causeOf(observation)) : undefined;
+  if (observation === undefined) return undefined;
+  const { source } = observation.state;
+  const isFailingOver =
+    isMoveUnfinished(observation) && observation.switchover === undefined && !observation.archive.failure;
+  const { value } = await orUnreadable(
+    async () => isFailingOver && (await isProductionAnswering(context, source.fingerprint)),
+  );
+  return checkStandby(observation, value);
 }
 
 /**
@@ -73,6 +83,7 @@ async function isRestartingStandby(
   return value;
 }
 
+/** Describes a standby, or a production that a switchover has sealed. Neither serves its logs. */
 export function describeStandby(
   { name, cluster, clock }: RestateContext,
   { nodes, store }: RestateObservation,

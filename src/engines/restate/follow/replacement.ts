@@ -11,44 +11,49 @@ type ReplacementWatch = Pick<RestateConnection, 'config' | 'cluster' | 'backups'
 };
 
 const CHECK_MS = 5_000;
+const STOPPED = 'This follower has stopped writing. It continues if the promotion is abandoned.';
 
 /**
  * Runs the tasks of a follower until a standby replaces its cluster. The new cluster writes under another
  * fingerprint, but it inherits the old backups, which the old follower would continue to prune. The process
- * stays up, so that its alarm remains visible.
+ * stays up, so that its alarm remains visible, and runs the tasks again if the promotion is abandoned.
  */
 export async function runUntilReplaced(
   deps: ReplacementWatch,
   signal: AbortSignal,
   runTasks: (signal: AbortSignal) => Promise<unknown>,
 ): Promise<void> {
-  const ended = new AbortController();
-  const either = AbortSignal.any([signal, ended.signal]);
-  const check = async (): Promise<void> => {
-    const promotion = await findPromotion(deps);
-    if (promotion === undefined) return;
-    deps.alarms.raise('replaced', null, `${describePromotion(promotion)} This follower has stopped writing.`);
-    ended.abort();
-  };
-  const watch = async (): Promise<void> => {
-    while (!either.aborted) {
-      await rest(deps.clock, CHECK_MS, either);
-      if (!either.aborted) await check();
+  const { alarms, clock } = deps;
+  /** An unreadable repository changes nothing. The other tasks report it. */
+  const isReplaced = async (): Promise<boolean> => {
+    try {
+      const promotion = await findPromotion(deps);
+      if (promotion === undefined) alarms.clear(null, 'replaced');
+      else alarms.raise('replaced', null, `${describePromotion(promotion)} ${STOPPED}`);
+    } catch (error) {
+      if (!isFailure(error)) throw error;
     }
+    return alarms.has('replaced');
   };
-  await check();
-  if (!ended.signal.aborted) await Promise.all([runTasks(either).finally(() => ended.abort()), watch()]);
-  while (!signal.aborted) await rest(deps.clock, CHECK_MS, signal);
+  const runWhileCurrent = async (): Promise<void> => {
+    const ended = new AbortController();
+    const either = AbortSignal.any([signal, ended.signal]);
+    const watch = async (): Promise<void> => {
+      while (!either.aborted) {
+        await rest(clock, CHECK_MS, either);
+        if (!either.aborted && (await isReplaced())) ended.abort();
+      }
+    };
+    await Promise.all([runTasks(either).finally(() => ended.abort()), watch()]);
+  };
+  do {
+    if (!(await isReplaced())) await runWhileCurrent();
+    if (!signal.aborted) await rest(clock, CHECK_MS, signal);
+  } while (!signal.aborted);
 }
 
-/** The other tasks report a repository that cannot be read. */
 async function findPromotion({ config, cluster, backups }: ReplacementWatch): Promise<Promotion | undefined> {
-  try {
-    const fingerprint =
-      config.cluster.fingerprint ?? (await cluster.observe()).map(cachedNodes).find(Boolean)?.fingerprint;
-    return backups && fingerprint ? await readPromotion(backups.repository, fingerprint) : undefined;
-  } catch (error) {
-    if (isFailure(error)) return undefined;
-    throw error;
-  }
+  const fingerprint =
+    config.cluster.fingerprint ?? (await cluster.observe()).map(cachedNodes).find(Boolean)?.fingerprint;
+  return backups && fingerprint ? await readPromotion(backups.repository, fingerprint) : undefined;
 }

@@ -22,6 +22,7 @@ const RESTATE_KINDS = [
   'restate-repair',
   'empty-nodes',
   'promote-standby',
+  'abandon-promotion',
 ];
 
 export function isRestatePlan(plan: Plan): boolean {

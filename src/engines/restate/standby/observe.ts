@@ -24,6 +24,7 @@ import { CutFinder } from './cutFinder.ts';
 import { observeFit } from './fit.ts';
 import { openHistory } from './replicator.ts';
 import { loadServices, readRegister } from './state.ts';
+import { readMark } from './switchoverMark.ts';
 
 /**
  * Reads the standby's nodes and production's archive. It changes nothing, and does not contact production.
@@ -35,13 +36,14 @@ export async function observeStandby(
   const { cluster, backups, clock } = context;
   // The time is read first, so that slow requests do not look like lag.
   const now = await readClusterTime({ cluster, clock });
-  const [observed, { nodes }, chains, replicas, archive, fit] = await Promise.all([
+  const [observed, { nodes }, chains, replicas, archive, fit, switchover] = await Promise.all([
     cluster.observe(),
     readRegister(cluster, NODES, decodeNodes),
     readRegister(cluster, CHAINS, decodeChains),
     cluster.replicas(),
     observeArchive(backups, state),
     observeFit(context, state),
+    readMark(cluster),
   ]);
   const joined = observed.flatMap(
     ({ answer }) => (answer.kind === 'answered' && answer.ident.node?.id) || [],
@@ -72,6 +74,7 @@ export async function observeStandby(
     now,
     archive,
     fit,
+    ...(switchover && { switchover }),
     partitions,
     nodes: inService.map(({ id, name }) => ({ name, isReachable: joined.includes(id) })),
   };
@@ -95,15 +98,16 @@ export async function observeArchive(
       };
     if (newest === undefined) return { failure: `It has no archive of cluster ${source.fingerprint}.` };
     const until = Math.max(...histories.map(({ completeUntil = 0 }) => completeUntil));
+    const known = { until, ...(current === fingerprint && { isPromotionRecorded: true as const }) };
     if (newest.number !== source.history)
       return {
-        until,
+        ...known,
         outdated: `The archive has begun history ${newest.number}, which the standby cannot continue.`,
       };
-    if (newest.logs.length > cut.logs.length) return { until, outdated: 'Production has new partitions.' };
+    if (newest.logs.length > cut.logs.length) return { ...known, outdated: 'Production has new partitions.' };
     if (cut.logs.some(({ logId, end }) => (findExtent(newest, logId)?.from ?? 0n) > end))
-      return { until, outdated: 'The records that the standby needs next have expired from the archive.' };
-    return { until };
+      return { ...known, outdated: 'The records that the standby needs next have expired from the archive.' };
+    return known;
   } catch (error) {
     if (!isFailure(error)) throw error;
     return { failure: causeOf(error) };

@@ -21,6 +21,7 @@ import { raiseEpochs } from './epochs.ts';
 import { describeUnknownLoss } from './observe.ts';
 import { Replicator, watchStandby } from './replicator.ts';
 import { enterPhase, loadServices, RETRYING, readRegister, requireState, writeState } from './state.ts';
+import { writeMark } from './switchoverMark.ts';
 
 /**
  * The changes that turn a standby into a working cluster, in their order. Every function here is idempotent.
@@ -42,6 +43,8 @@ export function finishAtArchive(
 ): Promise<StandbyLoss> {
   return retry(context.clock, RETRYING, async () => {
     const replicator = new Replicator(context, await enterPhase(context, 'promoting'));
+    // A failover takes the place of any unfinished switchover.
+    await writeMark(context, undefined);
     if (hasReached(replicator.state, 'final')) return describeUnknownLoss(replicator.state.cut);
     const [finder] = await Promise.all([readsArchive && replicator.openFinder(), replicator.feed()]);
     for (let hasMore = readsArchive; hasMore; ) ({ hasMore } = await replicator.advance());
@@ -195,6 +198,18 @@ export async function electLeaders(context: Standby): Promise<void> {
         hint: 'Check the output of the nodes, then resume the run.',
       });
   }
+  await retry(clock, RETRYING, () => commit(context));
   await retry(clock, RETRYING, () => raiseEpochs(context, { unfreezes: true }));
   await rereadEpochs(cluster);
+}
+
+/** After this write, the promotion can no longer be abandoned. */
+async function commit({ cluster }: Standby): Promise<void> {
+  const state = await requireState(cluster);
+  if (state.outcome === 'abandoned')
+    throw new DrError('E_PLAN_OUT_OF_DATE', {
+      message: 'The promotion was abandoned. No leader was elected.',
+      hint: 'Run `vlog-dr assess`.',
+    });
+  if (state.outcome === undefined) await writeState(cluster, { ...state, outcome: 'committed' });
 }

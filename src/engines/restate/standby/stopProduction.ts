@@ -1,10 +1,10 @@
-import { attempt, DrError, PortError } from '../../../core/errors.ts';
+import { attempt, DrError, ignorePortError, PortError } from '../../../core/errors.ts';
 import { standstill, withheld } from '../../../core/restate/atPoint.ts';
 import { findExtent } from '../../../core/restate/history.ts';
 import { versionAbove } from '../../../core/restate/sets.ts';
-import { hasReached, type StandbyState } from '../../../core/restate/standby.ts';
-import { CHAINS, type Chains, EPOCH_PREFIX } from '../../../core/restate/values.ts';
-import { pollUntil, retry } from '../../../system/retry.ts';
+import { hasReached, isStopped, type SwitchoverMark } from '../../../core/restate/standby.ts';
+import { CHAINS, EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import { orInterrupted, pollUntil, retry } from '../../../system/retry.ts';
 import { requireBackups } from '../../backups.ts';
 import type { RestateConnection } from '../../connection.ts';
 import { archiveNow } from '../archive/archiveNow.ts';
@@ -14,11 +14,19 @@ import { decodeChains, decodeEpoch, requireDecoded } from '../format/decode.ts';
 import { encodeEpoch, patchChains } from '../format/encode.ts';
 import { patchRegister, rereadEpochs } from '../registers/patch.ts';
 import type { Standby } from './context.ts';
+import { CUT_IS_FIXED } from './production.ts';
 import { awaitApplied } from './rehearsal.ts';
 import { openHistory } from './replicator.ts';
 import { loadServices, RETRYING, readRegister, requireState, saveServices } from './state.ts';
+import { readMark, writeMark } from './switchoverMark.ts';
 
 type LogEnds = ReadonlyMap<number, bigint>;
+
+/** Keeps a pause from outlasting the command. */
+export interface PauseGuard {
+  readonly signal: AbortSignal;
+  readonly startWatchdog: (command: readonly string[]) => Promise<(() => void) | undefined>;
+}
 
 /** Allows for a repository that is replicated to the standby's region. */
 const ARRIVING = { forMs: 30_000, everyMs: 100 };
@@ -27,31 +35,57 @@ const FOLLOWER_MS = 2_000;
 
 /**
  * Ends production's logs for a switchover. They are first paused, as for a restore point. Only when the
- * standby has applied every record are the seals made permanent, in one write. A failure before that write
- * resumes production.
+ * standby has applied every record are the seals made permanent, in one write. A failure or an interrupt before
+ * that write resumes production, and so does a watchdog if this process is killed.
  */
 export async function stopProduction(
   standby: Standby,
   production: RestateConnection,
+  guard: PauseGuard,
 ): Promise<{ at: number; logs: { logId: number; end: bigint }[] }> {
   const { cluster, clock } = production;
   const readChains = () => retry(clock, RETRYING, () => readRegister(cluster, CHAINS, decodeChains));
-  if (!isStopped(await readChains()))
+  const isSealed = async (): Promise<boolean> => isStopped(await readChains());
+  const wasSealed = await isSealed();
+  if (!wasSealed) await assertNotFinal(standby);
+  const mark = {
+    schemaVersion: 1,
+    production: production.config.file,
+    standby: standby.config.file,
+  } as const;
+  await Promise.all([standby, production].map((site) => writeMark(site, mark)));
+  if (!wasSealed) {
+    const { signal, startWatchdog } = guard;
+    const endWatch = await startWatchdog([
+      'restore-point',
+      'release',
+      '--when-left-alone',
+      '--config',
+      mark.production,
+    ]);
     try {
-      await assertNotFinal(standby);
+      signal.throwIfAborted();
+      // The pause is not cut short, because one of its requests could otherwise arrive after the release.
       const ends = await pause(production);
-      await awaitArchived(standby, production, await requireState(standby.cluster), ends);
-      await awaitApplied(standby, ends);
-      await assertNotFinal(standby);
+      const handOver = async (): Promise<void> => {
+        await awaitArchived(standby, production, ends);
+        await awaitApplied(standby, ends);
+        await assertNotFinal(standby);
+      };
+      await orInterrupted(guard, handOver());
       await sealPermanently(production, ends);
     } catch (error) {
       // The reply to the last write may have been lost.
-      if (!isStopped(await readChains())) {
+      if (!(await isSealed())) {
         await resumeLogs(production);
         standby.reporter.warn('The switchover was abandoned, and production is no longer paused.');
+        endWatch?.();
+        for (const site of [standby, production]) await ignorePortError(() => writeMark(site, undefined));
         throw error;
       }
     }
+    endWatch?.();
+  }
   const chains = await readChains();
   const { defaultReplication: log = {} } = chains;
   // The nodes learn of the permanent seals together with this change.
@@ -89,18 +123,18 @@ export async function stopElections(
   await rereadEpochs(cluster);
 }
 
-async function assertNotFinal({ cluster }: Standby): Promise<void> {
-  if (!hasReached(await requireState(cluster), 'final')) return;
-  throw new DrError('E_STANDBY', {
-    message:
-      'A failover has fixed the cut of the standby, so it cannot receive the later records of production.',
-  });
+/** Lets production name its successor, even if the repository could not be written. */
+export async function markReplaced(
+  production: RestateConnection,
+  finished: NonNullable<SwitchoverMark['finished']>,
+): Promise<void> {
+  const mark = await readMark(production.cluster);
+  if (mark !== undefined) await writeMark(production, { ...mark, finished });
 }
 
-function isStopped({ logs }: Chains): boolean {
-  return [...logs.values()]
-    .map((segments) => segments.at(-1))
-    .every((last) => last?.kind === 'sealed' && last.permanent);
+async function assertNotFinal({ cluster }: Standby): Promise<void> {
+  if (!hasReached(await requireState(cluster), 'final')) return;
+  throw new DrError('E_STANDBY', { message: CUT_IS_FIXED, hint: 'Run `vlog-dr assess`.' });
 }
 
 async function pause(production: RestateConnection): Promise<LogEnds> {
@@ -120,12 +154,8 @@ async function pause(production: RestateConnection): Promise<LogEnds> {
 }
 
 /** Reads every record that the standby lacks, through the standby's own access to the repository. */
-async function awaitArchived(
-  standby: Standby,
-  production: RestateConnection,
-  { source, cut }: StandbyState,
-  ends: LogEnds,
-): Promise<void> {
+async function awaitArchived(standby: Standby, production: RestateConnection, ends: LogEnds): Promise<void> {
+  const { source, cut } = await requireState(standby.cluster);
   const tail = await openHistory(standby, source);
   const hasArrived = async (): Promise<boolean> => {
     await tail.poll();

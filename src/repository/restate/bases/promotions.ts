@@ -19,17 +19,34 @@ const promotionSchema = z.strictObject({
 
 export type Promotion = Pick<z.infer<typeof promotionSchema>, 'fingerprint' | 'successor' | 'promotedAt'>;
 
-function promotionKey(fingerprint: bigint | string): string {
-  return `restate-bases/${fingerprint}/promotion.json`;
+/**
+ * States that the promotion of a standby was abandoned. The record of that promotion stays, because the
+ * repository may forbid deletions.
+ */
+const withdrawalSchema = z.strictObject({
+  schemaVersion: z.literal(1),
+  kind: z.literal('restate-promotion-withdrawn'),
+  successor: fingerprintSchema,
+  digest: digestSchema,
+});
+
+/** A promotion takes the next number if all earlier ones of the cluster were withdrawn. */
+function promotionKey(fingerprint: bigint | string, number: number): string {
+  return `restate-bases/${fingerprint}/promotion${number === 1 ? '' : `-${number}`}.json`;
+}
+
+function withdrawalKey(successor: string): string {
+  return `restate-bases/${successor}/withdrawn.json`;
 }
 
 /**
- * Idempotent. The first promotion is never replaced, so two standbys can find out which of them came first.
+ * Idempotent. A promotion in force is never replaced, so two standbys can find out which of them came first.
  */
 export async function writePromotion(
   repository: Repository,
   { fingerprint, successor, promotedAt }: Promotion,
 ): Promise<void> {
+  if (await isWithdrawn(repository, successor)) return;
   const document = withDigest({
     schemaVersion: 1,
     kind: 'restate-promotion',
@@ -37,19 +54,43 @@ export async function writePromotion(
     successor,
     promotedAt,
   });
-  await createObject(repository, promotionKey(fingerprint), encodeDocument(document));
+  const { key } = await findInForce(repository, fingerprint);
+  await createObject(repository, key, encodeDocument(document));
+}
+
+/** Idempotent. The standby with this fingerprint can never be recorded as a successor again. */
+export async function withdrawPromotion(repository: Repository, successor: string): Promise<void> {
+  const document = withDigest({ schemaVersion: 1, kind: 'restate-promotion-withdrawn', successor });
+  await createObject(repository, withdrawalKey(successor), encodeDocument(document));
 }
 
 /**
- * A damaged, forged or misplaced document is ignored, because it must not stop the backups of a running
- * cluster.
+ * Returns the promotion in force. A damaged, forged or misplaced document is ignored, because it must not
+ * stop the backups of a running cluster.
  */
 export async function readPromotion(
   repository: Repository,
   fingerprint: bigint | string,
 ): Promise<Promotion | undefined> {
-  const found = await readObject(repository, promotionKey(fingerprint), (bytes) =>
-    decodeSigned(promotionSchema, bytes),
+  return (await findInForce(repository, fingerprint)).promotion;
+}
+
+/** Finds the first key that does not hold a withdrawn promotion. */
+async function findInForce(
+  repository: Repository,
+  fingerprint: bigint | string,
+): Promise<{ readonly key: string; readonly promotion?: Promotion }> {
+  for (let number = 1; ; number += 1) {
+    const key = promotionKey(fingerprint, number);
+    const found = await readObject(repository, key, (bytes) => decodeSigned(promotionSchema, bytes));
+    if (!found?.ok || found.value.fingerprint !== String(fingerprint)) return { key };
+    if (!(await isWithdrawn(repository, found.value.successor))) return { key, promotion: found.value };
+  }
+}
+
+async function isWithdrawn(repository: Repository, successor: string): Promise<boolean> {
+  const found = await readObject(repository, withdrawalKey(successor), (bytes) =>
+    decodeSigned(withdrawalSchema, bytes),
   );
-  return found?.ok && found.value.fingerprint === String(fingerprint) ? found.value : undefined;
+  return found?.ok === true && found.value.successor === successor;
 }

@@ -9,6 +9,7 @@ import { stopProduction } from '../../../../src/engines/restate/standby/stopProd
 import { writePromotion } from '../../../../src/repository/restate/bases/promotions.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { draftFailover, draftSwitchover } from '../../../../src/verbs/standby/plan.ts';
+import { planText } from '../../../../src/verbs/standby/text.ts';
 import { realClock } from '../../../support/realClock.ts';
 import { clusterRegisters } from '../../../support/restate/lostCluster.ts';
 import { SampleArchive } from '../../../support/restate/sampleArchive.ts';
@@ -129,6 +130,14 @@ test('the lag is absent before the first cut, and grows while nothing is stored'
     read({ storedUntil: 1 }, 'ready'),
     read({ storedUntil: 1, observation: HEALTHY }, 'ready'),
   ]).toEqual([0, 1]);
+});
+
+test('the plan of a promotion states the age of the archive', () => {
+  const draft = draftFailover(toEvidence({ now: 400_500 }), NO_CONSENT);
+  expect(draft.archiveAgeMs).toBe(300_000);
+  expect(planText({ ...draft, planId: '0', actions: [] })).toMatch(
+    /The archive ended 5 min.* before this plan/,
+  );
 });
 
 test('a cut that is far before the end of the archive needs a consent', () => {

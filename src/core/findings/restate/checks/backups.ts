@@ -71,6 +71,16 @@ const archiveBehind: Check<RestateState> = (state) => {
   return advise(state, { code: 'ARCHIVE_BEHIND', message });
 };
 
+/** A restored cluster may be a copy that needs no backups, but a promoted one is production. */
+const archiveMissing: Check<RestateState> = (state) => {
+  if (state.archivedPredecessor === undefined) return [];
+  const { fingerprint, wasStandby } = state.archivedPredecessor;
+  const message =
+    `Nothing has archived the records of this cluster since it replaced cluster ${fingerprint}. A restore ` +
+    'would lose all its new work. Start `vlog-dr backup --follow --data`.';
+  return advise(state, { code: 'ARCHIVE_MISSING', message, ...(!wasStandby && { severity: 'info' }) });
+};
+
 const archiveDamaged: Check<RestateState> = (state) => {
   const { histories = [], restorable = [], problems: [first] = [] } = state.archive ?? {};
   if (first === undefined) return [];
@@ -159,6 +169,7 @@ export const backupChecks: readonly Check<RestateState>[] = [
   archiveGap,
   logRolledBack,
   archiveBehind,
+  archiveMissing,
   archiveDamaged,
   archiveWithoutBase,
   restoreTooSlow,

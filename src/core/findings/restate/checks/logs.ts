@@ -30,7 +30,7 @@ const segmentsWithheld: Check<RestateState> = ({ chains }) =>
     ? {
         code: 'SEGMENTS_WITHHELD',
         message:
-          'A restore point is being created, or its creation was interrupted. ' +
+          'A restore point or a switchover has paused the logs, and may have been interrupted. ' +
           'Until it finishes, no log gets a new segment, and sealed logs take no records. ' +
           'This normally takes seconds. If it persists, the command releases the logs.',
         next: nextCommand('restore-point release'),

@@ -1,0 +1,40 @@
+import { runCli, startCli } from '../cli.ts';
+import { realClock } from '../realClock.ts';
+import { toScreen } from './operator.ts';
+
+/** What happens to a running plan. */
+export interface Interruption {
+  readonly signal: 'SIGINT' | 'SIGKILL';
+  /** The time for which the step runs before the signal. */
+  readonly afterMs: number;
+  /** Begins a fault just before the step, and returns the function that ends it after the signal. */
+  readonly beginFault?: () => () => void;
+}
+
+/** Lists the steps of any command's plan, so that a new step is covered without a change to the tests. */
+export async function listPlannedSteps(command: readonly string[]): Promise<string[]> {
+  const { stdout } = await runCli([...command, '--json']);
+  const { decision, actions } = JSON.parse(stdout) as { decision?: string; actions: { step: string }[] };
+  if (decision !== 'apply') throw new Error(`the plan cannot be applied: ${stdout}`);
+  return actions.map(({ step }) => step);
+}
+
+/** Applies a command's plan, and interrupts it in a step. Returns the screen that the operator is left with. */
+export async function interruptAt(
+  command: readonly string[],
+  step: string,
+  { signal, afterMs, beginFault }: Interruption,
+): Promise<string> {
+  const running = startCli([...command, '--apply', '--yes'], {
+    holdAtRecord: 1,
+    env: { TEST_AT_RECORD_LIKE: `"type":"begin","step":${JSON.stringify(step)}` },
+  });
+  if (!(await running.held)) throw new Error(`"${step}" did not begin: ${toScreen(await running.ended)}`);
+  const endFault = beginFault?.();
+  if (afterMs > 0 || signal === 'SIGINT') running.goOn();
+  await Promise.race([realClock.sleep(afterMs), running.ended]);
+  running.kill(signal);
+  const result = await running.ended.finally(endFault);
+  // A killed command stands for a lost terminal.
+  return signal === 'SIGKILL' ? '' : toScreen(result);
+}

@@ -1,0 +1,52 @@
+import { shellWords } from '../../../src/core/commandLine.ts';
+import { type CliResult, runCli } from '../cli.ts';
+import { commandsIn } from '../printed.ts';
+
+/** The system on which the operator works. It knows nothing of the plan that was interrupted. */
+export interface Workplace {
+  /** Starts a command that runs until it is stopped, such as `backup --follow`. */
+  startService(args: readonly string[]): void;
+  /** Carries out the instructions on a screen that no command can, such as stopping a machine. */
+  doManualWork(screen: string): Promise<void>;
+  /** Says why the system is not back in order, or returns `undefined` if it is. */
+  findDisorder(): Promise<string | undefined>;
+}
+
+const MOST_COMMANDS = 6;
+
+/**
+ * An operator who never thinks. It runs the command that the last screen proposes, exactly as it is printed,
+ * and `assess` if there is none. `--yes` stands for typing the cluster's name. Returns every screen, and
+ * throws if the system is not in order after six commands.
+ */
+export async function obey(workplace: Workplace, config: string, firstScreen: string): Promise<string[]> {
+  const screens = [firstScreen];
+  let disorder: string | undefined;
+  for (let count = 1, screen = firstScreen; count <= MOST_COMMANDS; count += 1) {
+    const args = findProposal(screen) ?? ['assess', '--config', config];
+    const isService = args.includes('--follow') || args[1] === 'follow';
+    if (isService) workplace.startService(args);
+    screen = isService ? '' : toScreen(await runCli([...args, '--yes']));
+    screens.push(`> ${args.join(' ')}\n${screen}`);
+    await workplace.doManualWork(screen);
+    const hasOnlyLooked = !isService && !args.includes('--apply') && args[1] !== 'resume';
+    if (hasOnlyLooked && findProposal(screen) !== undefined && count < MOST_COMMANDS) continue;
+    disorder = await workplace.findDisorder();
+    if (disorder === undefined) return screens;
+    if (args[0] === 'assess' && findProposal(screen) === undefined) break;
+  }
+  throw new Error(`The advice leads nowhere: ${disorder}\n${screens.join('\n')}`);
+}
+
+export function toScreen({ stdout, stderr }: CliResult): string {
+  return `${stderr}${stdout}`;
+}
+
+/** The command after `next:`, or else the one in the last warning that has any. */
+function findProposal(screen: string): string[] | undefined {
+  const lines = screen.split('\n').toReversed();
+  const [command] = [/^next: /i, /^! /].flatMap((start) =>
+    lines.filter((line) => start.test(line)).flatMap(commandsIn),
+  );
+  return command === undefined ? undefined : shellWords(command).slice(1);
+}
