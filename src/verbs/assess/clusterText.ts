@@ -21,10 +21,11 @@ import { bytesText } from '../../system/progress.ts';
  */
 export function clusterText(assessment: Assessment, isVerbose = false): string[] {
   // A standby has no leaders and no backups of its own, and neither has a cluster that it has stopped.
-  const isStopped = (code: string): boolean =>
-    assessment.logs.length === 0 && (code === 'SWITCHOVER_UNFINISHED' || code === 'CLUSTER_REPLACED');
-  if (assessment.findings.some(({ code }) => code === 'STANDBY' || isStopped(code)))
-    return ['', ...serversText(assessment)];
+  const codes = assessment.findings.map(({ code }) => code);
+  const isStopped =
+    assessment.logs.length === 0 &&
+    (codes.includes('SWITCHOVER_UNFINISHED') || codes.includes('CLUSTER_REPLACED'));
+  if (codes.includes('STANDBY') || isStopped) return ['', ...serversText(assessment)];
   return [
     '',
     ...metaStoreText(assessment),
