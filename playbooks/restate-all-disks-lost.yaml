@@ -114,5 +114,5 @@ steps:
 afterwards:
   - Set `cluster.fingerprint` in the configurations on your other machines, and restart `vlog-dr backup --follow --data`.
   - Inform callers that their work after the restored moment is lost. Calls with an idempotency key can safely be repeated.
-  - Reset the offsets of Kafka consumer groups if the events after that moment must be received again.
+  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups. With `--apply`, it then resumes them.
   - Keep `auto-provision = false`, so that nodes with empty disks wait for you.

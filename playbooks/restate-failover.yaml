@@ -54,4 +54,4 @@ afterwards:
   - Send your clients to the new cluster, and keep the old nodes stopped.
   - Start `vlog-dr backup --follow --data` with this configuration, and with keys that can write to the repository.
   - Inform callers that their work after the stated moment is lost. Calls with an idempotency key can safely be repeated.
-  - Reset the offsets of Kafka consumer groups if the events after that moment must be received again.
+  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups. With `--apply`, it then resumes them.

@@ -12,11 +12,14 @@ import {
   isMoveUnfinished,
   TO_KEEP_PRODUCTION,
 } from '../../core/restate/standbyHealth.ts';
+import { pausedSubscriptionSchema } from '../../core/restate/subscriptions.ts';
 import { listOf } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { RestatePlanKind } from '../../engines/planTarget.ts';
 import { backUpRestored } from '../../engines/restate/backup/registerSets.ts';
 import { takeSnapshots } from '../../engines/restate/load/snapshots.ts';
+import { resumeRewound } from '../../engines/restate/load/subscriptions.ts';
+import { findFailingInvocations } from '../../engines/restate/observe/failingInvocations.ts';
 import { findTail } from '../../engines/restate/observe/tails.ts';
 import { openStandby, type Standby } from '../../engines/restate/standby/context.ts';
 import { observeStandby } from '../../engines/restate/standby/observe.ts';
@@ -77,6 +80,7 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
     stepResult(promotedSchema.shape.partitions),
   ];
   const [isRecorded, configUpdated] = [stepResult(z.boolean()), stepResult(z.boolean())];
+  const subscriptions = stepResult(z.array(pausedSubscriptionSchema));
   const { production, fingerprint } = plan;
   const readsArchive = plan.loss?.archivedUntil !== undefined;
   let checkedAt = -Infinity;
@@ -141,7 +145,7 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
       {
         name: 'write deployments',
         describe: 'Write the deployments, the subscriptions and the rules.',
-        run: checked((input) => activateServices(input, plan.plannedAt)),
+        run: checked((input) => activateServices(input, plan)),
       },
       {
         name: 'elect leaders',
@@ -154,6 +158,13 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
           'Call every partition as a client does, until it answers. Clients can then use the cluster.',
         run: (input: Promoting) => Promise.all(plan.logs.map((log) => findTail(input, log))),
       }),
+      plan.subscriptions !== undefined &&
+        subscriptions.from({
+          name: 'resume subscriptions',
+          describe: 'Ask Kafka, and resume only the subscriptions whose consumer groups are rewound.',
+          isNeeded: () => tails.value.every(({ writable }) => writable),
+          run: (input: Promoting) => resumeRewound(input),
+        }),
       production !== undefined && {
         name: 'stop the old elections',
         describe:
@@ -202,7 +213,7 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
       }),
     ],
     result: () => ({
-      ...omitUndefined({ loss: loss.optional }),
+      ...omitUndefined({ loss: loss.optional, pausedSubscriptions: subscriptions.optional }),
       configUpdated: configUpdated.value,
       isRecorded: isRecorded.value,
       partitions: tails.value,
@@ -266,7 +277,7 @@ export const promoteKind: RestatePlanKind<PromotePlan> = {
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_STANDBY'),
   apply: async (plan, { connection, journal, connectRestateTo: connectTo, command, startWatchdog }) => {
-    const promoted = await runProcedure(promoteSteps(plan), {
+    const done = await runProcedure(promoteSteps(plan), {
       ...openStandby(connection),
       plan,
       journal,
@@ -278,11 +289,16 @@ export const promoteKind: RestatePlanKind<PromotePlan> = {
         return work;
       },
     });
+    const isServing = done.partitions.every(({ writable }) => writable);
+    const failingInvocations = isServing ? await findFailingInvocations(connection) : undefined;
+    const promoted = { ...done, ...omitUndefined({ failingInvocations }) };
+    const isPaused =
+      plan.subscriptions !== undefined && !done.pausedSubscriptions?.every(({ isResumed }) => isResumed);
     return {
       results: promoted,
       text: promotedText(plan, promoted, connection.config.file),
       next: nextCommand('backup', '--follow', '--data'),
-      exit: promoted.partitions.every(({ writable }) => writable) ? EXIT.done : EXIT.attention,
+      exit: isServing && !isPaused ? EXIT.done : EXIT.attention,
     };
   },
 };

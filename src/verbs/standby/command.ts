@@ -9,6 +9,7 @@ import { isReady, listStandbyMetrics } from '../../engines/restate/standby/metri
 import { observeStandby, previewPromotion } from '../../engines/restate/standby/observe.ts';
 import { checkProduction, findSignsOfLife } from '../../engines/restate/standby/production.ts';
 import { requireState } from '../../engines/restate/standby/state.ts';
+import { findSubscriptions } from '../../engines/restate/standby/subscriptions.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import { completePlan } from '../../plans/steps.ts';
 import type { App } from '../app.ts';
@@ -83,7 +84,9 @@ export const promoteCommand: Command<App, 'standby promote'> = async (app, _, op
   const life = searches
     ? await findSignsOfLife(standby, { ...state, source: state.source.fingerprint })
     : undefined;
-  const draft = draftFailover(evidence, { life, isFenced, acceptsLoss: accepted.length > 0 });
+  const planned = { source: state.source, cut: evidence.preview.cut };
+  const subscriptions = await findSubscriptions(standby, planned, archive.failure === undefined);
+  const draft = draftFailover(evidence, { life, isFenced, acceptsLoss: accepted.length > 0, subscriptions });
   return await finishPlan(app, connection, { plan: completePlan(draft, kind.steps), kind }, options);
 };
 

@@ -12,6 +12,7 @@ import {
   type StandbyObservation,
   TO_KEEP_PRODUCTION,
 } from '../../core/restate/standbyHealth.ts';
+import type { Subscription } from '../../core/restate/subscriptions.ts';
 import { durationText, listOf } from '../../core/text.ts';
 import type { ArchiveMarks } from '../../engines/restate/load/oldCluster.ts';
 import type { Preview } from '../../engines/restate/standby/observe.ts';
@@ -30,6 +31,7 @@ interface FailoverRequest {
   readonly life: { readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks } | undefined;
   readonly isFenced: boolean;
   readonly acceptsLoss: boolean;
+  readonly subscriptions?: readonly Subscription[];
 }
 
 const REACHES_DEPLOYMENTS =
@@ -38,7 +40,7 @@ const REACHES_DEPLOYMENTS =
 /** Plans the promotion of a standby whose production is lost. Pure. */
 export function draftFailover(
   evidence: Evidence,
-  { life, isFenced, acceptsLoss }: FailoverRequest,
+  { life, isFenced, acceptsLoss, subscriptions = [] }: FailoverRequest,
 ): Draft<PromotePlan> {
   const { observation, preview } = evidence;
   const { failure, outdated, until } = observation.archive;
@@ -62,6 +64,7 @@ export function draftFailover(
   return complete(evidence, obstacles.length > 0 || needs.length > given.length, {
     command: 'standby promote',
     loss: preview.loss,
+    ...(subscriptions.length > 0 && { subscriptions }),
     ...(until !== undefined && { archiveAgeMs: Math.max(0, Math.round(observation.now - until)) }),
     ...(life && { archiveMarks: life.marks }),
     needs: obstacles.length > 0 ? given : needs,
@@ -171,6 +174,7 @@ type Particulars = Pick<
   | 'loss'
   | 'archiveAgeMs'
   | 'archiveMarks'
+  | 'subscriptions'
   | 'needs'
   | 'given'
   | 'problems'

@@ -1,9 +1,11 @@
 import { z } from 'zod';
 import { type Frozen, fingerprintSchema, logIdSchema, positionSchema } from '../../core/codec/common.ts';
+import { failingInvocationsSchema } from '../../core/restate/failingInvocations.ts';
 import { restateLogResultSchema } from '../../core/restate/rebuildPlan.ts';
 import { servicesSchema } from '../../core/restate/services.ts';
 import { lossSchema, PHASES } from '../../core/restate/standby.ts';
 import { standbyAlarmSchema, standbyPartitionSchema } from '../../core/restate/standbyHealth.ts';
+import { pausedSubscriptionSchema, subscriptionSchema } from '../../core/restate/subscriptions.ts';
 import { restateHead } from '../../engines/restate/format/planHead.ts';
 import { plannedResult } from '../../plans/plan.ts';
 
@@ -26,6 +28,8 @@ export const promotePlanSchema = z.strictObject({
   /** The promoted logs have at least the records before these ends. */
   logs: z.array(z.strictObject({ logId: logIdSchema, end: positionSchema })),
   services: servicesSchema,
+  /** Only in a failover: the Kafka subscriptions, which the promoted cluster receives paused. */
+  subscriptions: z.array(subscriptionSchema).exactOptional(),
   /** See the plan of `restore`. Absent if the plan did not look for signs of life. */
   archiveMarks: z.record(z.string(), z.string()).exactOptional(),
   isRepositoryReadable: z.boolean(),
@@ -39,6 +43,10 @@ export const promotedSchema = z.object({
   /** The actual loss, which replaces that of the plan. */
   loss: lossSchema.exactOptional(),
   configUpdated: z.boolean(),
+  /** Present if the plan has subscriptions, and the partitions answer. */
+  pausedSubscriptions: z.array(pausedSubscriptionSchema).exactOptional(),
+  /** Absent if the invocations were not checked. */
+  failingInvocations: failingInvocationsSchema.exactOptional(),
   /**
    * Whether the repository records the promotion. Otherwise the old cluster's follower cannot notice it yet.
    */

@@ -1,7 +1,14 @@
+import { inlineCommand } from '../../core/commandLine.ts';
 import { sumBy } from '../../core/compare.ts';
 import { formatTime } from '../../core/moment.ts';
+import { describeFailing } from '../../core/restate/failingInvocations.ts';
 import { describeServices } from '../../core/restate/services.ts';
 import type { StandbyLoss } from '../../core/restate/standby.ts';
+import {
+  describePlannedPause,
+  describeSubscriptions,
+  RESUME_FLAG,
+} from '../../core/restate/subscriptions.ts';
 import { durationText, listOf, plural, truncateLines } from '../../core/text.ts';
 import { describeUnconfirmed } from '../../engines/restate/observe/tails.ts';
 import type { StandbyEvent } from '../../engines/restate/standby/follower.ts';
@@ -86,13 +93,18 @@ export function planText(plan: PromotePlan): string {
   const body =
     decision === 'nothing to do'
       ? ['The standby has already been promoted.']
-      : [...describeLoss(loss), ...describeArchiveAge(plan), ...describeServices(services)];
+      : [
+          ...describeLoss(loss),
+          ...describeArchiveAge(plan),
+          ...describeServices(services),
+          ...describePlannedPause(plan.subscriptions ?? []),
+        ];
   return [title, ...body, ...endingText(plan, { remedy: 'Remove the cause' })].join('\n');
 }
 
 export function promotedText(
-  { fingerprint }: PromotePlan,
-  { partitions, loss, configUpdated, isRecorded }: Promoted,
+  { fingerprint, subscriptions }: PromotePlan,
+  { partitions, loss, configUpdated, isRecorded, pausedSubscriptions, failingInvocations }: Promoted,
   configFile: string,
 ): string {
   const silent = partitions.filter(({ writable }) => !writable);
@@ -105,6 +117,11 @@ export function promotedText(
       ),
     ),
     ...describeLoss(loss),
+    ...describeFailing(failingInvocations),
+    ...describeSubscriptions(pausedSubscriptions ?? []),
+    subscriptions !== undefined &&
+      !pausedSubscriptions?.every(({ isResumed }) => isResumed) &&
+      `Kafka delivers no events to the paused subscriptions until you run ${inlineCommand('restore', RESUME_FLAG, '--apply')}.`,
     configUpdated
       ? `${configFile} now names the new cluster, ${fingerprint}.`
       : `Set \`cluster.fingerprint\` to "${fingerprint}" in ${configFile}.`,

@@ -7,6 +7,7 @@ import {
   type StandbyCut,
   type StandbyLoss,
 } from '../../../core/restate/standby.ts';
+import type { Subscription } from '../../../core/restate/subscriptions.ts';
 import { CHAINS, SCHEMA } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { writeOrigin } from '../../../repository/restate/bases/origins.ts';
@@ -15,12 +16,14 @@ import { pollUntil, retry } from '../../../system/retry.ts';
 import { readClusterTime } from '../client/clusterClock.ts';
 import { decodeChains } from '../format/decode.ts';
 import { writeServices } from '../load/registers.ts';
+import { pauseSubscriptions } from '../load/subscriptions.ts';
 import { rereadEpochs } from '../registers/patch.ts';
 import type { Standby } from './context.ts';
 import { raiseEpochs } from './epochs.ts';
 import { describeUnknownLoss } from './observe.ts';
 import { Replicator, watchStandby } from './replicator.ts';
 import { enterPhase, loadServices, RETRYING, readRegister, requireState, writeState } from './state.ts';
+import { findSubscriptions } from './subscriptions.ts';
 import { writeMark } from './switchoverMark.ts';
 
 /**
@@ -154,7 +157,14 @@ export async function recordPromotion(
  * Gives the nodes production's deployments, subscriptions and rules, and waits until the reachable ones have
  * them.
  */
-export async function activateServices(context: Standby, plannedAt: number): Promise<void> {
+export async function activateServices(
+  context: Standby,
+  plan: {
+    readonly plannedAt: number;
+    readonly isRepositoryReadable: boolean;
+    readonly subscriptions?: readonly Subscription[];
+  },
+): Promise<void> {
   const { cluster, clock } = context;
   const registers = await retry(clock, RETRYING, () => loadServices(cluster));
   const state = await requireState(cluster);
@@ -162,7 +172,13 @@ export async function activateServices(context: Standby, plannedAt: number): Pro
   const chains = await readRegister(cluster, CHAINS, decodeChains);
   // After an interrupted promotion the cluster may already serve, and may have newer deployments.
   if (current !== undefined && [...chains.logs.values()].some(hasOwnSegment)) return;
-  await writeServices(context, { name: 'the standby', registers }, plannedAt);
+  // The final cut may be later than the planned one, so the offsets are found again.
+  const paused = plan.subscriptions ? await findSubscriptions(context, state, plan.isRepositoryReadable) : [];
+  await writeServices(
+    context,
+    { name: 'the standby', registers: pauseSubscriptions(registers, paused) },
+    plan.plannedAt,
+  );
   const wanted = (await cluster.registers.get(SCHEMA))?.version ?? 0;
   const watch = watchStandby(context, state);
   await retry(clock, RETRYING, async () => {

@@ -1,0 +1,33 @@
+import { isFailure } from '../../../core/errors.ts';
+import type { StandbyCut, StandbyState } from '../../../core/restate/standby.ts';
+import type { Subscription } from '../../../core/restate/subscriptions.ts';
+import { SCHEMA } from '../../../core/restate/values.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { listSubscriptions } from '../format/subscriptions.ts';
+import { planSubscriptions } from '../load/kafkaOffsets.ts';
+import type { Standby } from './context.ts';
+import { loadServices } from './state.ts';
+
+/**
+ * Lists the Kafka subscriptions that a failover at this cut must pause. A failover must not depend on the
+ * repository, so without it the offsets are left to be read from the promoted state.
+ */
+export async function findSubscriptions(
+  { cluster, backups }: Standby,
+  { source, cut }: { readonly source: StandbyState['source']; readonly cut: StandbyCut },
+  readsArchive: boolean,
+): Promise<Subscription[]> {
+  const registers = await loadServices(cluster);
+  const schema = registers.get(SCHEMA);
+  if (schema === undefined || !listSubscriptions(schema.bytes)?.length) return [];
+  if (readsArchive)
+    try {
+      const archive = await new RecordArchive(backups.repository, BigInt(source.fingerprint)).open(
+        source.history,
+      );
+      return (await planSubscriptions(registers, { archive }, cut)) ?? [];
+    } catch (error) {
+      if (!isFailure(error)) throw error;
+    }
+  return (await planSubscriptions(registers, { archive: undefined }, cut)) ?? [];
+}
