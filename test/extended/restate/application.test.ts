@@ -6,6 +6,7 @@ import { readCommittedOffsets } from '../../../src/engines/restate/client/kafka.
 import type { RestateContext } from '../../../src/engines/restate/context.ts';
 import { completeOffsets } from '../../../src/engines/restate/load/kafkaOffsets.ts';
 import { GrpcRestateCluster } from '../../../src/engines/restate/restateCluster.ts';
+import { StandbyFollowerProcess } from '../../support/restate/dataFollower.ts';
 import { Shop } from '../../support/restate/shop.ts';
 import { eventually } from '../../support/restate.ts';
 
@@ -33,7 +34,8 @@ async function readItems(shop: Shop): Promise<string[]> {
   return carts.flatMap(({ items = '' }) => JSON.parse(Buffer.from(items, 'hex').toString())).sort();
 }
 
-test('subscriptions stay paused until their group is rewound, and then deliver every event once', async () => {
+/** Starts a shop whose carts receive the events of a topic. */
+async function startSubscribed() {
   const [shop, brokers] = await Promise.all([startShop(), startBroker()]);
   const group = { brokers, group: 'billing', topic: 'orders' };
   const sent: string[] = [];
@@ -41,8 +43,8 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
     await run(PYTHON, [KAFKA, 'send', brokers, String(partition), ...items]);
     sent.push(...items);
   };
-  const awaitDelivery = () =>
-    eventually('the events', async () => (await readItems(shop)).length >= sent.length);
+  const awaitDelivery = (to = shop) =>
+    eventually('the events', async () => (await readItems(to)).length >= sent.length);
   await shop.admin('/kafka-clusters', { name: 'events', properties: { 'bootstrap.servers': brokers } });
   await shop.admin('/subscriptions', {
     source: 'kafka://events/orders',
@@ -54,6 +56,19 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
       'session.timeout.ms': '6000',
     },
   });
+  return { shop, brokers, group, sent, send, awaitDelivery };
+}
+
+/** Runs the printed command that writes the offsets, and gives its file to Kafka. */
+async function rewindAsPrinted(stdout: string, brokers: string, cwd: string): Promise<void> {
+  await run('sh', ['-c', /printf .*/.exec(stdout)?.[0] ?? 'false'], { cwd });
+  await run(PYTHON, [KAFKA, 'reset', brokers, 'billing', /--from-file (\S+)/.exec(stdout)?.[1] ?? ''], {
+    cwd,
+  });
+}
+
+test('subscriptions stay paused until their group is rewound, and then deliver every event once', async () => {
+  const { shop, brokers, group, sent, send, awaitDelivery } = await startSubscribed();
   await shop.follow();
   await send(0, 'a1', 'b1', 'c1');
   await send(2, 'd1');
@@ -88,16 +103,38 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
   expect(await readItems(shop)).toEqual(['a1', 'b1', 'c1', 'd1']);
 
   const { stdout } = await shop.must(3, 'restore', '--resume-subscriptions');
-  await run('sh', ['-c', /printf .*/.exec(stdout)?.[0] ?? 'false'], { cwd: shop.dir });
-  await run(PYTHON, [KAFKA, 'reset', brokers, 'billing', /--from-file (\S+)/.exec(stdout)?.[1] ?? ''], {
-    cwd: shop.dir,
-  });
+  await rewindAsPrinted(stdout, brokers, shop.dir);
   expect(await shop.json(0, 'restore', '--resume-subscriptions', ...APPLY)).toMatchObject({
     subscriptions: [{ position: 'rewound', isResumed: true }],
   });
   await awaitDelivery();
   expect(await readItems(shop)).toEqual(sent.sort());
   expect(await shop.json(0, 'restore', '--resume-subscriptions')).toMatchObject({ subscriptions: [] });
+});
+
+test('a failover pauses the subscriptions, and delivers the events that only production had received', async () => {
+  const { shop, brokers, group, sent, send, awaitDelivery } = await startSubscribed();
+  await shop.follow();
+  const standby = await startShop({ standbyOf: shop });
+  const follower = new StandbyFollowerProcess(standby.config);
+  onTestFinished(async () => void (await follower.stop('SIGKILL')));
+  await follower.until('following');
+  await send(0, 'a1', 'b1');
+  await awaitDelivery();
+  await shop.awaitArchived();
+  await shop.stopFollowing();
+  await send(0, 'a2', 'b2');
+  await awaitDelivery();
+  await eventually('the commits', async () => (await readCommittedOffsets(group)).at(0)?.offset === 4n);
+  await shop.crash();
+  await send(0, 'a3');
+
+  const { stdout } = await standby.must(3, 'standby', 'promote', '--production-fenced', ...APPLY);
+  expect(await readItems(standby)).toEqual(['a1', 'b1']);
+  await rewindAsPrinted(stdout, brokers, standby.dir);
+  await standby.must(0, 'restore', '--resume-subscriptions', ...APPLY);
+  await awaitDelivery(standby);
+  expect(await readItems(standby)).toEqual(sent.sort());
 });
 
 test('a restore needs consent if, and only if, it runs an edit again', async () => {

@@ -68,7 +68,13 @@ export class Shop {
     return new Shop(await mkdtemp(join(tmpdir(), 'vlog-dr-shop-')), await freePorts(4));
   }
 
-  async start({ partitions = 2, hasScopes = false, hasSnapshots = false } = {}): Promise<void> {
+  /** With `standbyOf`, the node stays empty, and the configuration is that of a standby of that shop. */
+  async start({
+    partitions = 2,
+    hasScopes = false,
+    hasSnapshots = false,
+    standbyOf = undefined as Shop | undefined,
+  } = {}): Promise<void> {
     const { fabric, admin, ingress, service } = this.#urls;
     const listen = (url: string) => `bind-address = "${new URL(url).host}"\nadvertised-address = "${url}/"`;
     const scopes = 'experimental-enable-vqueues = true\nexperimental-enable-scoped-virtual-objects = true';
@@ -76,6 +82,7 @@ export class Shop {
       this.#node.configFile,
       `cluster-name = "shop"
 node-name = "solo"
+${standbyOf ? 'auto-provision = false' : ''}
 base-dir = "${this.#node.dataDir}"
 default-num-partitions = ${partitions}
 listen-mode = "tcp"
@@ -93,11 +100,14 @@ tmp-dir = "${join(this.dir, 'tmp')}"
     );
     const config = {
       driver: 'restate',
-      cluster: { name: 'shop' },
+      cluster: {
+        name: 'shop',
+        fingerprint: standbyOf && JSON.parse((await standbyOf.run('assess', '--json')).stdout).cluster.id,
+      },
       addresses: [fabric],
       metaStore: { kind: 'builtin' },
       stateDir: 'state',
-      repository: { url: `file://${this.dir}/repository` },
+      repository: { url: `file://${(standbyOf ?? this).dir}/repository` },
     };
     await writeFile(this.config, stringify(config));
     if (hasSnapshots) await configureSnapshots(this.config, await keepSnapshotsInS3());
@@ -109,7 +119,7 @@ tmp-dir = "${join(this.dir, 'tmp')}"
     );
     await once(this.#server.listen(Number(new URL(service).port), '127.0.0.1'), 'listening');
     await this.#control.start(this.#node);
-    await this.deploy('first');
+    if (!standbyOf) await this.deploy('first');
   }
 
   /** Starts the follower, and waits for its first base. */
@@ -125,12 +135,17 @@ tmp-dir = "${join(this.dir, 'tmp')}"
   /** Replaces the node with an empty one, which waits for a restore. */
   async loseDisk(): Promise<void> {
     const { dataDir, configFile } = this.#node;
-    await this.#follower?.stop('SIGKILL');
-    await this.#control.stop(this.#node, 'at once');
+    await this.crash();
     await rm(dataDir, { recursive: true });
     await writeFile(configFile, `auto-provision = false\n${await readFile(configFile, 'utf8')}`);
     await this.#control.start(this.#node);
     await eventually('the empty node', async () => (await this.run('assess')).stdout.includes('restore'));
+  }
+
+  /** Kills the node and its follower. The deployments keep running. */
+  async crash(): Promise<void> {
+    await this.#follower?.stop('SIGKILL');
+    await this.#control.stop(this.#node, 'at once');
   }
 
   closeDeployments(): void {
