@@ -25,7 +25,7 @@ function findSuite(file: string): Suite {
 
 /** The extended suite runs these tests a second time, with etcd as the MetaStore. */
 export const AGAIN_ON_ETCD = [
-  'cli/nonsense.test.ts',
+  'slow/cli/nonsense.test.ts',
   'slow/operations/advice.test.ts',
   'slow/recovery/lostMetaStore.test.ts',
 ];

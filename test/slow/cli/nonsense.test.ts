@@ -1,8 +1,8 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ERROR_CATALOGUE, type ErrorCode, EXIT } from '../../src/core/errorCatalogue.ts';
-import { CliSandbox } from '../support/cli.ts';
-import { runMain, validated } from '../support/inProcess.ts';
+import { ERROR_CATALOGUE, type ErrorCode, EXIT } from '../../../src/core/errorCatalogue.ts';
+import { CliSandbox } from '../../support/cli.ts';
+import { runMain, validated } from '../../support/inProcess.ts';
 
 interface Failure {
   readonly error: { readonly code: ErrorCode; readonly message: string; readonly hint: string };

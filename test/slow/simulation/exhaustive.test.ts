@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { search } from './exhaustive/search.ts';
+import { search } from '../../simulation/exhaustive/search.ts';
 
 test.each([
   ['all', 2],

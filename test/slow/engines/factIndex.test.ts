@@ -1,19 +1,19 @@
 import { createHash } from 'node:crypto';
 import { inflateRawSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { decodeFacts } from '../../../../src/engines/restate/format/envelope.ts';
-import { Scan } from '../../../../src/engines/restate/moments/scan.ts';
-import { Bases } from '../../../../src/repository/restate/bases/bases.ts';
-import { encodeChunk, skimChunk } from '../../../../src/repository/restate/records/format.ts';
-import { packRun } from '../../../../src/repository/restate/records/packedRuns.ts';
-import { RecordArchive } from '../../../../src/repository/restate/records/recordArchive.ts';
-import { encodeRun } from '../../../../src/repository/restate/records/runs.ts';
-import { toArray } from '../../../../src/system/concurrency.ts';
-import { silentReporter } from '../../../../src/system/ports.ts';
-import { type Command, encodeCommand } from '../../../model/formats.ts';
-import { MemoryRepository } from '../../../support/memory/repository.ts';
-import { realClock } from '../../../support/realClock.ts';
-import { emptyHistory, keysWith } from '../../../support/restateRecords.ts';
+import { decodeFacts } from '../../../src/engines/restate/format/envelope.ts';
+import { Scan } from '../../../src/engines/restate/moments/scan.ts';
+import { Bases } from '../../../src/repository/restate/bases/bases.ts';
+import { encodeChunk, skimChunk } from '../../../src/repository/restate/records/format.ts';
+import { packRun } from '../../../src/repository/restate/records/packedRuns.ts';
+import { RecordArchive } from '../../../src/repository/restate/records/recordArchive.ts';
+import { encodeRun } from '../../../src/repository/restate/records/runs.ts';
+import { toArray } from '../../../src/system/concurrency.ts';
+import { silentReporter } from '../../../src/system/ports.ts';
+import { type Command, encodeCommand } from '../../model/formats.ts';
+import { MemoryRepository } from '../../support/memory/repository.ts';
+import { realClock } from '../../support/realClock.ts';
+import { emptyHistory, keysWith } from '../../support/restateRecords.ts';
 
 const COUNT = 60;
 
