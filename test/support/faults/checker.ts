@@ -1,7 +1,7 @@
 import { LOG, type Place, type World } from './world.ts';
 
 /**
- * Checks the invariants of docs/protocol.md §7 from outside, with plain HTTP requests, so that no product
+ * Checks the invariants of docs/internals/protocol.md §7 from outside, with plain HTTP requests, so that no product
  * code handles the bytes being compared. The expected state comes from the ledger and the last chain that the
  * checker saw.
  */
@@ -151,7 +151,7 @@ async function takesNothing(server: Place, { logletId }: Held): Promise<string[]
     : [];
 }
 
-/** A frame in the format of `docs/formats.md` that holds the single entry "no". Both checksums are valid. */
+/** A frame in the format of `docs/internals/formats.md` that holds the single entry "no". Both checksums are valid. */
 const FORBIDDEN = frameOf('no');
 
 async function answering({ servers }: World): Promise<Place[]> {

@@ -7,7 +7,7 @@ import { STRIKES } from './strikes.ts';
 import { World } from './world.ts';
 
 /*
- * The protocol's invariants (docs/protocol.md §7) on real LogServers, a real etcd and a real S3 server, while
+ * The protocol's invariants (docs/internals/protocol.md §7) on real LogServers, a real etcd and a real S3 server, while
  * a command of an operator is at one of its steps.
  *
  *   commands   rebuild-metastore, force-new-cluster, seal, reconfigure, fence, repair, admit, retire (commands.ts)

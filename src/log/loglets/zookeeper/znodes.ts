@@ -42,7 +42,7 @@ export const ROOT = '/store';
 const rootSchema = z.strictObject({ storeId: storeIdSchema });
 
 /**
- * The znodes of one store. `docs/formats.md` describes the layout.
+ * The znodes of one store. `docs/internals/formats.md` describes the layout.
  *
  * A znode that is deleted and created again restarts at version 0, so a version check could mistake it for
  * the old one. Two rules prevent that. Every path contains the store id, so nothing that a client remembers

@@ -26,7 +26,7 @@ const PROBE_MARGIN_BYTES = 16 * 1024;
  */
 const FAILING_CHECK: Operation = { type: 'check', path: '/never-created', version: -2 };
 
-/** Registers in ZooKeeper: one znode for each log. See docs/formats.md. */
+/** Registers in ZooKeeper: one znode for each log. See docs/internals/formats.md. */
 export class ZooKeeperMetaStore implements MetaStore {
   readonly description;
   readonly #session: ZooKeeperSession;

@@ -24,7 +24,7 @@ export interface SnapshotRef {
 }
 
 /**
- * Numbers in keys are padded so that keys sort in numeric order. The keys are specified in `docs/formats.md`,
+ * Numbers in keys are padded so that keys sort in numeric order. The keys are specified in `docs/internals/formats.md`,
  * because other tools may read a repository that we wrote.
  */
 const GENERATION_DIGITS = 10;

@@ -56,7 +56,7 @@ export function parseBatchKey(key: string): BatchRef | undefined {
   return { key, checkpoint: Number(checkpoint), writer, sequence: Number(sequence) };
 }
 
-/** The keys of one history. `docs/formats.md` specifies them. */
+/** The keys of one history. `docs/internals/formats.md` specifies them. */
 export class HistoryKeys {
   readonly fingerprint: bigint;
   readonly number: number;
