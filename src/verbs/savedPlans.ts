@@ -73,6 +73,10 @@ type Kinds = {
 
 export type AnyPlan = Frozen<z.infer<typeof anyPlanSchema>>;
 
+export const PLAN_KINDS: readonly AnyPlan['kind'][] = anyPlanSchema.options.map(
+  ({ shape }) => shape.kind.value,
+);
+
 /** Reads a saved plan of any kind. */
 export function decodePlanFile(name: string, text: string): SavedPlan<AnyPlan> {
   return decodeSavedPlan(anyPlanSchema, name, text, upgradePlan);

@@ -11,6 +11,9 @@ export interface Interruption {
   readonly beginFault?: () => () => void;
 }
 
+/** The plan was applied to its end without the step, which it lists as "if needed". */
+export class StepNotReached extends Error {}
+
 /** Lists the steps of any command's plan, so that a new step is covered without a change to the tests. */
 export async function listPlannedSteps(command: readonly string[]): Promise<string[]> {
   const { stdout } = await runCli([...command, '--json']);
@@ -29,7 +32,11 @@ export async function interruptAt(
     holdAtRecord: 1,
     env: { TEST_AT_RECORD_LIKE: `"type":"begin","step":${JSON.stringify(step)}` },
   });
-  if (!(await running.held)) throw new Error(`"${step}" did not begin: ${toScreen(await running.ended)}`);
+  if (!(await running.held)) {
+    const result = await running.ended;
+    if (result.code === 0 || result.code === 3) throw new StepNotReached(`"${step}" was not needed`);
+    throw new Error(`"${step}" did not begin: ${toScreen(result)}`);
+  }
   const endFault = beginFault?.();
   if (afterMs > 0 || signal === 'SIGINT') running.goOn();
   await Promise.race([realClock.sleep(afterMs), running.ended]);

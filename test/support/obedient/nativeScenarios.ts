@@ -1,0 +1,3 @@
+import type { ScenarioTable } from './scenario.ts';
+
+export const NATIVE_SCENARIOS: ScenarioTable = {};
