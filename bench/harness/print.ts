@@ -13,11 +13,31 @@ export function tableOf(outcomes: ReadonlyMap<string, Outcome>): string {
 
 /** Formats the results of one benchmark as a Markdown table for the docs, followed by its notes. */
 export function markdownOf(name: string, outcome: Outcome): string {
-  const line = ([, ...cells]: readonly string[]) => `| ${cells.join(' | ')} |`;
   const one = new Map([[name, outcome]]);
-  const table = [line(HEAD), `|${'---|'.repeat(HEAD.length - 1)}`, ...rowsOf(one).map(line)];
   const notes = notesOf(one).map((note) => `- ${note.slice(`${name}: `.length)}`);
-  return [...table, ...(notes.length > 0 ? ['', ...notes] : [])].join('\n');
+  return [...formatMarkdownTable(rowsOf(one)), ...(notes.length > 0 ? ['', ...notes] : [])].join('\n');
+}
+
+/** Shows each figure once, with all of its peers in one row, and omits the columns that no row uses. */
+export function formatMarkdownTable(rows: readonly (readonly string[])[]): string[] {
+  const figures = new Map<string, { what: string; ours: string; peers: string[]; goals: string[] }>();
+  for (const [, what = '', ours = '', peer, ratio, goal, verdict] of rows) {
+    const key = `${what}: ${ours}`;
+    const figure = figures.get(key) ?? { what, ours, peers: [], goals: [] };
+    figures.set(key, figure);
+    if (peer) figure.peers.push(ratio ? `${peer}, ×${ratio}` : peer);
+    if (goal) figure.goals.push(`${goal}: ${verdict}`);
+  }
+  const head = ['Case', 'vlog-dr', 'Peer', 'Goal'];
+  const body = [...figures.values()].map(({ what, ours, peers, goals }) => [
+    what,
+    ours,
+    peers.join('<br>'),
+    goals.join('<br>'),
+  ]);
+  const isUsed = (_: string, column: number) => body.some((cells) => cells[column] !== '');
+  const line = (cells: readonly string[]) => `| ${cells.filter(isUsed).join(' | ')} |`;
+  return [line(head), `|${'---|'.repeat(head.filter(isUsed).length)}`, ...body.map(line)];
 }
 
 function rowsOf(outcomes: ReadonlyMap<string, Outcome>): string[][] {

@@ -9,6 +9,10 @@ const docs = readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8'
   .filter((file) => file.endsWith('.md'))
   .map((file) => join('docs', file));
 const pages = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md', ...docs];
+const INDEX = 'docs/README.md';
+
+/** The paths in the messages, playbooks, alert rules and sources of the releases up to d245e23f. */
+const RELEASED_PATHS = ['docs/errors.md','docs/formats.md','docs/playbooks.md','docs/protocol.md','docs/reference/library.md','docs/operations/Containerfile','docs/operations/backup-follow.yaml','docs/operations/backup.md','docs/operations/compose.yaml','docs/operations/lost-etcd-majority.md','docs/operations/object-stores.md','docs/operations/restate-backups.md','docs/operations/restate-history.md','docs/operations/restate-point-in-time.md','docs/operations/restate-standby.md','docs/operations/restate.md','docs/operations/restore-points.md','docs/operations/running-a-cluster.md'];
 
 function readProse(page: string): string {
   return readFileSync(join(ROOT, page), 'utf8').replace(/^ *```[\s\S]*?^ *```/gm, '');
@@ -40,9 +44,35 @@ test('every link leads to an existing file and heading', () => {
   expect(broken).toEqual([]);
 });
 
-test('the README links to every page', () => {
-  const linked = new Set(listLinks('README.md').map(({ file }) => file));
-  expect(docs.filter((page) => !linked.has(page))).toEqual([]);
+/** A page that has moved leaves a short note that links to its new place. */
+function hasMoved(page: string): boolean {
+  return countWords([page]) < 60 && listLinks(page).length > 0;
+}
+
+/** Counts words as `wc -w` does. */
+function countWords(files: readonly string[]): number {
+  return files.flatMap((file) => readFileSync(join(ROOT, file), 'utf8').match(/\S+/g) ?? []).length;
+}
+
+test('the README links to the index, and the index links to every page', () => {
+  expect(listLinks('README.md').map(({ file }) => file)).toContain(INDEX);
+  const linked = new Set([INDEX, ...listLinks(INDEX).map(({ file }) => file)]);
+  expect(docs.filter((page) => !linked.has(page) && !hasMoved(page))).toEqual([]);
+});
+
+test('every path that a release has named still exists', () => {
+  expect(RELEASED_PATHS.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+});
+
+test('the manual has at most 70,000 words', () => {
+  expect(countWords(['README.md', ...docs])).toBeLessThanOrEqual(70_000);
+});
+
+test('the chapters on Restate have at most 15,000 words, and link to no chapter on the native log', () => {
+  const chapters = docs.filter((page) => page.startsWith('docs/restate/'));
+  expect(chapters).not.toEqual([]);
+  expect(countWords(chapters)).toBeLessThanOrEqual(15_000);
+  expect(chapters.flatMap(listLinks).filter(({ file }) => file.startsWith('docs/native/'))).toEqual([]);
 });
 
 test('every source path that a page names exists', () => {

@@ -1,20 +1,47 @@
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { COMMAND_TABLE } from '../../src/commands.ts';
 import { runMain } from '../support/inProcess.ts';
 import { problemOf } from '../support/printed.ts';
+import { alarmsPage } from '../support/reference/alarms.ts';
 import { commandsPage } from '../support/reference/commands.ts';
 import { findingsPage } from '../support/reference/findings.ts';
 import { libraryPage } from '../support/reference/library.ts';
+import { metricsPage } from '../support/reference/metrics.ts';
 
 test.each([
+  ['alarms.md', alarmsPage],
   ['commands.md', commandsPage],
   ['findings.md', findingsPage],
   ['library.md', libraryPage],
+  ['metrics.md', metricsPage],
 ])('docs/reference/%s is up to date (`npm run docs` regenerates it)', async (file, generate) => {
-  await expect(generate()).toMatchFileSnapshot(`../../docs/reference/${file}`);
+  await expect(await generate()).toMatchFileSnapshot(`../../docs/reference/${file}`);
 });
 
 const documented = COMMAND_TABLE.commands.filter(({ hidden }) => !hidden);
+
+test('the page of commands lists every flag under its command, and contains its description', () => {
+  const page = commandsPage();
+  for (const { path, options = [] } of documented) {
+    const section = page.split(/^## /m).find((text) => text.startsWith(`${path}\n`));
+    for (const [flags, text] of options) {
+      expect(section, path).toContain(flags);
+      expect(page, `${path} ${flags}`).toContain(`\`${flags}\`: ${text}`);
+    }
+  }
+});
+
+// The generator sees only the metrics that its sample statuses produce.
+test('the page of metrics lists the metrics that are exported only in some states', async () => {
+  const source = ['follow', 'restate/standby']
+    .map((folder) => readFileSync(new URL(`../../src/engines/${folder}/metrics.ts`, import.meta.url), 'utf8'))
+    .join('');
+  const names = [...source.matchAll(/(?:gauge|counter)\(\s*'(\w+)'/g)].map(([, name]) => name);
+  const page = await metricsPage();
+  expect(names.length).toBeGreaterThan(20);
+  expect(names.filter((name) => !new RegExp(`\`${name}[\`{]`).test(page))).toEqual([]);
+});
 
 test('every command has a description, and examples that parse', () => {
   for (const { path, description = '', examples = [] } of documented) {

@@ -3,7 +3,8 @@ export const assess = [
     path: 'assess',
     summary: 'report what is wrong with the cluster, and what to do next',
     description:
-      'Queries every server, the MetaStore and the repository, and changes nothing. ' +
+      'Queries every server, the MetaStore and the repository. On Restate, it tests each partition ' +
+      "with a request that adds a record to the partition's log, but changes no application state. " +
       'The report says what can be read and written, lists the findings, ' +
       'and ends with the next command to run. Exits with 3 if something needs attention.',
     examples: ['vlog-dr assess', 'vlog-dr assess --watch --interval 10', 'vlog-dr assess --html report.html'],

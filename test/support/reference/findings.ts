@@ -171,7 +171,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'If it holds acknowledged entries, `log export` reads them and `log dismiss` ends the warning.',
 };
 
-const INTRODUCTION = `\`vlog-dr assess\` reports each problem as a finding with a permanent code, which scripts and [playbooks](../playbooks.md) can rely on.
+const INTRODUCTION = `\`vlog-dr assess\` reports each problem as a finding with a permanent code, which scripts and [playbooks](playbooks.md) can rely on.
 The table lists the most urgent findings first, in the order that \`assess\` uses.
 
 A *critical* finding means that data or availability is lost, or can be lost at any moment. A *warning* means that the next failure may
