@@ -12,7 +12,26 @@ const pages = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md', ..
 const INDEX = 'docs/README.md';
 
 /** The paths in the messages, playbooks, alert rules and sources of the releases up to d245e23f. */
-const RELEASED_PATHS = ['docs/errors.md','docs/formats.md','docs/playbooks.md','docs/protocol.md','docs/reference/library.md','docs/operations/Containerfile','docs/operations/backup-follow.yaml','docs/operations/backup.md','docs/operations/compose.yaml','docs/operations/lost-etcd-majority.md','docs/operations/object-stores.md','docs/operations/restate-backups.md','docs/operations/restate-history.md','docs/operations/restate-point-in-time.md','docs/operations/restate-standby.md','docs/operations/restate.md','docs/operations/restore-points.md','docs/operations/running-a-cluster.md'];
+const RELEASED_PATHS = [
+  'docs/errors.md',
+  'docs/formats.md',
+  'docs/playbooks.md',
+  'docs/protocol.md',
+  'docs/reference/library.md',
+  'docs/operations/Containerfile',
+  'docs/operations/backup-follow.yaml',
+  'docs/operations/backup.md',
+  'docs/operations/compose.yaml',
+  'docs/operations/lost-etcd-majority.md',
+  'docs/operations/object-stores.md',
+  'docs/operations/restate-backups.md',
+  'docs/operations/restate-history.md',
+  'docs/operations/restate-point-in-time.md',
+  'docs/operations/restate-standby.md',
+  'docs/operations/restate.md',
+  'docs/operations/restore-points.md',
+  'docs/operations/running-a-cluster.md',
+];
 
 function readProse(page: string): string {
   return readFileSync(join(ROOT, page), 'utf8').replace(/^ *```[\s\S]*?^ *```/gm, '');

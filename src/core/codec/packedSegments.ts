@@ -16,9 +16,10 @@ import { compiled } from './remembered.ts';
 import { segmentSchema } from './shapes.ts';
 
 /**
- * The packed form of consecutive segments (docs/internals/formats.md, "Packed segments"). Values that repeat are stored
- * once in tables, indexes and positions are stored as differences, and the result is compressed. Little
- * remains except the random part of each id: a segment takes 25 to 60 bytes, instead of about 500 as JSON.
+ * The packed form of consecutive segments (docs/internals/formats.md, "Packed segments"). Values that repeat
+ * are stored once in tables, indexes and positions are stored as differences, and the result is compressed.
+ * Little remains except the random part of each id: a segment takes 25 to 60 bytes, instead of about 500 as
+ * JSON.
  */
 const column = <T extends z.ZodType>(item: T) => z.array(item).max(LIMITS.segmentsPerChain);
 const reference = z.number().int().min(0);

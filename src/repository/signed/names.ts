@@ -6,8 +6,8 @@ import { decodeSigned } from '../native/snapshots/format.ts';
 import { type PrivateKey, type PublicKey, SIGNATURE_LENGTH } from './key.ts';
 
 /**
- * The format of the name and the signature line of a signed object. `docs/internals/formats.md` specifies it for other
- * tools.
+ * The format of the name and the signature line of a signed object. `docs/internals/formats.md` specifies it
+ * for other tools.
  */
 const SIGNED_NAME = new RegExp(`^(.+)\\.([A-Za-z0-9_-]{${SIGNATURE_LENGTH}})$`);
 const LINE = '\nsigned ';

@@ -1,9 +1,9 @@
 import { LOG, type Place, type World } from './world.ts';
 
 /**
- * Checks the invariants of docs/internals/protocol.md §7 from outside, with plain HTTP requests, so that no product
- * code handles the bytes being compared. The expected state comes from the ledger and the last chain that the
- * checker saw.
+ * Checks the invariants of docs/internals/protocol.md §7 from outside, with plain HTTP requests, so that no
+ * product code handles the bytes being compared. The expected state comes from the ledger and the last chain
+ * that the checker saw.
  */
 interface Segment {
   readonly logletId: string;
@@ -151,7 +151,10 @@ async function takesNothing(server: Place, { logletId }: Held): Promise<string[]
     : [];
 }
 
-/** A frame in the format of `docs/internals/formats.md` that holds the single entry "no". Both checksums are valid. */
+/**
+ * A frame in the format of `docs/internals/formats.md` that holds the single entry "no". Both checksums are
+ * valid.
+ */
 const FORBIDDEN = frameOf('no');
 
 async function answering({ servers }: World): Promise<Place[]> {

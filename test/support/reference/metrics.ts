@@ -24,7 +24,7 @@ const REMARKS: Readonly<Record<string, string>> = {
   rebuild_proven:
     'This and the previous metric come from the assessment that runs every `--assess-every` seconds.',
   archive_history: 'The manual calls it a [span](../restate/backups.md#the-archive).',
-restore_expected_seconds: 'It is exported even without an objective.',
+  restore_expected_seconds: 'It is exported even without an objective.',
   standby_archive_age_seconds: "This and the lag compare production's clocks with the replicator's.",
   standby_unapplied_records: 'A promotion waits for them.',
 };
@@ -64,8 +64,8 @@ export async function metricsPage(): Promise<string> {
     'In these metrics, *snapshot* means chain snapshot.',
     list(native.filter((line) => !restate.includes(line))),
     '## The follower of a Restate cluster',
-    'Restate\'s registers are backed up together, so *snapshot* means register set here. ' +
-'The metrics of the archive, the clock and the restore time need `--data`.',
+    "Restate's registers are backed up together, so *snapshot* means register set here. " +
+      'The metrics of the archive, the clock and the restore time need `--data`.',
     list(restate.filter((line) => !native.includes(line))),
     '## The standby',
     list(describeMetrics(listStandbyMetrics(REPLICATOR as unknown as FollowerStatus, 0))),

@@ -30,7 +30,10 @@ const AROUND_BYTES = 8 * 1024;
 /** Room for the next segment, and for the few pages by which the probe itself may grow etcd's database. */
 const QUOTA_MARGIN_BYTES = 32 * 1024;
 
-/** Registers in etcd (3.4 and later), over its JSON gateway: one key for each log. See docs/internals/formats.md. */
+/**
+ * Registers in etcd (3.4 and later), over its JSON gateway: one key for each log. See
+ * docs/internals/formats.md.
+ */
 export class EtcdMetaStore implements MetaStore {
   readonly description;
   readonly #limit: RegisterLimit;

@@ -29,7 +29,10 @@ export interface ChangeBasis {
 
 export type Keys = ReturnType<typeof keysUnder>;
 
-/** The key layout (docs/internals/formats.md, "The `etcd` MetaStore"). No other key in this etcd is read or written. */
+/**
+ * The key layout (docs/internals/formats.md, "The `etcd` MetaStore"). No other key in this etcd is read or
+ * written.
+ */
 function keysUnder(prefix: string) {
   return {
     cluster: `${prefix}/cluster`,

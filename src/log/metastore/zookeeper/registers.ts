@@ -9,7 +9,10 @@ import type { Operation } from '../../zookeeper/operations.ts';
 import type { ZooKeeperSession } from '../../zookeeper/session.ts';
 import { RegisterCodec } from '../registerCodec.ts';
 
-/** The layout (docs/internals/formats.md, "The `zookeeper` MetaStore"). Paths are relative to the path of the URL. */
+/**
+ * The layout (docs/internals/formats.md, "The `zookeeper` MetaStore"). Paths are relative to the path of the
+ * URL.
+ */
 export const PATHS = {
   cluster: '/cluster',
   logs: '/logs',

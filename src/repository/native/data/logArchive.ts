@@ -40,9 +40,9 @@ type Contents = { readonly spans: readonly Span[]; readonly objects: readonly Da
 
 /**
  * The entries of one cluster's logs in a repository. Objects are immutable, content-addressed and created
- * only if absent, so two processes that back up the same entries write the same objects. As docs/internals/formats.md
- * specifies, a manifest is written after the objects that it names. Every read verifies digests. Calls may
- * throw `PortError`.
+ * only if absent, so two processes that back up the same entries write the same objects. As
+ * docs/internals/formats.md specifies, a manifest is written after the objects that it names. Every read
+ * verifies digests. Calls may throw `PortError`.
  */
 export class LogArchive {
   readonly repository: Repository;

@@ -24,8 +24,8 @@ export interface SnapshotRef {
 }
 
 /**
- * Numbers in keys are padded so that keys sort in numeric order. The keys are specified in `docs/internals/formats.md`,
- * because other tools may read a repository that we wrote.
+ * Numbers in keys are padded so that keys sort in numeric order. The keys are specified in
+ * `docs/internals/formats.md`, because other tools may read a repository that we wrote.
  */
 const GENERATION_DIGITS = 10;
 const VERSION_DIGITS = 16;

@@ -6,7 +6,7 @@ import { describeRef, type SnapshotStore } from './read.ts';
 import type { Previous } from './writeParts.ts';
 
 /**
- * Throws if a chain is on another branch than a stored snapshot of its generation (protocol §5, one history
+ * Throws if a chain is on another branch than a stored snapshot of its generation (protocol §5, one branch
  * per generation).
  *
  * A rebuild reads only the newest snapshot, and concludes that a loglet which it lacks was never activated.

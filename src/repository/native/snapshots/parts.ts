@@ -17,7 +17,7 @@ import {
 } from './format.ts';
 
 /**
- * The snapshots of a long chain share its older segments (docs/internals/formats.md, "Snapshots of long chains"). Those
+ * The snapshots of a long chain share its older segments (docs/internals/formats.md, "Long chains"). Those
  * segments are stored in *parts*, and a snapshot holds only the newest segments and a list of parts.
  *
  * Parts cover aligned ranges of segment indexes, and four parts of one size are replaced by one of the next
