@@ -49,7 +49,7 @@ steps:
     title: Choose a moment before the damage
     why: >-
       Choose it as late as possible, because an object that was used between the moment and the damage is skipped. `history
-      show` lists the calls of a damaged object with their times. See docs/operations/restate-history.md.
+      show` lists the calls of a damaged object with their times. See docs/restate/repair-objects.md.
     question: Which moment (a restore point, 2026-03-01T14:05:00Z, or 10 minutes ago)?
     of: moment
   - do: decide

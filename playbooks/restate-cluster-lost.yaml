@@ -113,4 +113,4 @@ steps:
 afterwards:
   - Inform callers that their work after the restore point is lost. Calls with an idempotency key can safely be repeated.
   - Deployments that were removed after the point are registered again, and must be reachable.
-  - Create restore points regularly, and copy the volumes after each one. See docs/operations/restate-backups.md.
+  - Create restore points regularly, and copy the volumes after each one. See docs/restate/backups.md.

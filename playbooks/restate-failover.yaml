@@ -31,7 +31,7 @@ steps:
         consequence: Nothing is promoted now.
         stop: >-
           Nothing was changed. Check production, its follower and the repository. If production works, a switchover moves it
-          without any loss. See docs/operations/restate-standby.md.
+          without any loss. See docs/restate/standby.md.
     recommended: perhaps
   - do: run
     id: promote

@@ -39,7 +39,7 @@ steps:
         consequence: Nothing is restored now.
         stop: >-
           Nothing was changed. Start empty nodes, list them in `addresses`, and run `vlog-dr restore --to latest`. See
-          docs/operations/restate-point-in-time.md.
+          docs/restate/restore.md.
       - id: perhaps
         title: Some of their disks may exist, or it is not known yet
         consequence: Nothing is restored now.

@@ -139,6 +139,6 @@ export function nativeOnly(config: AnyConfig): Config {
     message:
       `${config.file} describes a Restate cluster, but this command supports only native clusters. ` +
       'Nothing was done.',
-    hint: 'See docs/operations/restate.md for the commands that support Restate.',
+    hint: 'See docs/restate/setup.md for the commands that support Restate.',
   });
 }

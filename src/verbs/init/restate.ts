@@ -60,7 +60,7 @@ export async function initRestate(app: App, options: Options<'init'>): Promise<E
   app.out.result({ file, cluster: found, logServers }, () =>
     listOf(
       `${file} describes Restate cluster ${name} with ${plural(logServers.length, 'node')}.`,
-      nodes === undefined && "No node has the cluster's configuration: see docs/operations/restate.md.",
+      nodes === undefined && "No node has the cluster's configuration: see docs/restate/recovery.md.",
       `Next: \`vlog-dr doctor --config ${shellText([file])}\``,
     ).join('\n'),
   );

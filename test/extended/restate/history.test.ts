@@ -5,7 +5,7 @@ import { TaskPool } from '../../../src/system/concurrency.ts';
 import { realClock } from '../../support/realClock.ts';
 import { AFTER_ONE_STEP, SECRET, Shop } from '../../support/restate/shop.ts';
 
-const PAGE = await readFile(new URL('../../../docs/operations/restate-history.md', import.meta.url), 'utf8');
+const PAGE = await readFile(new URL('../../../docs/restate/repair-objects.md', import.meta.url), 'utf8');
 /** The values in the page's worked example. */
 const EXAMPLE = { key: 'alice', from: '2026-03-01T14:00:00Z', moment: '2026-03-01T14:05:02.117Z' };
 

@@ -1,6 +1,6 @@
 /**
  * `npm run restate:versions -- 1.6.2 1.8.1` tests each kind of disaster once against each given Restate
- * version, on a new cluster every time. It then updates the table in `docs/operations/restate.md`. Each
+ * version, on a new cluster every time. It then updates the table in `docs/restate/setup.md`. Each
  * server version is installed from npm into its own directory.
  *
  * `npm run restate:versions -- --drills 1.8.1` runs every Restate drill instead, and changes no file. It also
@@ -14,7 +14,7 @@ import { join, resolve } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
-const PAGE = new URL('../../../docs/operations/restate.md', import.meta.url).pathname;
+const PAGE = new URL('../../../docs/restate/setup.md', import.meta.url).pathname;
 const run = promisify(execFile);
 
 /**
