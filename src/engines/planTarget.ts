@@ -66,6 +66,7 @@ export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: R
   return {
     cluster: connection.config.cluster,
     runs,
+    hasRepository: connection.config.repository !== undefined,
     nameMetaStore: (evidence) => nameTarget(connection.config, evidence),
     assertOwns: (plan, isResumed) => assertSameCluster(connection, plan, isResumed),
     assertChangeable: async () => {

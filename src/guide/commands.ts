@@ -72,7 +72,7 @@ export const playbookListCommand: Command<App, 'playbook list'> = async (app, _,
       ),
       '',
       shown.length !== playbooks.length &&
-        `${playbooks.length - shown.length} more are for Restate clusters.`,
+        `${playbooks.length - shown.length} more are for ${driver === 'restate' ? 'native' : 'Restate'} clusters.`,
       '`vlog-dr guide` assesses the cluster and proposes the playbook that fits.',
     ).join('\n'),
   );

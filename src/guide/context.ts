@@ -13,6 +13,8 @@ export interface PlaybookOptions {
   readonly yes: boolean;
   /** Only plans: nothing is applied, written or journaled. */
   readonly dryRun: boolean;
+  /** Also shows the steps that do not apply, and the reason for each command. */
+  readonly isVerbose?: boolean;
   /** A second person must approve every plan. A resumed run inherits this from its start. */
   readonly twoPerson?: boolean;
 }

@@ -142,13 +142,18 @@ export async function walk(context: Context): Promise<Ended> {
 }
 
 async function doStep(context: Context, step: Step): Promise<void> {
-  const { runner, playbook, options, record } = context;
+  const { runner, progress, options, record } = context;
+  const isInFull = options.dryRun || options.isVerbose === true;
   const reasons = step.when === undefined ? [] : unmet(step.when, await gatherInput(context, step.when));
   if (reasons.length > 0 && !(step.do === 'run' && (await hasBegun(context, step)))) {
-    runner.say(leftOutText(step));
+    if (isInFull) runner.say(leftOutText(step));
     return await finish(context, step, { outcome: 'left out', because: reasons.join(' ') });
   }
-  runner.say(stepHead(step, playbook.steps.indexOf(step) + 1, playbook.steps.length));
+  // Steps that do not apply get no number, so the total is not known in advance.
+  const earlier = progress.events.filter(
+    (event) => event.type === 'finished' && event.outcome !== 'left out',
+  );
+  runner.say(stepHead(step, earlier.length + 1, isInFull));
   switch (step.do) {
     case 'decide': {
       const because = await decide(context, step);

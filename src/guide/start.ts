@@ -13,7 +13,7 @@ import { parseAnswers } from './parse.ts';
 import { type PlaybookEvent, stepEvents } from './progress.ts';
 import type { PlaybookRunResult } from './results.ts';
 import { beginPlaybook, type Ended, loadRun, walkJournaled } from './session.ts';
-import { concludedText, introText } from './text.ts';
+import { concludedText, introText, shortIntroText } from './text.ts';
 
 type Given = Pick<Context, 'runner' | 'playbooks'>;
 
@@ -25,9 +25,10 @@ export async function startPlaybook(
 ): Promise<ExitCode> {
   const answers = await answersFor(app, options, playbook);
   assertFits(playbook, await runner.observe(), playbooks);
-  runner.say(introText(playbook));
   const [dryRun, twoPerson] = [options.flag('dryRun'), options.flag('twoPerson')];
-  const request = { answers, yes: app.flags.yes, dryRun, twoPerson };
+  const { isVerbose } = app.out;
+  runner.say(isVerbose || dryRun ? introText(playbook) : shortIntroText(playbook));
+  const request = { answers, yes: app.flags.yes, dryRun, twoPerson, isVerbose };
   const result = await beginPlaybook(app, { runner, playbook, playbooks, options: request });
   return conclude(app, runner, playbook, result);
 }
@@ -42,7 +43,7 @@ export async function continuePlaybook(
   const { planJson } = await store.show(runId);
   const { playbook, options: begunWith } = loadRun(runId, planJson);
   const answers = await answersFor(app, options, playbook);
-  const request = { answers, yes: app.flags.yes, ...begunWith, dryRun: false };
+  const request = { answers, yes: app.flags.yes, ...begunWith, dryRun: false, isVerbose: app.out.isVerbose };
   const { records } = await store.show(runId);
   const session = { runner, playbook, playbooks, options: request };
   const result = await walkJournaled(app, session, await store.resume(runId), records);
@@ -82,7 +83,12 @@ async function conclude(app: App, runner: Runner, playbook: Playbook, result: En
       .map((event) => ({ key: answerKey(event), value: event.value, by: event.by })),
     findings: assessment.findings,
   };
-  const text = concludedText(playbook, document, afterwardsNow(playbook, assessment));
+  const text = concludedText(
+    playbook,
+    document,
+    afterwardsNow(playbook, assessment),
+    isDry || app.out.isVerbose,
+  );
   await runner.read(text);
   app.out.result(document, () => text);
   // A dry run has succeeded, whatever the state of the cluster.

@@ -1,5 +1,5 @@
 import { groupByCause } from '../core/findings/causes.ts';
-import { capital, folded, listOf } from '../core/text.ts';
+import { capital, folded, listOf, plural } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { DecideStep, ManualStep, Playbook, RunStep, Step } from './format.ts';
 import type { PlaybookRunResult } from './results.ts';
@@ -14,9 +14,13 @@ export function paragraph(text: string, label: string): string[] {
   return [...folded(first, label), ...rest.flatMap((part) => ['', ...folded(part, indent)])];
 }
 
-/** The heading of a step: its number, phase and title, and why it is needed. */
-export function stepHead({ title, phase, why }: Step, number: number, total: number): string {
-  return ['', `[${number}/${total}] ${capital(phase)}: ${title}`, ...paragraph(why, '  ')].join('\n');
+/**
+ * The heading of a step. The reason for a command is shown only in full, because its plan follows and `?` at
+ * the prompt repeats the reason.
+ */
+export function stepHead(step: Step, number: number, isInFull: boolean): string {
+  const why = isInFull || step.do !== 'run' ? paragraph(step.why, '  ') : [];
+  return ['', `[${number}] ${capital(step.phase)}: ${step.title}`, ...why].join('\n');
 }
 
 export function leftOutText({ title }: Step): string {
@@ -71,7 +75,6 @@ export function consentExplained(flag: string, meaning: string): string {
 }
 
 /** The note that a dry run prints in place of asking, waiting or changing something. */
-
 function dryRunText(text: string): string {
   return folded(`Dry run: ${text}`, '  ').join('\n');
 }
@@ -131,10 +134,22 @@ export function introText(playbook: Playbook): string {
     ...doNot.flatMap(({ command, because }) => paragraph(`${command}: ${because}`, '  - ')),
     '',
     ...paragraph(
-      `${steps.length} steps, ${minutes.least} to ${minutes.most} minutes. ` +
+      `${plural(steps.length, 'step')}, ${minutes.least} to ${minutes.most} minutes. ` +
         'Every answer and step is journaled, so you can press Ctrl-C and resume at the same step.',
       '  ',
     ),
+  ].join('\n');
+}
+
+/** The introduction without the reasons, which would push the first plan off the screen. */
+export function shortIntroText({ id, title, doNot }: Playbook): string {
+  const avoided = doNot.map(({ command }) => command).join('; ');
+  return [
+    '',
+    title,
+    ...(doNot.length === 0 ? [] : paragraph(`What not to do: ${avoided}.`, '  ')),
+    `  For the reasons and all steps: \`vlog-dr playbook show ${id}\``,
+    '  You can press Ctrl-C, and resume later at the same step.',
   ].join('\n');
 }
 
@@ -192,10 +207,13 @@ export function concludedText(
   playbook: Playbook,
   result: PlaybookRunResult,
   afterwards: readonly string[],
+  isInFull = true,
 ): string {
   const { steps, because, findings, runId } = result;
   const wrong = groupByCause(findings.filter((finding) => finding.severity !== 'info'));
-  const told = steps.map(({ outcome, title }) => `${MARK[outcome].padEnd(10)} ${title}`);
+  const told = steps
+    .filter(({ outcome }) => isInFull || outcome !== 'left out')
+    .map(({ outcome, title }) => `${MARK[outcome].padEnd(10)} ${title}`);
   if (runId === null)
     return [
       ...told,

@@ -1,4 +1,4 @@
-import { type Cli, confirmApply, type Files, type Output, type Typed } from '../cli/app.ts';
+import { type Cli, confirmApply, type Files, type Typed } from '../cli/app.ts';
 import type { Declaring } from '../cli/declarations.ts';
 import type { Options } from '../cli/options.ts';
 import { pasteable, sameCommand } from '../cli/typed.ts';
@@ -7,20 +7,20 @@ import { type ConsentFlag, missingFlags } from '../core/consent.ts';
 import { type ErrorCode, EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { refusal } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
-import { type Advice, adviceText } from '../core/text.ts';
+import { type Advice, adviceText, inflect, listOf } from '../core/text.ts';
 import { planFileText, type SavedPlan } from './file.ts';
 import { type Decision, hasWork, type Plan } from './plan.ts';
 import { recapConsents } from './recap.ts';
+import { type Reviewable, reviewText } from './review.ts';
 import { explainFailure } from './runs/effect.ts';
 import type { RunHead, RunOutcome, StepReport } from './runs/journal.ts';
 import { listSteps, type OpenRun, type RunStore } from './runs/store.ts';
-import { listActions, type StepLister } from './steps.ts';
-import { withTarget } from './text.ts';
 
 /** The cluster to which a plan applies, as the flow sees it. The engines supply it. */
 export interface PlanTarget {
   readonly cluster: { readonly name: string };
   readonly runs: RunStore;
+  readonly hasRepository: boolean;
   /** Names the MetaStore to which a plan with this evidence writes. */
   nameMetaStore(evidence: EvidenceOptions): string;
   /** Throws `E_WRONG_CLUSTER` if the plan was made for another cluster or another engine. */
@@ -46,9 +46,7 @@ export interface Applied {
 }
 
 /** The behaviour of one kind of plan. Each command that makes plans has one. */
-export interface PlanKind<P extends Plan, Context> {
-  readonly steps: StepLister<P>;
-  text(plan: P, out: Output): string;
+export interface PlanKind<P extends Plan, Context> extends Reviewable<P> {
   /** The verdict and the loss, which are repeated directly above the confirmation prompt. */
   recap?(plan: P): readonly string[];
   /**
@@ -108,7 +106,8 @@ export async function finishPlan<P extends Plan, Connection>(
   { plan, kind, evidence = NO_EVIDENCE }: Planned<P>,
   options: Options<Declaring<'planOut'>>,
 ): Promise<ExitCode> {
-  const targetMetaStore = app.planTarget(connection).nameMetaStore(evidence);
+  const target = app.planTarget(connection);
+  const targetMetaStore = target.nameMetaStore(evidence);
   const saved = { plan, evidence, targetMetaStore };
   const file = options.text('planOut');
   if (file !== undefined) {
@@ -117,7 +116,7 @@ export async function finishPlan<P extends Plan, Connection>(
   }
   if (options.flag('apply')) return applyPlan(app, connection, saved, kind);
   const next = app.typed && (kind.next ?? nextByDecision)(plan, app.typed);
-  const text = () => `${withTarget(kind.text(plan, app.out), targetMetaStore)}\n`;
+  const text = () => `${reviewText(kind, plan, { ...target, metaStore: targetMetaStore }, app.out)}\n`;
   app.out.result({ ...plan, evidence, targetMetaStore, applied: false }, text, next);
   return (kind.exitCode ?? exitByDecision)(plan);
 }
@@ -142,10 +141,9 @@ export async function applyPlan<P extends Plan, Connection>(
     return (kind.exitCode ?? exitByDecision)(plan);
   }
   await target.assertChangeable();
-  const recap = [...(kind.recap?.(plan) ?? []), ...recapConsents(plan)];
-  if (recap.length > 0 && !app.flags.yes) app.reporter.note(['', ...recap].join('\n'));
-  const sentence =
-    plan.actions.length === 1 ? 'The step above will run.' : 'The steps above will run in order.';
+  const recap = listOf(kind.recap?.(plan).join(' '), ...recapConsents(plan));
+  if (recap.length > 0 && !app.flags.yes) app.reporter.text(recap.join('\n'));
+  const sentence = `The ${inflect(plan.actions.length, 'step')} above will run.`;
   const consent = await confirmApply(app, target.cluster, sentence);
   if (begun !== undefined)
     app.reporter.note(`This plan was already started in run ${begun}, which is now resumed.`);
@@ -250,11 +248,8 @@ function showPlan<P extends Plan>(
   kind: PlanKind<P, never>,
 ): void {
   target.assertOwns(plan, begun !== undefined);
-  // A plan that an earlier release saved lists the steps of that release. The operator must see those that
-  // will be run now.
-  const actions = hasWork(plan) ? listActions(kind.steps(plan).steps) : plan.actions;
   const metaStore = target.nameMetaStore(evidence);
-  app.reporter.note(withTarget(kind.text({ ...plan, actions }, app.out), metaStore));
+  app.reporter.text(reviewText(kind, plan, { ...target, metaStore }, app.out));
   // Another machine may know the same MetaStore by another address, so this is not refused.
   if (targetMetaStore !== undefined && targetMetaStore !== metaStore)
     app.reporter.warn(

@@ -15,6 +15,13 @@ export interface Step<Context> {
   readonly name: string;
   readonly describe: string;
   /**
+   * Replaces `describe` in a long plan, unless `--verbose` is given. Steps with the same summary share one
+   * line. `false` leaves out a step that only checks, waits or repeats a listed step.
+   */
+  readonly summary?: string | false;
+  /** The step has no effect in a cluster without a repository. */
+  readonly needsRepository?: true;
+  /**
    * The step changes neither the cluster nor a repository, so an error after it may still say that nothing
    * was changed.
    */
@@ -167,6 +174,14 @@ export function forLog<Context>(logId: string, steps: Steps<Context>): Steps<Con
   return steps.map((step) =>
     step && 'name' in step ? { ...step, name: encodeLogStep({ logId, action: step.name }) } : step,
   );
+}
+
+/** The same steps, shown as one line unless `--verbose` is given. */
+export function summarized<Context>(
+  summary: string | false,
+  steps: readonly Step<Context>[],
+): Step<Context>[] {
+  return steps.map((step) => ({ ...step, summary }));
 }
 
 /** The same steps, run only if the condition holds when their turn comes. */

@@ -65,6 +65,16 @@ export function endingText(
   );
 }
 
+/** Without `--verbose`, a plan shows this many lines of one kind. */
+const MOST_ALIKE = 3;
+
+/** Cuts a list of similar lines short. It never replaces a single line by a count. */
+export function abridge(lines: readonly string[], isVerbose: boolean): readonly string[] {
+  if (isVerbose || lines.length <= MOST_ALIKE) return lines;
+  const shown = lines.slice(0, MOST_ALIKE - 1);
+  return [...shown, `  … and ${lines.length - shown.length} more (--verbose lists all)`];
+}
+
 /** With more logs than this, the output groups them instead of describing each in full. */
 export const MOST_IN_FULL = 2;
 /** Logs beyond this many groups are only counted, so that the output fits on a screen. */

@@ -10,7 +10,7 @@ import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
 import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
+import { type Procedure, planner, runProcedure, summarized } from '../../plans/steps.ts';
 import { actionsText, titleOf } from '../../plans/text.ts';
 import { pollUntil } from '../../system/retry.ts';
 import { observeForEmptying } from './observe.ts';
@@ -24,6 +24,8 @@ const RESTORE = nextCommand('restore', '--to', 'latest');
  * All nodes are stopped before any is emptied. Otherwise an emptied node would join the ones that still run.
  */
 function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): Procedure<Emptying, string> {
+  const all = nodes.map(({ name }) => name).join(', ');
+  const moving = (name: string) => `Move all data of ${name} into a subdirectory, without deleting it.`;
   return {
     steps: [
       {
@@ -32,11 +34,18 @@ function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): Procedu
         isReadOnly: true,
         run: assertUnchanged,
       },
-      ...nodes.map((node) => stopNodeStep(node, `Stop ${node.name}.`, 'in order')),
-      ...nodes.map((node) =>
-        setDataAsideStep(node, `Move all data of ${node.name} into a subdirectory, without deleting it.`),
+      ...summarized(
+        `Stop ${all}.`,
+        nodes.map((node) => stopNodeStep(node, `Stop ${node.name}.`, 'in order')),
       ),
-      ...nodes.map((node) => startsNodes && startNodeStep(node, `Start ${node.name}.`)),
+      ...summarized(
+        moving(all),
+        nodes.map((node) => setDataAsideStep(node, moving(node.name))),
+      ),
+      ...summarized(
+        `Start ${all}.`,
+        startsNodes ? nodes.map((node) => startNodeStep(node, `Start ${node.name}.`)) : [],
+      ),
       startsNodes && { name: 'verify', describe: 'Check that the nodes stay empty.', run: assertStayEmpty },
     ],
     result: ({ journal }) => `data.${journal.runId}.old`,

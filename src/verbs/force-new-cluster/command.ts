@@ -6,6 +6,7 @@ import { refusal, usageError } from '../../core/errors.ts';
 import { recoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
+import { listOf, plural } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
 import { type EtcdRemains, observeEtcd } from '../../engines/metastore/survivors.ts';
@@ -107,13 +108,15 @@ function wantedMembers(
 }
 
 function foundText({ members, survivors, serving }: Remains | EtcdRemains): string {
-  if (serving.length > 0) return `${serving.length} of ${members.length} members are serving`;
+  const total = plural(members.length, 'member');
+  if (serving.length > 0) return `${serving.length} of ${total} serving`;
   const answering = members.filter(({ state }) => state !== 'silent').length;
   const readable = survivors.filter(({ contents }) => contents !== undefined).length;
-  return (
-    `${answering} of ${members.length} members answer, but none is serving; ` +
-    `${readable} survivors are readable`
-  );
+  return listOf(
+    // A file MetaStore has no members.
+    members.length > 0 && `${answering} of ${total} reachable${answering > 0 ? ', none serving' : ''}`,
+    readable === 0 ? 'no readable copy' : plural(readable, 'readable copy'),
+  ).join('; ');
 }
 
 /**

@@ -96,6 +96,8 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
       await check(input);
       return await run(input);
     };
+  const starting = 'Write the deployments and start the partitions, which call them.';
+  const backingUp = 'Link the new cluster to the earlier backups, stop the old follower, and back up.';
   return {
     steps: [
       {
@@ -137,6 +139,7 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
       },
       isRecorded.from({
         name: 'record the promotion',
+        summary: backingUp,
         describe:
           'Link the new cluster to the earlier backups, which also stops the old follower. The run ' +
           'continues if the repository cannot be written.',
@@ -144,16 +147,19 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
       }),
       {
         name: 'write deployments',
+        summary: starting,
         describe: 'Write the deployments, the subscriptions and the rules.',
         run: checked((input) => activateServices(input, plan)),
       },
       {
         name: 'elect leaders',
+        summary: starting,
         describe: 'Let the partitions elect leaders, which call the deployments.',
         run: checked(electLeaders),
       },
       tails.from({
         name: 'verify',
+        summary: false,
         describe:
           'Call every partition as a client does, until it answers. Clients can then use the cluster.',
         run: (input: Promoting) => Promise.all(plan.logs.map((log) => findTail(input, log))),
@@ -186,12 +192,14 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
       },
       {
         name: 'back up',
+        summary: backingUp,
         describe: 'Back up the registers of the new cluster.',
         isNeeded: () => isRecorded.value,
         run: (input) => backUpRestored(input, BigInt(fingerprint)),
       },
       plan.takesSnapshots && {
         name: 'take snapshots',
+        summary: 'Take a snapshot of every partition.',
         describe:
           'Take a snapshot of every partition, because the new leaders may trim as far as production did.',
         run: (input) => takeSnapshots(input, plan.logs),

@@ -55,7 +55,7 @@ describe('rebuild-metastore and apply', () => {
     expect(code).toBe(0);
     expect(stdout).toMatch(/^Log 1: PROVEN, 3 segments become version 1003$/m);
     expect(stdout).toMatch(/^ {2}Safe: from 0 on$/m);
-    expect(stdout).toMatch(/^ {2}5\. Write the chain of 3 segments as version 1003\.$/m);
+    expect(stdout).toMatch(/^ {2}\d\. Write the chain of 3 segments as version 1003\.$/m);
     expect(stdout).toMatch(/^This plan assumes:$/m);
     const asked = await run('apply', file);
     expect(asked.code).toBe(2);

@@ -15,7 +15,7 @@ async function long(): Promise<TestCluster> {
 }
 
 it('abridges a long chain to its ends, and says how much is left out', async () => {
-  const text = rebuildText(await planned(operationsOn(await long())));
+  const text = rebuildText(await planned(operationsOn(await long())), true);
   expect(text).toMatch(/^ {2}0 {2}0 to 1 {2}SEALED/m);
   expect(text).toMatch(/^ {2}… 18 sealed segments, complete and proven$/m);
   expect(text).toMatch(/^ {2}19 {2}19 on {2}ACTIVE/m);

@@ -49,7 +49,8 @@ export function copyStep<Context, T>({ survivors }: NewMetaStore, copy: (context
   const describe =
     `Copy the surviving data of the old MetaStore (${readable.join(', ')}). ` +
     'The originals are not changed.';
-  return readable.length > 0 && { name: 'copy survivors', describe, run: copy };
+  const summary = `Copy the surviving data (${readable.join(', ')}). The originals are not changed.`;
+  return readable.length > 0 && { name: 'copy survivors', describe, summary, run: copy };
 }
 
 /**
@@ -72,6 +73,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
     ...(made.first ? [made.first, ...cofounders] : made.serving),
     ...additions.slice(0, count),
   ];
+  const replacing = summarizeReplacing(planned);
   const fillInPlace = async (context: Context): Promise<void> => {
     const registers = context.admin.registers(context.made.serving);
     const value = await filling.run(context, registers).finally(() => registers.close());
@@ -84,6 +86,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
         ? { inner: filling.steps, run: fillInPlace }
         : isolated.from({
             name: 'reconcile on loopback',
+            summary: `${start === 'survivor' ? 'Restore the copy as a' : 'Start an empty,'} private ${product} on this machine.`,
             describe: `${start === 'survivor' ? 'Restore the copy into a new directory' : `Start an empty ${product}`} as a new one-member cluster on private loopback ports, and run these steps against it:`,
             inner: filling.steps,
             run: (context) =>
@@ -92,6 +95,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
       start !== 'running' &&
         opened.from({
           name: 'open to clients',
+          ...(replacing && { summary: replacing }),
           describe: describeOpening(planned),
           run: (context) =>
             context.admin.open({ ...toNewCluster(context), clusterId: isolated.value.clusterId }),
@@ -99,6 +103,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
       ...added.map(({ member, started }, index) =>
         started.from<Context>({
           name: `add ${member.name}`,
+          ...(replacing && { summary: replacing }),
           describe: describeAdding(planned, member),
           run: async (context) => {
             const stage = context.reporter.stage(`add ${member.name}`);
@@ -121,6 +126,20 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
       moved: [...listOpened(opened.optional), ...added.flatMap(({ started }) => started.optional ?? [])],
     }),
   };
+}
+
+/**
+ * One line for all members. Changes to other hosts are always listed in full, because the operator must check
+ * their services and directories.
+ */
+function summarizeReplacing(made: NewMetaStore): string | undefined {
+  const { engine, start, first, cofounders = [], additions } = made;
+  const founders = start === 'running' ? [] : listOf(first, ...cofounders);
+  const members = [...founders, ...additions].map(({ name }) => name);
+  if (members.some((name) => describeHostChange(made, name) !== undefined)) return undefined;
+  const { product, noun } = metaStoreTraits(engine);
+  const action = start === 'running' ? `join the serving ${noun}` : `start the new ${noun}`;
+  return `On ${members.join(', ')}: stop any old ${product}, move its data aside, and ${action}.`;
 }
 
 function describeOpening(made: NewMetaStore): string {
@@ -150,6 +169,7 @@ function listOpened(opened: OpenedCluster | undefined): StartedMember[] {
 
 export const VERIFY_MEMBERS = {
   name: 'verify members',
+  summary: false as const,
   describe: 'Query every member, and check that the registers can be written.',
 };
 

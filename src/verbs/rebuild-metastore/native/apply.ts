@@ -63,6 +63,7 @@ export const rebuildKind: NativePlanKind<RebuildPlan> = {
   recap: ({ logs }) => recapRebuild(logs),
   steps: rebuildSteps,
   text: (plan, { isVerbose }) => rebuildText(plan, isVerbose),
+  hidesEvidence: true,
   next: nextForRebuild,
   exitCode: exitOfRebuild,
   refuseUnlessApplicable,
@@ -101,6 +102,9 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
     log.setAsideIn === undefined ? [] : { log, file: new StepResult<WrittenFile>(writtenFileSchema) },
   );
   const answering = plan.servers.filter(({ state }) => state === 'answered').map(({ id }) => id);
+  const lockOut = `Lock out the old MetaStore on ${answering.join(', ')}`;
+  const keepsAppending = [...reviewed.values()].every((log) => log.lastSegment === 'active' && !log.extend);
+  const appends = keepsAppending ? ' Appends continue.' : '';
   let results: readonly LogResult[] = [];
   return {
     steps: [
@@ -108,18 +112,20 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
       ...forks.map(({ log, file }) => otherSideStep(log, file)),
       {
         name: 'claim generation',
+        summary: `Claim generation ${plan.generation.number} in the repository.`,
+        needsRepository: true,
         describe: `Claim generation ${describeGeneration(plan.generation)} in the repository, if there is one.`,
         run: (input) => claimGeneration(input.cluster, input.plan),
       },
       {
         name: 'fence',
-        describe:
-          `Lock out the old MetaStore on ${answering.join(', ')} (generation ${plan.generation.number}). ` +
-          'Appends continue.',
+        summary: `${lockOut}.${appends}`,
+        describe: `${lockOut} (generation ${plan.generation.number}).${appends}`,
         run: (input) => raiseFence(input.cluster, input.plan),
       },
       fenced.from({
         name: 'observe behind the fence',
+        summary: false,
         describe: 'Query everything again, and continue only if the plan still holds.',
         run: planBehindFence,
       }),
@@ -189,7 +195,7 @@ async function planBehindFence(input: ApplyInput): Promise<RebuildPlan> {
   if (fingerprintOf(again, plan) === fingerprintOf(plan)) return again;
   const effect =
     `The servers are now at generation ${describeGeneration(plan.generation)}; ` +
-    'no log and no register was changed, and appends continue. ' +
+    'no log and no register was changed, and no append was interrupted. ' +
     'A register of an earlier generation cannot be changed until it is rebuilt.';
   throw outOfDate(plan, again, effect);
 }
@@ -247,15 +253,27 @@ function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyInput, Re
   const orphans = log.orphans.map(({ logletId }) => logletId);
   const otherLoglets = setAsideLoglets(log).map(({ logletId }) => logletId);
   const isActive = log.lastSegment === 'active';
+  const install = `Write the chain of ${plural(log.segments.length, 'segment')} as version ${log.version}.`;
+  const saving =
+    log.endProof === 'repository fence'
+      ? `Fence the repository, and save version ${log.version} in it.`
+      : `Save version ${log.version} in the repository.`;
+  const continuing =
+    !isActive &&
+    last !== undefined &&
+    last.responders.length > 0 &&
+    `Seal the last loglet on ${last.responders.join(', ')}, and continue the log in a new one.`;
   const steps: Steps<ApplyInput> = [
     log.endProof === 'repository fence' && {
       name: 'fence the repository',
+      summary: saving,
       describe: 'Reserve the key of the next snapshot, so that a delayed writer cannot activate a loglet.',
       run: (input) => fenceRepository(input, log),
     },
     !isActive &&
       last && {
         name: 'seal',
+        ...(continuing && { summary: continuing }),
         describe:
           last.responders.length > 0
             ? `Seal ${last.logletId} on ${last.responders.join(', ')}, ` +
@@ -278,16 +296,18 @@ function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyInput, Re
       describe:
         `Seal ${orphans.join(', ') || 'any loglet that is'}` +
         `${orphans.length > 0 ? ',' : ''} not part of the chain.`,
-      ...(orphans.length === 0 && { isNeeded: () => false }),
+      ...(orphans.length === 0 && { isNeeded: () => false, summary: false as const }),
       run: (input) => sealOrphans(input, log),
     },
     installed.from({
       name: 'install',
-      describe: `Write the chain of ${plural(log.segments.length, 'segment')} as version ${log.version}.`,
+      describe: install,
       run: (input) => installChain(input, log),
     }),
     {
       name: 'snapshot',
+      summary: saving,
+      needsRepository: true,
       describe: `Write version ${log.version} to the repository, if there is one.`,
       run: async ({ cluster }) => {
         const isAwaited = isActive && (await awaitsSnapshot(cluster, installed.value));
@@ -298,11 +318,14 @@ function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyInput, Re
       isActive && !log.extend
         ? {
             name: 'activate',
+            // It only delivers the installed chain's decision to servers that missed it.
+            summary: install,
             describe: 'Activate the last segment on any server that missed the activation.',
             run: (input) => completeActivation(input, installed.value),
           }
         : {
             name: 'extend',
+            ...(continuing && { summary: continuing }),
             describe: log.extend
               ? 'Seal the last loglet, and continue the chosen chain in a new loglet.'
               : 'Install a new last segment on reachable servers, so that the log accepts appends again.',

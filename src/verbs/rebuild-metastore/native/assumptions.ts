@@ -28,8 +28,8 @@ export function assumptions(
   const named = observation.servers.map((server) => server.serverId).join(', ');
   const fenced = included.flatMap(({ plan, reliesOnRepository }) => (reliesOnRepository ? plan : []));
   return listOf(
-    `This cluster never had a server other than ${named}. If you have recently removed or renamed ` +
-      'another server, add it to the configuration under its old name, and plan again.',
+    `This cluster never had a server other than ${named}. If it did, ` +
+      'add that server to the configuration under its old name, and plan again.',
     'From now on, no new disk is admitted through the old MetaStore.',
     "No server's data was restored from an older copy.",
     unseen !== undefined && noUnlistedLog(unseen),

@@ -23,26 +23,36 @@ import {
   plural,
   truncateLines,
 } from '../../../core/text.ts';
-import { actionsText, byLogs, elideSegments, MOST_IN_FULL } from '../../../plans/text.ts';
+import { fitsConfirmation } from '../../../plans/review.ts';
+import { abridge, actionsText, byLogs, elideSegments, MOST_IN_FULL } from '../../../plans/text.ts';
 import type { RebuildPlan } from './schema.ts';
 
 type Segment = LogPlan['segments'][number];
 
 /** Formats a rebuild plan for the operator to review. */
 export function rebuildText(plan: RebuildPlan, isVerbose = false): string {
+  const generation = isVerbose ? describeGeneration(plan.generation) : plan.generation.number;
   const title =
     `Plan ${plan.planId.slice(0, 12)}: ` +
-    `rebuild the MetaStore of ${plan.cluster.name} as generation ${describeGeneration(plan.generation)}`;
-  return [title, ...rebuildLines(plan, isVerbose)].join('\n');
+    `rebuild the MetaStore of ${plan.cluster.name} as generation ${generation}`;
+  const render = (detail: Detail) => [title, ...rebuildLines(plan, detail)].join('\n');
+  if (isVerbose) return render('full');
+  const withPicture = render('picture');
+  return fitsConfirmation(withPicture) ? withPicture : render('summary');
 }
 
-export function rebuildLines(plan: RebuildPlan, isVerbose = false): string[] {
+/** `picture` adds a drawing of the chain to the summary. `full` also lists the segments and their evidence. */
+type Detail = 'summary' | 'picture' | 'full';
+
+export function rebuildLines(plan: RebuildPlan, detail: Detail): string[] {
   const isIdle = plan.logs.every(({ decision }) => decision !== 'install' && decision !== 'refuse');
+  const isFull = detail === 'full';
+  const unused = plan.rejectedEvidence.map((line) => `Not used: ${line}`);
   return [
-    ...serversText(plan),
-    ...truncateLines(plan.rejectedEvidence.map((line) => `Not used: ${line}`)),
-    ...(isVerbose || plan.logs.length <= MOST_IN_FULL
-      ? plan.logs.flatMap((log) => logText(log, isVerbose))
+    serversText(plan),
+    ...(isFull ? truncateLines(unused) : abridge(unused, false)),
+    ...(isFull || plan.logs.length <= MOST_IN_FULL
+      ? plan.logs.flatMap((log) => logText(log, detail))
       : ['', ...byLogs(plan.logs.map((log) => ({ logId: log.logId, text: briefText(log) })))]),
     ...missingText(plan),
     ...(isIdle ? ['', ...idleText(plan)] : actionsText(plan)),
@@ -76,36 +86,48 @@ function unlistedText({ unlistedLogsMayBeOn: servers }: RebuildPlan): string[] {
   );
 }
 
-function serversText({ servers }: RebuildPlan): string[] {
-  return [...grouped(servers, ({ state }) => (state === 'silent' ? 'unreachable' : state))].map(
-    ([state, own]) => `Servers, ${state}: ${names(own.map(({ id }) => id))}`,
-  );
+function serversText({ servers }: RebuildPlan): string {
+  const groups = [...grouped(servers, ({ state }) => (state === 'silent' ? 'unreachable' : state))];
+  const texts = groups.map(([state, own]) => `${names(own.map(({ id }) => id))} ${state}`);
+  return `Servers: ${texts.join('; ') || 'none'}`;
 }
 
-function logText(log: LogPlan, isVerbose: boolean): string[] {
+function logText(log: LogPlan, detail: Detail): string[] {
+  const isFull = detail === 'full';
+  const orphans = log.orphans.map(
+    (orphan) => `  Set aside: loglet ${orphan.logletId} on ${names(orphan.servers)} (${orphan.because})`,
+  );
+  const abandoned = log.abandoned.map(
+    (one) =>
+      `  Kept, not served: loglet ${one.logletId} on ${names(one.servers)} (left out by a later recovery)`,
+  );
+  const problems = log.problems.map(
+    ({ weighs, message }) => `  ${weighs === 'contradiction' ? 'CONTRADICTION' : 'UNPROVEN'}: ${message}`,
+  );
   return listOf(
-    '',
+    detail !== 'summary' && '',
     `Log ${log.logId}: ${log.verdict.toUpperCase()}, ${decisionText(log)}`,
-    ...pictureText(logPicture(log)),
-    ...segmentsText(log.segments, isVerbose),
-    log.segments.length > 0 && `  ${END_PROOFS[log.endProof]}`,
+    ...(detail === 'summary' ? [] : pictureText(logPicture(log))),
+    ...(isFull ? segmentsText(log.segments) : copiesText(log)),
+    isFull && log.segments.length > 0 && `  ${END_PROOFS[log.endProof]}`,
     ...lossText(log),
-    ...log.orphans.map(
-      (orphan) => `  Set aside: loglet ${orphan.logletId} on ${names(orphan.servers)} (${orphan.because})`,
-    ),
+    ...abridge(orphans, isFull),
     ...sidesText(log),
-    ...log.abandoned.map(
-      (one) =>
-        `  Kept, not served: loglet ${one.logletId} on ${names(one.servers)} (left out by a later recovery)`,
-    ),
-    ...log.problems.map(
-      (problem) =>
-        `  ${problem.weighs === 'contradiction' ? 'CONTRADICTION' : 'UNPROVEN'}: ${problem.message}`,
-    ),
+    ...abridge(abandoned, isFull),
+    ...abridge(problems, isFull || log.verdict === 'contradiction'),
     log.wouldSettle.length > 0 && `  To resolve this, bring back any of these: ${anyOfText(log.wouldSettle)}`,
     log.tooLarge !== undefined && `  TOO LARGE: ${log.tooLarge}`,
     ...log.changes.map((change) => `  ${change}`),
     log.needs.length > 0 && `  Requires: ${log.needs.join(' ')}`,
+  );
+}
+
+function copiesText({ segments }: LogPlan): string[] {
+  const { length } = segments.filter(({ underReplicated, state }) => underReplicated && state !== 'lost');
+  return listOf(
+    length > 0 &&
+      `  ${plural(length, 'segment')} ${inflect(length, 'has', 'have')} too few copies, ` +
+        'so repair the log afterwards.',
   );
 }
 
@@ -148,7 +170,7 @@ const RENEWED = 'its register is correct, and gets the new generation';
 function decisionText(log: LogPlan): string {
   switch (log.decision) {
     case 'install': {
-      if (log.renewed) return `${RENEWED}: version ${log.version}`;
+      if (log.renewed) return `its register is correct, and is renewed as version ${log.version}`;
       const before = log.registerBefore === null ? '' : `, replacing version ${log.registerBefore.version}`;
       const { length } = log.segments;
       const segments = `${plural(length, 'segment')} ${inflect(length, 'becomes', 'become')}`;
@@ -171,19 +193,17 @@ function decisionText(log: LogPlan): string {
  * For a long chain, shows only the first and last segments, and any others that are not sealed, complete and
  * fully replicated.
  */
-function segmentsText(segments: readonly Segment[], isVerbose: boolean): string[] {
+function segmentsText(segments: readonly Segment[]): string[] {
   return elideSegments(
     segments,
     ({ state, missing, underReplicated }) =>
       segments.length > 4 && state === 'sealed' && missing.length === 0 && !underReplicated,
-    (segment) => segmentText(segment, isVerbose),
+    segmentText,
     (hidden) => `  … ${plural(hidden, 'sealed segment')}, complete and proven`,
   );
 }
 
-function segmentText(segment: Segment, isVerbose: boolean): string[] {
-  // One piece of evidence is enough for a reader, unless `--verbose` is set.
-  const because = isVerbose ? segment.evidence : segment.evidence.slice(0, 1);
+function segmentText(segment: Segment): string[] {
   const isAway = segment.state === 'lost' && segment.wouldReturn.length > 0;
   const state = isAway ? 'UNAVAILABLE' : segment.state.toUpperCase();
   const until = segment.end === undefined ? 'on' : `to ${segment.end}`;
@@ -191,7 +211,7 @@ function segmentText(segment: Segment, isVerbose: boolean): string[] {
   return listOf(
     `  ${segment.index}  ${segment.start} ${until}  ${state}  ${segment.logletId}`,
     `     on ${nodesetText(segment.nodeset, segment.durability)}; answering: ${names(segment.responders)}`,
-    `     installed, because ${because.join('; ')}`,
+    `     installed, because ${segment.evidence.join('; ')}`,
     segment.underReplicated &&
       segment.state !== 'lost' &&
       '     fewer complete copies than servers; repair it afterwards',
@@ -311,7 +331,7 @@ export function resultLines(
       : 'READ ONLY, because it has no new segment: `vlog-dr assess` shows what is missing';
     return {
       logId: log.logId,
-      text: isShort ? state : `version ${log.version}, ${log.segments} segments, ${state}`,
+      text: isShort ? state : `version ${log.version}, ${plural(log.segments, 'segment')}, ${state}`,
     };
   });
   const left = logs.flatMap(({ logId, decision }) =>

@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { refusal } from '../../../core/errors.ts';
 import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
 import { CHAINS, NODES } from '../../../core/restate/values.ts';
-import { listOf } from '../../../core/text.ts';
+import { listOf, names } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
 import {
   copyStep,
@@ -33,7 +33,7 @@ import type { SavedInput } from './replan.ts';
 import { type RegistersApplyInput, replanAndSave, type SavedRebuild, withSaved } from './replan.ts';
 import { type NewEtcd, type RegistersPlan, savedStepSchema } from './schema.ts';
 import { type RegistersOutcome, restartSteps, settleSteps } from './settle.ts';
-import { describeFill, fillSteps, prepareStoreSteps } from './write.ts';
+import { describeFill, fillSteps, prepareStoreSteps, summarizeFill } from './write.ts';
 
 /**
  * Writes a reviewed set of registers. The values may exist only in the memory of a node that is about to be
@@ -50,6 +50,7 @@ export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersA
     steps: [
       saved.from({
         name: 'keep',
+        summary: `Save all ${plan.registers.length} registers to a file that only you can read.`,
         describe:
           'Query everything again, continue only if the plan still holds, ' +
           `and save all ${plan.registers.length} registers to a file that only you can read.`,
@@ -84,11 +85,13 @@ function inPlaceSteps(
     : [...ifNeeded(isInspected, inspection), ...ifNeeded(() => !wasInspected(), prepareStoreSteps(plan))];
   const isRestarted = (name: string): boolean =>
     saved.value.plan.nodes.some((node) => node.name === name && node.restart);
+  const survivors = names(liveNodes(plan).map(({ name }) => name));
   const fillers = plan.logs.reduce((sum, log) => sum + (log.fillers?.count ?? 0n), 0n);
   return [
     ...(givesUpNodes ? liveNodes(plan) : []).map(
       ({ name, address }): Step<RegistersApplyInput> => ({
         name: `flush ${name}`,
+        summary: `Flush the partition state of ${survivors} to disk.`,
         describe:
           `Flush the applied partition state of ${name} to disk. ` +
           'The node will be restarted, and the records that its partitions would replay may be lost.',
@@ -100,6 +103,7 @@ function inPlaceSteps(
       describe: plan.inspection
         ? 'Write the registers that end the logs and let the partitions elect leaders.'
         : describeFill(plan),
+      ...(!plan.inspection && { summary: summarizeFill(plan) }),
       describeArchived: describeArchived(plan),
       describeFillers:
         givesUpNodes || fillers > 0n
@@ -159,6 +163,8 @@ function inspectionSteps(
   // that.
   const stopped = liveNodes(plan).every(({ setAside }) => setAside) ? [] : liveNodes(plan);
   const partitions = plan.inspection?.partitions ?? [];
+  const preparing = prepareStoreSteps(plan);
+  const summary = 'Restart the surviving nodes with their logs held, to see what they have applied.';
   const steps: Step<RegistersApplyInput>[] = [
     holding.from({
       name: 'keep',
@@ -168,7 +174,7 @@ function inspectionSteps(
       run: (input) =>
         replanAndSave({ ...withSaved(input, saved), extra: { ...input.extra, isInspection: true } }),
     }),
-    ...prepareStoreSteps(plan),
+    ...preparing,
     ...fillSteps(holding, { describe: 'Write those registers.', isInspection: true }),
     ...stopped.map(({ name }) =>
       stopNodeStep(name, `Stop ${name}, so that none of its partitions leads.`, 'in order'),
@@ -193,9 +199,15 @@ function inspectionSteps(
     },
   ];
   return [
-    ...steps.map((step) => ({ ...step, name: `inspection: ${step.name}` })),
+    ...steps.map((step) => ({
+      ...step,
+      name: `inspection: ${step.name}`,
+      // Moving the old store aside is the only lasting change, so it keeps its own line.
+      ...(!preparing.includes(step) && { summary }),
+    })),
     saved.from({
       name: 'plan again',
+      summary: false,
       describe: 'Plan again with that state, and continue only if no more is lost than this plan states.',
       run: (input) => planAgain(withSaved(input, saved)),
     }),
@@ -229,6 +241,7 @@ function etcdSteps(
 ): Steps<RegistersApplyInput> {
   const fill: Step<NewEtcdApply & { readonly into: RegisterStore }> = {
     name: 'fill',
+    summary: summarizeFill(plan),
     describe: describeFill(plan),
     run: async ({ into, plan, keep, keptAs, clock }) =>
       fillStore(into, { plan, values: await keep.load(keptAs), clock }),

@@ -86,6 +86,7 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
   ],
   steps: registersSteps,
   text: (plan, { isVerbose }) => registersText(plan, isVerbose),
+  hidesEvidence: true,
   // The operator should learn about an unusable etcd survivor before confirming.
   exitCode: (plan) =>
     isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,

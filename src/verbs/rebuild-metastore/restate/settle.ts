@@ -44,6 +44,8 @@ import {
   tailsStepSchema,
 } from './schema.ts';
 
+const CORRECTING = 'Correct the leader epochs, and any value that had to be guessed.';
+
 /** The applied plan may differ from the reviewed plan, because the cluster kept running. */
 export interface RegistersOutcome extends SavedRebuild, ApplicationResult {
   readonly results: readonly RestateLogResult[];
@@ -78,6 +80,7 @@ export function settleSteps(
   const verifyAgain = (name: string) =>
     tails.from<RegistersApplyInput>({
       name,
+      summary: false,
       describe: 'Call every partition again.',
       run: (input) => findTails(now(input), TAIL_MS),
     });
@@ -88,6 +91,7 @@ export function settleSteps(
   const steps: Steps<RegistersApplyInput> = [
     missing.from({
       name: 'await the nodes',
+      summary: false,
       describe: 'Wait until every reachable node has joined with these registers.',
       run: (input) => awaitJoined(now(input)),
     }),
@@ -96,6 +100,7 @@ export function settleSteps(
       : [
           corrected.from<RegistersApplyInput>({
             name: 'sequencers',
+            summary: CORRECTING,
             describe:
               'Ask the nodes that joined which sequencer wrote ' +
               `${plan.guessedSequencers?.join(', ') ?? 'the segments that were found'}. ` +
@@ -108,6 +113,7 @@ export function settleSteps(
             ...restartSteps(plan, '', 'to load the corrected chains'),
             missing.from({
               name: 'await the restarted nodes',
+              summary: false,
               describe: 'Wait until they have joined again.',
               run: (input) => awaitJoined(now(input), corrected.optional ?? undefined),
             }),
@@ -115,6 +121,7 @@ export function settleSteps(
         ]),
     tails.from({
       name: 'verify',
+      summary: 'Call every partition, and give a log that is stuck a new segment.',
       describe:
         'Find the tail of every log, and call every partition as a client would, ' +
         'to check that it answers. A log that a failed reconfiguration left sealed gets a new segment.',
@@ -127,6 +134,7 @@ export function settleSteps(
     }),
     toRestart.from({
       name: 'raise epochs',
+      summary: CORRECTING,
       describe: 'Raise the leader epoch of each partition that does not answer calls.',
       isNeeded: () => failed().length > 0,
       run: (input) => raiseEpochs(now(input), failed()),
@@ -145,6 +153,7 @@ export function settleSteps(
       : [
           features.from<RegistersApplyInput>({
             name: 'check the features',
+            summary: CORRECTING,
             describe:
               'Compare the features with the invocations that the partitions have stored, ' +
               'and correct them if they differ.',
@@ -189,6 +198,7 @@ export function restartSteps(
   const nodes = liveNodes(plan).map(({ name }) => name);
   return nodes.map((name) => ({
     name: `restart ${name}${suffix}`,
+    summary: `Restart ${nodes.join(', ')}${nodes.length > 1 ? ', one at a time' : ''}.`,
     describe: `Restart ${nodes.join(', ')}${nodes.length > 1 ? ', one at a time,' : ''} ${why}.`,
     ...(isNeeded && { isNeeded: () => isNeeded(name) }),
     run: ({ processControl }) => restartNode(processControl, name),
@@ -231,6 +241,9 @@ export function applicationSteps(
   const messages = stepResult(messagesStepSchema);
   const invocations = stepResult(applicationResultSchema);
   const mayLose = plan.stated.lost !== undefined || hasFillers(plan);
+  const repairing = mayLose
+    ? 'Repair the calls between partitions, and list those that can never finish.'
+    : 'List the invocations that can never finish.';
   let messenger: Promise<Messenger> | undefined;
   const open = (context: RegistersApplyInput) => (messenger ??= openMessenger(current(context)));
   return {
@@ -238,6 +251,7 @@ export function applicationSteps(
       mayLose &&
         messages.from({
           name: 'check messages',
+          summary: repairing,
           describe:
             'Check that every partition accepts a message from each partition that was rolled back. ' +
             'If one does not, advance the sequence numbers further.',
@@ -247,6 +261,7 @@ export function applicationSteps(
       (mayLose || checksInvocations(plan)) &&
         invocations.from({
           name: 'check invocations',
+          summary: repairing,
           describe: listOf(
             mayLose && 'Send the results of completed calls again to callers that still wait for them.',
             'List the invocations that can never finish.',

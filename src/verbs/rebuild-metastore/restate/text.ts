@@ -1,11 +1,17 @@
 import { chainPicture, type Picture } from '../../../cli/picture/picture.ts';
 import { pictureText } from '../../../cli/picture/text.ts';
+import { grouped } from '../../../core/compare.ts';
 import { describeApplication, describeLoss } from '../../../core/restate/applicationText.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuildPlan.ts';
 import { notJoined, versionsText } from '../../../core/restate/text.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
-import { anyOfText, intervals, listOf, names } from '../../../core/text.ts';
+import { anyOfText, intervals, listOf, names, plural } from '../../../core/text.ts';
+import {
+  describeState,
+  summarizeMembers,
+  summarizeSurvivors,
+} from '../../../engines/metastore/newCluster/text.ts';
 import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
 import { byLogs, endingText, MOST_IN_FULL, titleOf } from '../../../plans/text.ts';
 import type { RegistersPlan } from './schema.ts';
@@ -13,22 +19,41 @@ import type { RegistersOutcome } from './settle.ts';
 
 /** Formats a plan to rebuild Restate's set of registers, for the operator to review. */
 export function registersText(plan: RegistersPlan, isVerbose: boolean): string {
-  const isInFull = isVerbose || plan.logs.length <= MOST_IN_FULL;
-  return [
+  return listOf(
     titleOf(plan, `${verdictText(plan)}, ${storeText(plan)}`),
-    ...etcdText(plan),
-    ...nodesText(plan),
-    ...(isInFull
-      ? [...plan.registers.map(registerText), ...plan.logs.flatMap((log) => logText(log))]
-      : [...epochsTogether(plan.registers), ...plainTogether(plan.logs)]),
+    ...(isVerbose ? evidenceText(plan) : summarizeEvidence(plan)),
     ...plan.unknowns.flatMap(({ what, consequence, supply }) => [
-      '',
       `NOT KNOWN: ${what}. ${consequence}`,
       `  Possible sources: ${supply}.`,
     ]),
-    '',
     ...endingText(plan),
-  ].join('\n');
+  ).join('\n');
+}
+
+function evidenceText(plan: RegistersPlan): string[] {
+  return [
+    ...etcdText(plan),
+    ...nodesText(plan),
+    ...plan.registers.map(registerText),
+    ...plan.logs.flatMap((log) => ['', ...logText(log, true)]),
+  ];
+}
+
+function summarizeEvidence({ newEtcd, nodes, registers, logs }: RegistersPlan): string[] {
+  const states = [...grouped(nodes, nodeState)].map(
+    ([state, own]) => `${names(own.map(({ name }) => name))} ${state}`,
+  );
+  return listOf(
+    ...summarizeMembers(newEtcd?.members ?? []),
+    ...summarizeSurvivors(newEtcd?.survivors ?? []),
+    states.length > 0 && `Nodes: ${states.join('; ')}`,
+    ...summarizeRegisters(registers),
+    ...plainTogether(logs),
+  );
+}
+
+function nodeState({ state }: RegistersPlan['nodes'][number]): string {
+  return state === 'silent' ? 'UNREACHABLE' : state;
 }
 
 /** The logs can be proven while services are missing, so the text reports the two separately. */
@@ -52,8 +77,8 @@ function storeText({ store }: RegistersPlan): string {
 function etcdText({ newEtcd }: RegistersPlan): string[] {
   if (newEtcd === undefined) return [];
   const members = newEtcd.members.map(
-    ({ name, clientUrl, state, detail }) =>
-      `  ${name} at ${clientUrl}: ${state}${detail ? ` (${detail})` : ''}`,
+    (member) =>
+      `  ${member.name} at ${member.clientUrl}: ${describeState(member)}${member.detail ? ` (${member.detail})` : ''}`,
   );
   const survivors = newEtcd.survivors.map(({ name, chosen, registers, engine, problems }) => {
     const held = engine === undefined ? problems.join(' ') : versionsText(registers);
@@ -63,23 +88,21 @@ function etcdText({ newEtcd }: RegistersPlan): string[] {
 }
 
 function nodesText({ nodes }: RegistersPlan): string[] {
-  return nodes.map(({ id, name, address, state, setAside }) => {
+  return nodes.map((node) => {
+    const { id, name, address, setAside } = node;
     const aside = setAside ? ', its copy of the lost store will be moved aside' : '';
-    return `  ${id ?? 'N?'}  ${name} at ${address}: ${state === 'silent' ? 'UNREACHABLE' : state}${aside}`;
+    return `  ${id ?? 'N?'}  ${name} at ${address}: ${nodeState(node)}${aside}`;
   });
 }
 
-/**
- * Groups the epoch registers into shared lines. Each partition has one, and most are raised to the same
- * version.
- */
-function epochsTogether(registers: RegistersPlan['registers']): string[] {
-  const isEpoch = ({ key }: { readonly key: string }) => key.startsWith(EPOCH_PREFIX);
-  const epochs = registers.filter(isEpoch).map((register) => ({
-    logId: register.key.slice(EPOCH_PREFIX.length),
-    text: `leader epoch, ${versionText(register)}`,
-  }));
-  return [...registers.filter((one) => !isEpoch(one)).map(registerText), ...byLogs(epochs, '  ')];
+/** One line for each source of the registers that will be written. Each partition has an epoch register. */
+function summarizeRegisters(registers: RegistersPlan['registers']): string[] {
+  const written = registers.filter(({ action }) => action === 'write');
+  return [...grouped(written, ({ from }) => from)].map(([from, own]) => {
+    const keys = own.flatMap(({ key }) => (key.startsWith(EPOCH_PREFIX) ? [] : key));
+    const epochs = own.length - keys.length;
+    return `From ${from}: ${names(listOf(...keys, epochs > 0 && plural(epochs, 'leader epoch')))}`;
+  });
 }
 
 /**
@@ -97,10 +120,7 @@ function plainTogether(logs: readonly RestateLogPlan[]): string[] {
         'records stored at the end are kept, although they may never have been acknowledged',
     ).join('; '),
   }));
-  return [
-    ...(plain.length === 0 ? [] : ['', ...byLogs(plain)]),
-    ...logs.filter((log) => !isPlain(log)).flatMap((log) => logText(log, [])),
-  ];
+  return [...byLogs(plain), ...logs.filter((log) => !isPlain(log)).flatMap((log) => logText(log, false))];
 }
 
 function registerText(register: PlannedRegister): string {
@@ -112,15 +132,12 @@ function versionText({ version, from, action, before }: RegistersPlan['registers
   return action === 'keep' ? `version ${version} is correct` : `version ${version} from ${from} (${was})`;
 }
 
-/** If there are many logs, the caller passes no `segments` to keep the output short. */
-function logText(log: RestateLogPlan, segments = log.segments): string[] {
+function logText(log: RestateLogPlan, isVerbose: boolean): string[] {
   const completed = log.completed > 0 ? `, ${log.completed} of them found on the log-servers` : '';
   return listOf(
-    '',
-    `Log ${log.logId}: ${log.verdict.toUpperCase()}, ${log.segments.length} segments${completed}; ` +
+    `Log ${log.logId}: ${log.verdict.toUpperCase()}, ${plural(log.segments.length, 'segment')}${completed}; ` +
       `the last one is ${log.lastSegment}`,
-    ...pictureText(logPicture(log)),
-    ...segments.map(segmentText),
+    ...(isVerbose ? [...pictureText(logPicture(log)), ...log.segments.map(segmentText)] : []),
     ...log.dropped.map(({ logletId, because }) => `  ${logletId} is left out: ${because}`),
     log.loss.lost.length > 0 && `  LOST: ${intervals(log.loss.lost)}`,
     ...describeLoss(log),

@@ -1,12 +1,12 @@
 import { DrError } from '../../../core/errors.ts';
 import { hasFillers, isProvisioned, liveNodes } from '../../../core/restate/rebuildPlan.ts';
-import { listOf } from '../../../core/text.ts';
+import { listOf, plural } from '../../../core/text.ts';
 import { awaitWaiting } from '../../../engines/restate/nodes/nodeControl.ts';
 import { nodeStep, startNodeStep } from '../../../engines/restate/nodes/steps.ts';
 import { assertAllReachable, writeSaved } from '../../../engines/restate/registers/fill.ts';
 import { storeArchived, storeFillers } from '../../../engines/restate/registers/newLoglets.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { ifNeeded, type Step, type StepResult } from '../../../plans/steps.ts';
+import { ifNeeded, type Step, type StepResult, summarized } from '../../../plans/steps.ts';
 import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
 import { replanAndSave, withSaved } from './replan.ts';
 import type { RegistersPlan } from './schema.ts';
@@ -23,33 +23,38 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
     return [
       {
         name: 'every endpoint',
+        summary: false,
         describe: 'Check that every etcd address is reachable before anything depends on it.',
         run: ({ cluster }) => assertAllReachable(cluster.registers),
       },
     ];
   if (!isProvisioned(plan)) return [];
   const started = liveNodes(plan).filter(({ setAside }) => setAside);
-  return [
-    ...plan.nodes
-      .filter(({ setAside }) => setAside)
-      .map(({ name }) =>
-        nodeStep(
-          name,
-          `set aside ${name}`,
-          `Stop ${name}, copy its part of the lost store, and move that part aside.`,
-          async (processControl, node, runId) => {
-            // If nodes are lost, no other node has a copy of this node's state, so this node must shut down
-            // cleanly.
-            await processControl.stop(node, plan.stated.lost === undefined ? 'at once' : 'in order');
-            await processControl.setMetadataAside(node, runId);
-          },
-        ),
+  const moved = plan.nodes.filter(({ setAside }) => setAside).map(({ name }) => name);
+  const summary = `Restart ${moved.join(', ')} with the remains of the lost store moved aside.`;
+  const steps: WriteStep[] = [
+    ...moved.map((name) =>
+      nodeStep(
+        name,
+        `set aside ${name}`,
+        `Stop ${name}, copy its part of the lost store, and move that part aside.`,
+        async (processControl, node, runId) => {
+          // If nodes are lost, no other node has a copy of this node's state, so this node must shut down
+          // cleanly.
+          await processControl.stop(node, plan.stated.lost === undefined ? 'at once' : 'in order');
+          await processControl.setMetadataAside(node, runId);
+        },
       ),
+    ),
     ...started.map(({ name }) =>
       startNodeStep(name, `Start ${name}, which then waits for a metadata store.`),
     ),
+  ];
+  return [
+    ...summarized(summary, steps),
     {
       name: 'await a node',
+      summary: false,
       describe: 'Wait until a node asks to be provisioned.',
       run: (input) => awaitWaiting(input, started),
     },
@@ -60,6 +65,7 @@ const ATTEMPTS = 5;
 
 interface FillOptions {
   readonly describe: string;
+  readonly summary?: string;
   /** Absent if no record can come from the archive. */
   readonly describeArchived?: string | undefined;
   /** Absent if the registers can have no fillers. */
@@ -101,12 +107,14 @@ export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions)
       },
       options.describeFillers !== undefined && {
         name: `store fillers${suffix}`,
+        summary: 'Store records without effect after the ends of the shortened logs.',
         describe: retrying || options.describeFillers,
         isNeeded: () => hasFillers(saved.value.plan),
         run: (input) => storeFillers(now(input)),
       },
       {
         name: `fill${suffix}`,
+        summary: options.summary ?? options.describe,
         describe: retrying || options.describe,
         run: (input) => writeSaved(now(input), options.postponed?.()),
         onError: (error) => {
@@ -118,9 +126,16 @@ export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions)
     );
   };
   const retries = Array.from({ length: ATTEMPTS - 1 }, (_, index) =>
-    ifNeeded(() => conflicts > index, attempt(index + 2)),
+    ifNeeded(() => conflicts > index, summarized(false, attempt(index + 2))),
   );
   return [...attempt(1), ...retries.flat()];
+}
+
+export function summarizeFill(plan: Draft<RegistersPlan>): string {
+  const { length } = plan.registers.filter(({ action }) => action === 'write');
+  if (length === 0) return describeFill(plan);
+  const registers = plural(length, 'register');
+  return isProvisioned(plan) ? `Provision a new store, and write ${registers} to it.` : `Write ${registers}.`;
 }
 
 export function describeFill(plan: Draft<RegistersPlan>): string {
@@ -129,7 +144,7 @@ export function describeFill(plan: Draft<RegistersPlan>): string {
   if (isProvisioned(plan))
     return (
       "Provision the store with the original nodes configuration and the nodes' current addresses, " +
-      `then write ${writes.length - 1} more registers.`
+      `then write ${plural(writes.length - 1, 'more register')}.`
     );
   const keys = writes.map(({ key, version }) => `${key} (version ${version})`).join(', ');
   if (writes.length === 0) return 'Every register is already correct.';

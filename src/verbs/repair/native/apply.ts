@@ -12,7 +12,16 @@ import {
   repairStepSchema,
   type SegmentRepair,
 } from '../../../core/repair.ts';
-import { capital, inflect, listOf, logsText, names, plural, truncateLines } from '../../../core/text.ts';
+import {
+  byName,
+  capital,
+  inflect,
+  listOf,
+  logsText,
+  names,
+  plural,
+  truncateLines,
+} from '../../../core/text.ts';
 import { observeCluster } from '../../../engines/native/clusterState.ts';
 import {
   closeCopies,
@@ -34,6 +43,7 @@ import {
   type Step,
   type StepResult,
   stepResult,
+  summarized,
 } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
 import { Pace } from '../../../system/pace.ts';
@@ -71,6 +81,7 @@ function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairResult> {
       ...plan.descriptors.map((one) =>
         tolerant<Input>({
           name: `loglet ${one.logletId}: give ${one.server} its descriptor again`,
+          summary: `Restore the damaged descriptors on ${one.server}.`,
           describe:
             `Restore the descriptor of loglet ${one.logletId} on ${one.server}, ` +
             `from ${one.sources.join(', ')}, so that the copy can be used again.`,
@@ -102,21 +113,28 @@ export const applyRepair = applier(repairSteps);
 function logSteps(log: LogRepair): Step<LogInput>[] {
   const { logId, segments } = log;
   const moved = segments.filter(({ laterCopies }) => laterCopies !== undefined);
+  const copies = segments.flatMap((segment) => segment.copies);
+  const servers = [...new Set(copies.map(({ server }) => server))].sort(byName);
+  const completing = `Repair ${plural(copies.length, 'incomplete or damaged copy')} on ${names(servers)}.`;
   return listOf<Step<LogInput>>(
     ...segments.flatMap((segment) => [
       segment.close && {
         name: encodeLogStep({ logId, segment: segment.index, action: 'close' }),
+        summary: 'Close the copies that were left open.',
         describe:
           `Notify ${segment.close.servers.join(', ')} that segment ${segment.index} of ` +
           `log ${logId} ended at ${segment.end}.`,
         run: (input: LogInput) => closeCopies(input, segment),
       },
-      ...segment.copies.map((copy) =>
-        copyStep(
-          encodeLogStep({ logId, segment: segment.index, action: 'complete', server: copy.server }),
-          `${whatIsDone(copy)} segment ${segment.index} of log ${logId} on ${copy.server}, ` +
-            `from ${copy.sources.join(', ')}.`,
-          (input) => repairCopy(input, segment, copy),
+      ...summarized(
+        completing,
+        segment.copies.map((copy) =>
+          copyStep(
+            encodeLogStep({ logId, segment: segment.index, action: 'complete', server: copy.server }),
+            `${whatIsDone(copy)} segment ${segment.index} of log ${logId} on ${copy.server}, ` +
+              `from ${copy.sources.join(', ')}.`,
+            (input) => repairCopy(input, segment, copy),
+          ),
         ),
       ),
     ]),
@@ -131,7 +149,7 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
       name: encodeLogStep({ logId, action: 'record the copies' }),
       describe:
         `Record the new locations of the copies of ${listed(moved)} in the chain of log ${logId}. ` +
-        'Appends continue.',
+        'This interrupts no append.',
       run: ({ cluster }) => recordCopies(cluster, log),
     },
   );

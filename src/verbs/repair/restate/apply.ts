@@ -97,6 +97,7 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
 function snapshotStep(partitionId: number, advancesLog: boolean): Step<RepairInput> {
   return {
     name: `snapshot ${partitionId}`,
+    summary: 'Take snapshots of the partitions, from which new replicas can start.',
     describe: `Take a snapshot of partition ${partitionId}, from which a new replica can start.`,
     run: async (input) => {
       const { cluster } = input;
@@ -234,6 +235,7 @@ function startStep(node: NodeProcess): Step<RepairInput> {
 function joinStoreStep(node: NodeProcess): Step<RepairInput> {
   return {
     name: `await ${node.name} in the store`,
+    summary: 'Restart a node that stays outside the metadata store, with its metadata moved aside.',
     describe:
       `If ${node.name} has yet to join the built-in metadata store, wait for that. ` +
       'If it does not join, restart it once with its metadata directory moved aside.',

@@ -41,7 +41,7 @@ test('a plan for 24 logs groups the unremarkable ones on one line, and details t
     'Logs 0–6 and 10–23: PROVEN; the last segment is active',
     expect.stringMatching(/^Log 8: PROVEN; .*found on the log-servers$/),
     expect.stringMatching(/^Log 9: PROVEN; .*may never have been acknowledged$/),
-    'Log 7: PROVEN, 1 segments; the last one is active',
+    'Log 7: PROVEN, 1 segment; the last one is active',
     expect.stringContaining('LOST'),
   ]);
   expect(said(true).filter((line) => line.startsWith('Log '))).toHaveLength(24);

@@ -1,11 +1,13 @@
+import type { Output } from '../../../../cli/app.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
 import { deriveState } from '../../../../core/findings/native/clusterState.ts';
 import { barred, runChecks } from '../../../../core/findings/native/findings.ts';
 import type { LogId } from '../../../../core/ids.ts';
+import { joined } from '../../../../core/reconstruct/segments.ts';
 import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
-import { intervals, listOf } from '../../../../core/text.ts';
+import { intervals, listOf, plural } from '../../../../core/text.ts';
 import { type DataBackup, requireArchive, requireRegister } from '../../../../engines/native/cluster.ts';
 import { observeCluster } from '../../../../engines/native/clusterState.ts';
 import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
@@ -23,7 +25,7 @@ import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { shortRanges } from '../../../../plans/recap.ts';
 import { applier, type Procedure, planner, stepResult } from '../../../../plans/steps.ts';
-import { endingText, titleOf } from '../../../../plans/text.ts';
+import { endingText, MOST_IN_FULL, titleOf } from '../../../../plans/text.ts';
 import { repositoryIdentity } from '../../../../repository/identity.ts';
 import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
 import { draftRestore, manifestStepSchema, type RestorePlan, restoredStepSchema } from './plan.ts';
@@ -62,14 +64,16 @@ function restoreSteps(
       ...manifests.map(([segment, manifest]) =>
         manifest.from<RestoreInput>({
           name: `segment ${segment.index}: write the manifest`,
+          summary: 'List the backed-up objects of each segment in a manifest.',
           describe:
-            `List the ${segment.objects} objects (${segment.bytes} bytes) of segment ` +
+            `List the ${plural(segment.objects, 'object')} (${plural(segment.bytes, 'byte')}) of segment ` +
             `${segment.index} in a manifest, unless one exists already.`,
           run: (input) => writeManifest(input, segment),
         }),
       ),
       installed.from({
         name: 'install the archive',
+        summary: `Update the chain, so that these segments are read from ${repository.url}.`,
         describe:
           'Update the chain by compare-and-set, so that segment ' +
           `${segments.map(({ index }) => index).join(', ')} of log ${logId} is read from ${repository.url}.`,
@@ -81,6 +85,7 @@ function restoreSteps(
       }),
       {
         name: 'read back',
+        summary: false,
         describe: 'Read the first and the last restored entry of each segment through the log.',
         run: readBackSpans,
       },
@@ -129,13 +134,26 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
 };
 
 /** Formats a restore plan for the operator to review. */
-function restoreText(plan: RestorePlan): string {
+function restoreText(plan: RestorePlan, { isVerbose }: Output): string {
+  const isShort = !isVerbose && plan.segments.length > MOST_IN_FULL;
   return [
     titleOf(plan, `restore log ${plan.logId} from ${plan.repository.url}`),
-    ...plan.segments.flatMap(segmentText),
+    ...(isShort ? summarizeSegments(plan.segments) : plan.segments.flatMap(segmentText)),
     plan.segments.length === 0 ? 'Every position is on a reachable server.' : VERDICTS[plan.verdict],
     ...endingText(plan),
   ].join('\n');
+}
+
+function summarizeSegments(segments: readonly RestoredSegment[]): string[] {
+  const spans = (part: 'missing' | 'held' | 'left') => joined(segments.flatMap((segment) => segment[part]));
+  const [missing, held, left] = [spans('missing'), spans('held'), spans('left')];
+  const last = segments.find(({ place }) => place === 'last');
+  return listOf(
+    `${plural(segments.length, 'segment')}${last ? `; the last one will be ended at ${last.end}` : ''}`,
+    missing.length > 0 && `  not on any reachable server: ${intervals(missing)}`,
+    `  in the repository, every byte checked: ${intervals(held) || 'nothing'}`,
+    left.length > 0 && `  LOST unless an unreachable server returns: ${intervals(left)}`,
+  );
 }
 
 function segmentText(segment: RestoredSegment): string[] {
@@ -144,8 +162,8 @@ function segmentText(segment: RestoredSegment): string[] {
   return listOf(
     `  ${index}  ${range}  ${logletId}`,
     `     not on any reachable server: ${intervals(missing) || 'all of its entries'}`,
-    `     in the repository, every byte checked: ${intervals(held) || 'nothing'} (${objects} objects, ` +
-      `${bytes} bytes)`,
+    `     in the repository, every byte checked: ${intervals(held) || 'nothing'} (${plural(objects, 'object')}, ` +
+      `${plural(bytes, 'byte')})`,
     left.length > 0 && `     LOST unless an unreachable server returns: ${intervals(left)}`,
   );
 }

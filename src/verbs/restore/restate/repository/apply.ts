@@ -33,7 +33,14 @@ import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
 import { adoptFingerprint } from '../../../../plans/runs/directory.ts';
-import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../../../plans/steps.ts';
+import {
+  type Procedure,
+  planner,
+  runProcedure,
+  StepResult,
+  stepResult,
+  summarized,
+} from '../../../../plans/steps.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { writeOrigin } from '../../../../repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
@@ -65,10 +72,15 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
   const { destination, nodes } = plan;
   const isCopy = plan.copy !== undefined;
   const addresses = nodes.map(({ address }) => address);
+  const started = nodes.flatMap(({ start }) => start ?? []);
+  const loading = 'Load the data, and start the partitions, which call the deployments.';
+  const snapshotting = `Add snapshots to ${destination}, as its newest ones. None is deleted.`;
+  const backingUp = 'Link the new cluster to the earlier backups, and back it up.';
   return {
     steps: [
       destination !== undefined && {
         name: 'copy snapshots',
+        summary: snapshotting,
         describe: `Verify the snapshots, and copy them into new directories of ${destination}.`,
         run: copySnapshots,
       },
@@ -80,8 +92,11 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         isReadOnly: true,
         run: lookAgain,
       },
-      ...nodes.map(({ start }) => start !== undefined && startNodeStep(start, `Start ${start}.`)),
-      nodes.some(({ start }) => start !== undefined) && {
+      ...summarized(
+        `Start ${started.join(', ')}.`,
+        started.map((name) => startNodeStep(name, `Start ${name}.`)),
+      ),
+      started.length > 0 && {
         name: 'check the versions',
         describe: 'Continue only if the started nodes run a version of Restate that can load the backup.',
         isReadOnly: true,
@@ -89,6 +104,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       },
       fingerprint.from({
         name: 'provision',
+        summary: `Provision a cluster with a new fingerprint and ${isCopy ? 'only the mapped' : 'the old'} deployments.`,
         describe:
           'Provision a cluster without partitions, ' +
           `with a new fingerprint and ${isCopy ? 'only the mapped' : 'the old'} deployments.`,
@@ -98,6 +114,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       !isCopy &&
         hasOrigin.from({
           name: 'record the origin',
+          summary: backingUp,
           describe:
             'Link the new cluster to the earlier backups. ' +
             'The restore continues if the repository is read-only.',
@@ -111,6 +128,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         },
       members.from({
         name: 'await the nodes',
+        summary: false,
         describe: 'Wait until every node has joined.',
         run: async (input: Restoring) => {
           const joined = await awaitNodes(input);
@@ -120,11 +138,13 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       }),
       {
         name: 'store records',
+        summary: loading,
         describe: 'Store the records between the snapshots and the restored moment on the log-servers.',
         run: ({ loader }) => loader.storeRecords(members.value),
       },
       destination !== undefined && {
         name: 'publish snapshots',
+        summary: snapshotting,
         describe:
           'Make the copies the newest snapshots. ' +
           'The previous `latest.json` files are saved, and no snapshot is deleted.',
@@ -135,11 +155,13 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       },
       {
         name: 'write chains',
+        summary: loading,
         describe: 'Write the chains and the leader epochs.',
         run: ({ loader }) => loader.writeChains(members.value),
       },
       {
         name: 'write partitions',
+        summary: loading,
         describe:
           'Write the partition table. ' +
           `The partitions start, and call the ${isCopy ? 'mapped ' : ''}deployments.`,
@@ -153,12 +175,14 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       !isCopy &&
         hasBackup.from({
           name: 'back up',
+          summary: backingUp,
           describe: 'Back up the registers of the new cluster.',
           isNeeded: () => hasOrigin.value,
           run: (input: Restoring) => backUpRestored(input, BigInt(fingerprint.value)),
         }),
       tails.from({
         name: 'verify',
+        summary: false,
         describe: 'Call every partition as a client does, until it has applied its log and answers.',
         run: (input: Restoring) => awaitPartitions(input, plan.logs),
       }),
@@ -180,6 +204,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         }),
       destination !== undefined && {
         name: 'take snapshots',
+        summary: snapshotting,
         describe:
           'Take a snapshot of every partition, so that a replica can start after its log has been trimmed.',
         isNeeded: isServing,

@@ -1,3 +1,5 @@
+import type { Output } from '../../../../cli/app.ts';
+import { sumBy } from '../../../../core/compare.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { describeApplication } from '../../../../core/restate/applicationText.ts';
 import { describeFailing } from '../../../../core/restate/failingInvocations.ts';
@@ -5,7 +7,7 @@ import { describeServices } from '../../../../core/restate/services.ts';
 import { describePlannedPause, describeSubscriptions } from '../../../../core/restate/subscriptions.ts';
 import type { CopyMapping, Mapped } from '../../../../core/restate/target.ts';
 import { formatReplication } from '../../../../core/restate/values.ts';
-import { durationText, listOf, truncateLines } from '../../../../core/text.ts';
+import { durationText, listOf, plural, truncateLines } from '../../../../core/text.ts';
 import { describeUnconfirmed } from '../../../../engines/restate/observe/tails.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import { bytesText } from '../../../../system/progress.ts';
@@ -18,7 +20,10 @@ const PROOFS = {
     'without having been sent.',
 } as const;
 
-export function restoreClusterText(plan: RestoreClusterPlan): string {
+export function restoreClusterText(
+  plan: RestoreClusterPlan,
+  { isVerbose }: Pick<Output, 'isVerbose'>,
+): string {
   const { at, point, proof, nearestProven, source, nodes, logs } = plan;
   const moment =
     point === undefined ? formatTime(at) : `restore point ${pointTitle(point)}, ${formatTime(at)}`;
@@ -38,16 +43,23 @@ export function restoreClusterText(plan: RestoreClusterPlan): string {
     plan.restate?.versions[0] !== undefined &&
       `The old nodes ran Restate ${plan.restate.versions.join(' and ')}.`,
     nodes.length > 0 && `New nodes: ${nodes.map(({ address }) => address).join(', ')}`,
-    ...truncateLines(
-      logs.map(({ logId, from, end, snapshotBytes }) => {
-        const snapshot = from > 1n ? `a snapshot of ${bytesText(snapshotBytes)}, then ` : '';
-        return `  partition ${logId}: ${snapshot}${end - from} records`;
-      }),
-    ),
+    ...(isVerbose ? logs.map(describePartition) : [summarizePartitions(logs)]),
     ...(plan.copy ? describeCopy(plan.copy) : describeServices(plan.services)),
     ...describePlannedPause(plan.subscriptions ?? []),
     ...endingText(plan),
   ).join('\n');
+}
+
+function describePartition({ logId, from, end, snapshotBytes }: RestoreClusterPlan['logs'][number]): string {
+  const snapshot = from > 1n ? `a snapshot of ${bytesText(snapshotBytes)}, then ` : '';
+  return `  partition ${logId}: ${snapshot}${plural(end - from, 'record')}`;
+}
+
+function summarizePartitions(logs: RestoreClusterPlan['logs']): string {
+  const bytes = sumBy(logs, ({ from, snapshotBytes }) => (from > 1n ? snapshotBytes : 0));
+  const records = sumBy(logs, ({ from, end }) => Number(end - from));
+  const snapshots = bytes > 0 ? `${bytesText(bytes)} of snapshots and ` : '';
+  return `Data: ${snapshots}${plural(records, 'record')} in ${plural(logs.length, 'partition')}.`;
 }
 
 function describeCopy({ deployments, kafkaClusters }: CopyMapping): string[] {

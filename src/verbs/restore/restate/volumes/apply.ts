@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { Output } from '../../../../cli/app.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../../core/errors.ts';
 import { registersAtPoint } from '../../../../core/restate/atPoint.ts';
@@ -25,7 +26,7 @@ import { restatePoint } from '../../../../engines/restorePoints.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
-import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure, stepResult, summarized } from '../../../../plans/steps.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import type { RestatePoint } from '../../../../repository/restorePoint.ts';
@@ -70,6 +71,8 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
   const [held, retained] = [stepResult(copiesStepSchema), stepResult(z.string())];
   const [missing, tails] = [stepResult(missingStepSchema), stepResult(restoredLogsStepSchema)];
   const backedUp = stepResult(z.boolean().default(true));
+  const list = (some: typeof nodes) => some.map(({ name }) => name).join(', ');
+  const aside = `${store === 'builtin' ? 'the metadata store and ' : ''}the partition state`;
   return {
     steps: [
       {
@@ -78,30 +81,40 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
         describe: 'Continue only if no node has started serving calls since the plan was made.',
         run: assertNoOtherCluster,
       },
-      ...nodes.map(({ name }) => stopNodeStep(name, `Stop ${name}, if it is running.`, 'at once')),
-      ...nodes.filter(hasCopy).map(({ name }) =>
-        nodeStep(
-          name,
-          `set aside ${name}`,
-          `Move ${store === 'builtin' ? 'the metadata store and ' : ''}the partition state ` +
-            `aside in the volume copy of ${name}. Its logs stay in place.`,
-          async (processControl, node, runId) => {
-            await processControl.setMetadataAside(node, runId);
-            await processControl.setPartitionsAside(node, runId);
-          },
+      ...summarized(
+        `Stop ${list(nodes)}.`,
+        nodes.map(({ name }) => stopNodeStep(name, `Stop ${name}, if it is running.`, 'at once')),
+      ),
+      ...summarized(
+        `Move ${aside} aside on ${list(nodes.filter(hasCopy))}. The logs stay in place.`,
+        nodes.filter(hasCopy).map(({ name }) =>
+          nodeStep(
+            name,
+            `set aside ${name}`,
+            `Move ${aside} aside in the volume copy of ${name}. Its logs stay in place.`,
+            async (processControl, node, runId) => {
+              await processControl.setMetadataAside(node, runId);
+              await processControl.setPartitionsAside(node, runId);
+            },
+          ),
         ),
       ),
-      ...nodes
-        .filter(isPart)
-        .map(({ name }) => startNodeStep(name, `Start ${name}, which then waits for a metadata store.`)),
+      ...summarized(
+        `Start ${list(nodes.filter(isPart))}.`,
+        nodes
+          .filter(isPart)
+          .map(({ name }) => startNodeStep(name, `Start ${name}, which then waits for a metadata store.`)),
+      ),
       held.from({
         name: 'check the copies',
+        summary: false,
         describe: 'Continue only if the copies together hold every record up to the restore point.',
         run: (input: RestoreInput) =>
           checkCopies(input, { point: input.point, copies: nodes.filter(hasCopy), logs: plan.logs }),
       }),
       hasSnapshots && {
         name: 'partition snapshots',
+        summary: 'Make the partitions start from earlier snapshots. Nothing is deleted.',
         describe:
           'Make Restate start its partitions from the snapshots taken before the restore point, ' +
           'and keep a copy of its current snapshot lists. Nothing is deleted.',
@@ -121,12 +134,14 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       },
       missing.from({
         name: 'await the nodes',
+        summary: false,
         describe: 'Wait until every node has joined with these registers.',
         run: (input) =>
           awaitNodesJoined(input, nodes.filter(isPart), (versions) => (versions.get(CHAINS) ?? 0) > 0),
       }),
       backedUp.from({
         name: 'back up',
+        summary: 'Back up these registers.',
         describe:
           'Back up these registers, ' +
           'because a rebuild from the log-servers alone would bring back the records that were left out.',
@@ -134,11 +149,13 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       }),
       tails.from({
         name: 'verify',
+        summary: false,
         describe: 'Call every partition as a client would, until it has applied its log and answers.',
         run: (input: RestoreInput) => Promise.all(plan.logs.map((log) => findTail(input, log))),
       }),
       {
         name: 'freeze elections',
+        summary: 'Freeze the leader elections that were frozen at the point.',
         describe:
           'Freeze the leader elections that were frozen at the point. ' +
           'This comes last, so that leaders can be elected first.',
@@ -238,17 +255,18 @@ const COPY = {
 } as const;
 
 /** Formats the plan of a whole-cluster restore for the operator to review. */
-function restoreRegistersText(plan: RestoreRegistersPlan): string {
+function restoreRegistersText(plan: RestoreRegistersPlan, { isVerbose }: Output): string {
   const { point, nodes, logs } = plan;
   const at = momentText(point.at);
+  const partitions = logs.map(({ logId, from, end, snapshot }) => {
+    const begins = snapshot === undefined ? '' : `snapshot ${snapshot.id}, then `;
+    return `  partition ${logId}: ${begins}its log from ${from} to ${end}`;
+  });
   return [
     titleOf(plan, `restore the cluster to restore point ${pointTitle(point)}`),
     `The cluster returns to its state of ${at}. All later changes are discarded.`,
     ...nodes.map(({ id, name, copy }) => `  ${name} (${id}): ${COPY[copy]}`),
-    ...logs.map(({ logId, from, end, snapshot }) => {
-      const begins = snapshot === undefined ? '' : `snapshot ${snapshot.id}, then `;
-      return `  partition ${logId}: ${begins}its log from ${from} to ${end}`;
-    }),
+    ...(isVerbose ? partitions : []),
     ...endingText(plan),
   ].join('\n');
 }

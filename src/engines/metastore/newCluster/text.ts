@@ -1,0 +1,38 @@
+import { grouped } from '../../../core/compare.ts';
+import { listOf, names } from '../../../core/text.ts';
+import type { PlannedMember } from './schema.ts';
+
+/** The parts of a plan's text that describe the remains of a MetaStore, on either engine. */
+
+const STATES: Readonly<Record<PlannedMember['state'], string>> = {
+  serves: 'serving',
+  alone: 'running without a majority',
+  silent: 'unreachable',
+};
+
+export function describeState({ state, old }: Pick<PlannedMember, 'state' | 'old'>): string {
+  return old ? 'OLD, in another cluster' : STATES[state];
+}
+
+/** `Members: m1 running without a majority; m2, m3 unreachable` */
+export function summarizeMembers(members: readonly PlannedMember[]): string[] {
+  const groups = [...grouped(members, describeState)].map(
+    ([state, own]) => `${names(own.map(({ name }) => name))} ${state}`,
+  );
+  return listOf(groups.length > 0 && `Members: ${groups.join('; ')}`);
+}
+
+interface Survivor {
+  readonly name: string;
+  readonly chosen: boolean;
+  readonly problems: readonly string[];
+}
+
+/** Names the survivors, and keeps their problems, because an unusable one may hold newer data. */
+export function summarizeSurvivors(survivors: readonly Survivor[]): string[] {
+  const named = survivors.map(({ name, chosen }) => (chosen ? `${name} (chosen)` : name));
+  return listOf(
+    named.length > 0 && `Surviving data: ${names(named)}`,
+    ...survivors.flatMap(({ name, problems }) => problems.map((problem) => `  ${name}: ${problem}`)),
+  );
+}
