@@ -79,7 +79,7 @@ export function plural(count: number | bigint, noun: string): string {
 
 function pluralOf(noun: string): string {
   if (/[^aeiou]y$/.test(noun)) return `${noun.slice(0, -1)}ies`;
-  return /(s|x|(?<!epo)ch|sh)$/.test(noun) ? `${noun}es` : `${noun}s`;
+  return /(s|x|ch|sh)$/.test(noun) ? `${noun}es` : `${noun}s`;
 }
 
 /** Returns `s1, s2, s3`, or `none` for an empty list. */

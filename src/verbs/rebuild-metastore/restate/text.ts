@@ -5,7 +5,6 @@ import { describeApplication, describeLoss } from '../../../core/restate/applica
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuildPlan.ts';
 import { notJoined, versionsText } from '../../../core/restate/text.ts';
-import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { anyOfText, intervals, listOf, names, plural } from '../../../core/text.ts';
 import {
   describeState,
@@ -95,14 +94,9 @@ function nodesText({ nodes }: RegistersPlan): string[] {
   });
 }
 
-/** One line for each source of the registers that will be written. Each partition has an epoch register. */
 function summarizeRegisters(registers: RegistersPlan['registers']): string[] {
-  const written = registers.filter(({ action }) => action === 'write');
-  return [...grouped(written, ({ from }) => from)].map(([from, own]) => {
-    const keys = own.flatMap(({ key }) => (key.startsWith(EPOCH_PREFIX) ? [] : key));
-    const epochs = own.length - keys.length;
-    return `From ${from}: ${names(listOf(...keys, epochs > 0 && plural(epochs, 'leader epoch')))}`;
-  });
+  const sources = new Set(registers.flatMap(({ action, from }) => (action === 'write' ? from : [])));
+  return listOf(sources.size > 0 && `The registers come from: ${[...sources].join('; ')}.`);
 }
 
 /**
