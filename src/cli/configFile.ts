@@ -107,14 +107,18 @@ function createContext(file: string, env: Environment, cwd: string): ConfigPaths
   };
 }
 
+/** A variable without braces counts only at the start of a file name, because `a$b` is a plausible name. */
+const EXPANDED = /^~(?=\/|$)|\$\{([^}]*)\}|(?<=^|\/)\$([A-Za-z_]\w*)/g;
+
 /**
- * Resolves a path, and expands a leading `~` and environment variables in braces. Earlier releases took both
+ * Resolves a path, and expands a leading `~` and environment variables. Earlier releases took both
  * literally, so a path that exists under its literal name is still used as it is.
  */
 function resolvePath(base: string, path: string, env: Environment): string {
   const literal = resolve(base, path);
-  if (!/^~(\/|$)|\$\{/.test(path) || existsSync(literal)) return literal;
-  const expanded = path.replace(/^~(?=\/|$)|\$\{([^}]*)\}/g, (_, name: string | undefined) => {
+  if (path.search(EXPANDED) < 0 || existsSync(literal)) return literal;
+  const expanded = path.replace(EXPANDED, (_, inBraces?: string, bare?: string) => {
+    const name = inBraces ?? bare;
     const value = name === undefined ? findHome(env) : env[name];
     if (value && !(path.startsWith('$') && hasScheme(value))) return value;
     throw refusal('E_CONFIG', {

@@ -249,7 +249,11 @@ function resolveRepository(
   return { repository: { mode: 'best-effort', ...own, ...(keys && { keys }), url } };
 }
 
-function resolveDurability(text: string, problems: ConfigProblem[]): Config['durability'] {
+function resolveDurability(
+  given: NonNullable<ClusterConfigInput['durability']>,
+  problems: ConfigProblem[],
+): Config['durability'] {
+  const text = typeof given === 'string' ? given : JSON.stringify(given).replaceAll('"', '');
   const policy = parseDurability(text);
   if (policy !== undefined) return policy;
   problems.push({

@@ -160,7 +160,7 @@ function endpointProblems(path: string, { endpoint }: RepositoryConfig): ConfigP
 }
 
 function addressProblems(path: string, url: string): ConfigProblem[] {
-  if (/\$\{|^file:\/+~(\/|$)/i.test(url))
+  if (/\$\{|^file:\/+~(\/|$)|^file:.*\/\$[a-z_]/i.test(url))
     return problem(
       path,
       'an address without ~ or variables, ' +

@@ -9,6 +9,9 @@ import {
 import { repositorySchema } from './repository.ts';
 import { count, name, PLAYBOOKS, path, STATE_DIR, timeoutsSchema, url } from './values.ts';
 
+/** YAML reads an unquoted `{zone: 2, node: 3}` as a mapping. */
+const copiesByScope = z.partialRecord(z.enum(['node', 'zone', 'region']), z.number().int());
+
 export const clusterConfigSchema = z.strictObject({
   driver: z
     .literal('native')
@@ -50,7 +53,7 @@ export const clusterConfigSchema = z.strictObject({
     .describe('A ZooKeeper ensemble to which `reconfigure --kind zookeeper` can move logs.'),
   repository: repositorySchema.exactOptional().describe('The backup repository.'),
   durability: z
-    .string()
+    .union([z.string(), copiesByScope], 'a policy such as all, majority or {zone: 2, node: 3}')
     .exactOptional()
     .describe(
       'The copies that an entry needs before it is acknowledged: `all`, `majority`, `count:K`, ' +

@@ -48,9 +48,23 @@ test('expands ~ and variables in a path, unless the literal path exists', async 
   expect((await load({ stateDir: '~/st' })).stateDir).toBe(join(dir, '~/st'));
 });
 
-test.each([`file:///x/${VARIABLE}`, 'file:///~/x'])('refuses the repository %s', async (url) => {
-  await expect(load({ repository: { url } })).rejects.toThrow('not expanded');
+test('expands a variable without braces at the start of a file name', async () => {
+  expect((await load({ stateDir: '$HOME/$NAME.d/a$b' }, { NAME: 'st' })).stateDir).toBe('/home/u/st.d/a$b');
+  await expect(load({ stateDir: '$NAME/st' })).rejects.toThrow('NAME, which is not set');
+  await mkdir(join(dir, '$HOME/st'), { recursive: true });
+  expect((await load({ stateDir: '$HOME/st' })).stateDir).toBe(join(dir, '$HOME/st'));
 });
+
+test.each([{}, { zones: 1 }, { zone: 'two' }, ['all']])('refuses the durability %j', async (durability) => {
+  await expect(load({ durability })).rejects.toThrow(/durability\S*: expected/);
+});
+
+test.each([`file:///x/${VARIABLE}`, 'file:///~/x', 'file://$HOME/x', 'file:///home/$USER/x'])(
+  'refuses the repository %s',
+  async (url) => {
+    await expect(load({ repository: { url } })).rejects.toThrow('not expanded');
+  },
+);
 
 test.each([
   ['15 min', 900_000],
