@@ -90,7 +90,7 @@ export interface Log {
 }
 
 /**
- * The error that any call may throw. The meaning of a `code` never changes; docs/errors.md lists them all.
+ * The error that any call may throw. The meaning of a `code` never changes; docs/reference/errors.md lists them all.
  */
 export interface LogError extends Error {
   readonly code: string;

@@ -8,7 +8,7 @@ import { Options, toFlag } from './options.ts';
 export const GLOBAL_OPTIONS = [
   ['--config <FILE>', 'the configuration file (default: ./vlog-dr.yaml)'],
   ['--cluster <NAME>', 'the cluster to use, if the file describes several'],
-  ['--state-dir <DIR>', 'the directory for journals, plans and locks'],
+  ['--state-dir <DIR>', 'the directory for run records, plans and locks'],
   ['--chain-cache <DIR>', 'the directory for cached chains, which allow appends while the MetaStore is down'],
   ['--repository <URL>', 'the backup repository: s3://, gs://, az:// or file:///'],
   ['--metastore <URL>', 'use this MetaStore instead of the configured one'],

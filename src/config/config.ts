@@ -176,7 +176,7 @@ export interface ConfigProblem {
 export const ENVIRONMENT = {
   config: ['VLOG_DR_CONFIG', 'the configuration file, as `--config`'],
   cluster: ['VLOG_DR_CLUSTER', 'the cluster to use, as `--cluster`'],
-  stateDir: ['VLOG_DR_STATE_DIR', 'the directory for journals, plans and locks'],
+  stateDir: ['VLOG_DR_STATE_DIR', 'the directory for run records, plans and locks'],
   chainCache: ['VLOG_DR_CHAIN_CACHE', 'the directory for cached chains'],
   repository: ['VLOG_DR_REPOSITORY', 'the address of the repository'],
   metastore: ['VLOG_DR_METASTORE', 'the address of the MetaStore'],

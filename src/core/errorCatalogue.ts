@@ -1,4 +1,4 @@
-/** Exit codes. Scripts depend on them: see docs/errors.md. */
+/** Exit codes. Scripts depend on them: see docs/reference/errors.md. */
 export const EXIT = {
   done: 0,
   unexpected: 1,

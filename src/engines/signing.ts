@@ -33,7 +33,7 @@ export async function decryptedRepository(
     reporter?.warn(
       `Cannot read an object in ${repository.url}: ${problem}. Copy \`recipients\`, \`identity\` and the ` +
         'identity file from a machine that can read it. `vlog-dr backups verify` shows which objects are ' +
-        'readable. If no copy of the identity is left, see "A key was lost" in docs/operations/backup.md.',
+        'readable. If no copy of the identity is left, see "A key was lost" in docs/reference/repository.md.',
     );
   if (recipients === undefined && identity === undefined)
     return new EncryptedRepository(repository, undefined, tell);
@@ -90,7 +90,7 @@ export async function readPrivateKey(file: string): Promise<PrivateKey> {
 
 /** The hint for a missing key. A recovery must be possible without the key. */
 const LOST =
-  'Restore the file from a copy. If there is no copy, see "A key was lost" in docs/operations/backup.md. ' +
+  'Restore the file from a copy. If there is no copy, see "A key was lost" in docs/reference/repository.md. ' +
   'Recovery from the servers works without the repository.';
 
 async function readSecret(file: string, what: string): Promise<string> {
@@ -99,7 +99,7 @@ async function readSecret(file: string, what: string): Promise<string> {
   throw badCredential(
     `Other users of this machine can read the ${what} ${file}.`,
     `Run \`chmod 600 ${file}\`. If the file may have been read already, ` +
-      'see "A key was stolen" in docs/operations/backup.md.',
+      'see "A key was stolen" in docs/reference/repository.md.',
   );
 }
 

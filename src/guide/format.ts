@@ -4,7 +4,7 @@ import type { Risk } from '../core/consent.ts';
 
 /**
  * The playbook format, version 1: one YAML file for one kind of disaster. It is documented in
- * docs/playbooks.md. Unknown keys are rejected, so that a misspelt `needs` cannot silently remove a step's
+ * docs/reference/playbooks.md. Unknown keys are rejected, so that a misspelt `needs` cannot silently remove a step's
  * precondition.
  */
 const slug = z

@@ -45,7 +45,7 @@ export const guide = [
     ],
     options: [
       OWN_PLAYBOOKS,
-      ['--answers <FILE>', 'read the answers from this file (see docs/playbooks.md)'],
+      ['--answers <FILE>', 'read the answers from this file (see docs/reference/playbooks.md)'],
       ['--dry-run', 'only plan; change nothing'],
     ],
     load: async () => (await import('./commands.ts')).playbookRunCommand,
@@ -57,7 +57,10 @@ export const guide = [
     description:
       'Continues at the step at which the run stopped, with the playbook as it was when the run started.',
     examples: ['vlog-dr playbook resume "$RUN_ID"'],
-    options: [OWN_PLAYBOOKS, ['--answers <FILE>', 'read the answers from this file (see docs/playbooks.md)']],
+    options: [
+      OWN_PLAYBOOKS,
+      ['--answers <FILE>', 'read the answers from this file (see docs/reference/playbooks.md)'],
+    ],
     load: async () => (await import('./commands.ts')).playbookResumeCommand,
   },
   {

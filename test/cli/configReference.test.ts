@@ -9,7 +9,7 @@ import { clusterConfigSchema } from '../../src/config/schema/native.ts';
 import { restateConfigSchema } from '../../src/config/schema/restate.ts';
 import { runMain } from '../support/inProcess.ts';
 
-const PAGE = join(import.meta.dirname, '../../docs/configuration.md');
+const PAGE = join(import.meta.dirname, '../../docs/reference/configuration.md');
 
 const HEAD = `# Configuration
 
@@ -17,8 +17,8 @@ const HEAD = `# Configuration
 
 The command, the client library and the LogServers (\`--peers\`) all read the same configuration file. \`vlog-dr init\` writes it, and
 \`vlog-dr doctor\` checks it. vlog-dr uses the first of \`--config FILE\`, \`VLOG_DR_CONFIG\`, \`./vlog-dr.yaml\` and
-\`~/.config/vlog-dr/config.yaml\`. Paths in the file are relative to its directory. The file never contains secrets, only the paths of
-files that do.
+\`~/.config/vlog-dr/config.yaml\`. Paths in the file are relative to its directory, and may start with \`~\` or contain
+variables such as \`$HOME\`. The file never contains secrets, only the paths of files that do.
 
 For completion and validation in your editor, run \`vlog-dr schema config > vlog-dr.schema.json\`, and start the file with
 \`# yaml-language-server: $schema=vlog-dr.schema.json\`.
@@ -82,7 +82,7 @@ function table(found: readonly string[]): string {
   return `${['| Key | Meaning |', '|---|---|', ...found].join('\n')}\n`;
 }
 
-test('docs/configuration.md is up to date (`npm run docs` regenerates it)', async () => {
+test('docs/reference/configuration.md is up to date (`npm run docs` regenerates it)', async () => {
   const environment = Object.values(ENVIRONMENT).map(([variable, text]) => `| \`${variable}\` | ${text} |`);
   const native = rowsOf(clusterConfigSchema);
   const page = [

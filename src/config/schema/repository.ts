@@ -12,12 +12,12 @@ const publicKey = z.string().regex(/^ed25519:[A-Za-z0-9_-]{43}$/, 'ed25519: and 
 export const repositorySchema = z.strictObject({
   url: url.describe(
     '`s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix` or `file:///directory`. ' +
-      'It must not contain credentials; see `docs/operations/object-stores.md`.',
+      'It must not contain credentials; see `docs/reference/repository.md`.',
   ),
   mode: z
     .enum(['required', 'best-effort', 'off'])
     .exactOptional()
-    .describe('Whether a reconfiguration waits for its snapshot. Default: `best-effort`.'),
+    .describe('Whether a reconfiguration waits for its chain snapshot. Default: `best-effort`.'),
   endpoint: url
     .exactOptional()
     .describe(

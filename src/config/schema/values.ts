@@ -18,7 +18,7 @@ export const name = z
   .regex(/^[A-Za-z0-9][A-Za-z0-9._-]*$/, 'letters, digits, dot, dash and underscore');
 
 export const STATE_DIR =
-  'The directory for journals, plans and locks. Default: `~/.local/state/vlog-dr/<name>`.';
+  'The directory for run records, plans and locks. Default: `~/.local/state/vlog-dr/<name>`.';
 
 export const PLAYBOOKS = 'A directory with your own playbooks.';
 

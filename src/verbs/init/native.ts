@@ -31,7 +31,7 @@ export async function initNew(app: App, options: Options<'init'>): Promise<ExitC
   const { file, cluster } = written;
   const next =
     'start the MetaStore and the LogServers with this id, and admit each LogServer. ' +
-    'See docs/operations/running-a-cluster.md.';
+    'See docs/native/setup.md.';
   app.out.result(
     written,
     () => `${file} describes the new cluster ${cluster.name}. Its id is ${cluster.id}.`,

@@ -49,7 +49,7 @@ export async function restart(operator: Operator, id: string) {
 }
 
 /**
- * Follows docs/operations/upgrade.md while a client of the release appends, and checks that nothing is lost.
+ * Follows docs/reference/upgrade.md while a client of the release appends, and checks that nothing is lost.
  */
 export async function upgradeUnderLoad(release: string, metaStore: string) {
   const { old, current } = await startRelease(release, metaStore);

@@ -96,7 +96,7 @@ test('the tutorial recovers its sandbox, and shows the findings that it describe
 
 describeWith('openssl', 'the setup pages', () => {
   test('set up a cluster with TLS and encrypted backups, and restore it into a new one', async () => {
-    const printed = await followPages('operations/running-a-cluster.md', 'operations/restore-points.md');
+    const printed = await followPages('native/setup.md', 'native/backups.md');
     // The entry is read once from each cluster.
     expect(printed.match(/^first entry$/gm)).toHaveLength(2);
 

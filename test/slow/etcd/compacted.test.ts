@@ -6,7 +6,7 @@ import { base64 } from '../../support/etcd.ts';
 import { FollowerProcess } from '../../support/follower.ts';
 import { describeWith } from '../../support/programs.ts';
 
-/** Alerts and dashboards depend on these metrics: see docs/operations/backup.md. */
+/** Alerts and dashboards depend on these metrics: see docs/reference/metrics.md. */
 const METRICS = [
   'backed_up 1',
   'versions_behind{log="1"} 0',

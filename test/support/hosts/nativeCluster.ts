@@ -109,7 +109,7 @@ export class NativeCluster {
     return { cluster: { name: 'orders', id: this.#id }, metaStore, logServers, tokenFile, caFile };
   }
 
-  /** Follows running-a-cluster.md. The unit is changed only where hosts that share /usr and a network need it. */
+  /** Follows docs/native/setup.md. The unit is changed only where hosts that share /usr and a network need it. */
   async #startLogServer(host: Host): Promise<void> {
     const program = `${NODE} ${CHECKOUT}/bin/vlog-dr.js`;
     const shipped = await readFile(join(ROOT, 'docs/operations/vlog-dr-logserver.service'), 'utf8');

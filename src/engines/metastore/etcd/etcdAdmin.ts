@@ -36,7 +36,7 @@ const SAVED = 'recovered.db';
  * Manages etcd members after the loss of their majority. A new cluster is always created by restoring a
  * snapshot under a new token, never by running `--force-new-cluster` on the member itself. That flag keeps
  * the cluster id, so old members can rejoin and revisions repeat with different values (see
- * docs/operations/lost-etcd-majority.md).
+ * docs/native/lost-etcd-majority.md).
  */
 export class EtcdAdmin<Registers extends Closable, Held extends object>
   implements MetaStoreAdmin<Registers, SurvivorCopy & Held>
