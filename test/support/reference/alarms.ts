@@ -57,7 +57,7 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
   testRestoreFailing:
     'The last [test restore](checks.md#scheduled-test-restores) failed. The follower repeats it within an hour.',
   lockFailing:
-    'The [Object Lock](repository.md#retention) of an object that the newest backup needs cannot be extended. The follower retries every minute.',
+    'The [Object Lock](repository.md#object-lock) of an object that the newest backup needs cannot be extended. The follower retries every minute.',
   replaced:
     'A [standby](../restate/standby.md#if-the-old-cluster-returns) was promoted in place of this Restate cluster, ' +
     'and the follower has stopped writing. Stop the old nodes and this follower.',
