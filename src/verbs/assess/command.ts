@@ -16,7 +16,7 @@ import { seenSince, type Watched, watchTexts } from './watch.ts';
 const DEFAULT_INTERVAL_S = 5;
 
 /**
- * `assess`: a read-only check of the whole cluster. Exits with 0 if all is well, 3 if not, and 5 if nothing
+ * `assess`: a check of the whole cluster. Exits with 0 if all is well, 3 if not, and 5 if nothing
  * is reachable.
  */
 export const assessCommand: Command<App, 'assess'> = async (app, _, options) => {
