@@ -47,6 +47,12 @@ test('reads the current data of the survivor, not a stale copy that a killed run
   expect(await adminOf(open).read(survivor())).toMatchObject({ text: 'now' });
 });
 
+test('calls the plan out of date if its survivor is no longer a configured member', async () => {
+  await expect(adminOf(open).read({ origin: 'member', name: 'm9' })).rejects.toMatchObject({
+    code: 'E_PLAN_OUT_OF_DATE',
+  });
+});
+
 test('tolerates a truncated record that a killed run left', async () => {
   await mkdir(join(dir, 'work', 'run'), { recursive: true });
   await writeFile(join(dir, 'work', 'run', 'isolated.running.json'), '{"etcd":');

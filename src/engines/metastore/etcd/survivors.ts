@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { DrError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
 import { exists, makeDirectory } from '../../../system/durableFile.ts';
 import type { SurvivorCopy, SurvivorSource } from '../admin.ts';
+import { findMember } from '../hosts/memberHosts.ts';
 import type { EtcdCalls } from './cluster.ts';
 import { etcdctl, type NewMember, restoreSnapshot, withIsolated } from './isolated.ts';
 import type { Closable, Engine, EtcdAdminOptions } from './options.ts';
@@ -36,7 +37,7 @@ export async function copySurvivor(
     return await saveDirectory(options, calls, dataDir, dir);
   }
   if (origin === 'member') {
-    const clientUrl = memberUrl(options, name);
+    const { clientUrl } = findMember(options.members, name);
     await calls.assertServesSnapshots({ clientUrl });
     return await saveFrom(clientUrl, dir, options.credentials);
   }
@@ -196,12 +197,6 @@ async function assertNotOpen(path: string): Promise<void> {
       'A member that responds is read through its address. ' +
       'If a member does not respond because it is waiting for a majority, stop it first.',
   });
-}
-
-function memberUrl({ members }: EtcdAdminOptions, name: string): string {
-  const member = members.find((one) => one.name === name);
-  if (member === undefined) throw new Error(`${name} is not a configured member`);
-  return member.clientUrl;
 }
 
 const PAGE_BYTES = 512;
