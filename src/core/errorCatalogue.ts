@@ -134,7 +134,7 @@ export const ERROR_CATALOGUE = {
   E_PLAN_OUT_OF_DATE: {
     title: 'The cluster has changed since the plan was made',
     exit: EXIT.refused,
-    hint: 'Make a new plan and review it.',
+    hint: 'Make a new plan and review it. `vlog-dr assess` shows what is still needed.',
   },
   E_CONSENT_MISSING: {
     title: 'The plan needs explicit consent',

@@ -1,3 +1,4 @@
+import { expect } from 'vitest';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import type { Journal, JournalRecord } from '../../src/plans/runs/journal.ts';
 import { seenThrough, type TestCluster } from './cluster.ts';
@@ -8,6 +9,19 @@ import { operationsOn } from './recovery.ts';
 /** Returns an in-memory journal for a new run. */
 export function aJournal({ clock, random }: Cluster): Journal {
   return memoryJournal({ runId: random.ulid(), clock }).journal;
+}
+
+/** Kills an apply just before a step, and returns the journal with which it is resumed. */
+export async function killBefore(
+  { clock, random }: Cluster,
+  stepName: string,
+  apply: (journal: Journal) => Promise<unknown>,
+): Promise<Journal> {
+  const { journal, records } = memoryJournal({ runId: random.ulid(), clock });
+  const step: Journal['step'] = (name, run, decode) =>
+    name === stepName ? Promise.reject(new Error('killed')) : journal.step(name, run, decode);
+  await expect(apply({ ...journal, step })).rejects.toThrow('killed');
+  return memoryJournal({ runId: journal.runId, clock, earlier: records }).journal;
 }
 
 /**

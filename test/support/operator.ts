@@ -61,7 +61,9 @@ export class Operator {
     let unchanged = 0;
     for (let n = 0; n < MOST_LOOKS; n += 1) {
       const looked = await this.#run('assess');
-      const next = this.#fromPlaybook(looked) ?? nextIn(looked);
+      // This operator plans anew after a kill. The one in `obedient/` resumes the run.
+      const next =
+        this.#fromPlaybook(looked) ?? nextIn(looked).filter((line) => !line.includes(' runs resume '));
       if (next.length === 0 || !this.#isGone(next[0])) return;
       unchanged = looked.stdout === before ? unchanged + 1 : 0;
       if (unchanged >= PATIENCE) throw new Error(`the same again: ${next}\n${looked.stdout}`);

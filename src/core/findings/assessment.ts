@@ -216,6 +216,10 @@ export const assessmentSchema = z.object({
   archive: archiveReportSchema.extend({ checkedAt: z.number(), lagSeconds: z.number() }).exactOptional(),
   /** Restate only, and only if the archive has a restorable moment. */
   restoreTime: restoreTimeSchema.exactOptional(),
+  /** Native only: the newest run of this machine, if it started within a day and can be resumed. */
+  unfinishedRun: z
+    .object({ runId: z.string(), command: z.string(), state: z.string(), startedAt: z.number() })
+    .exactOptional(),
   findings: z.array(findingSchema),
   /** The findings grouped by cause, most severe first. The text report shows these. */
   causes: z.array(causeSchema),

@@ -1,9 +1,11 @@
+import type { Segment } from '../../core/chain.ts';
 import { EnsembleSplit } from '../../core/ensemble.ts';
 import { DrError, isPortError, refusal } from '../../core/errors.ts';
 import type { Observation, Sighting } from '../../core/evidence.ts';
 import type { ServerId, StoreId } from '../../core/ids.ts';
 import { listed } from '../../core/text.ts';
 import { askEach, askStatus } from '../../log/askAll.ts';
+import { storesOf } from '../../log/loglets/kinds.ts';
 import type { Cluster } from './cluster.ts';
 
 type Servers = Pick<Cluster, 'logServers' | 'clusterId'>;
@@ -85,6 +87,25 @@ export async function assertNotAlive(
       `${alive.map(({ proof }) => proof).join(' ')} A running server cannot be declared lost. ` +
       'No loss was recorded.',
     context: { servers: alive.map(({ serverId }) => serverId) },
+  });
+}
+
+/**
+ * A resumed run takes the decision to give up entries from its journal. Servers that have returned since
+ * then may hold those entries, so this throws if any server other than the `responders` has a copy.
+ */
+export async function assertStillSilent(
+  { logServers }: Servers,
+  segment: Segment,
+  responders: readonly ServerId[],
+): Promise<void> {
+  const { copies } = await storesOf(segment, logServers).states();
+  const returned = copies.map(({ serverId }) => serverId).filter((id) => !responders.includes(id));
+  if (returned.length === 0) return;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message:
+      `${listed(returned)} can be reached again, so fewer entries of loglet ${segment.logletId} ` +
+      'may have to be given up. No loss was recorded.',
   });
 }
 

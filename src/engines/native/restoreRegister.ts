@@ -15,6 +15,7 @@ import type { MetaStore } from '../../log/metaStore.ts';
 import type { Cluster } from './cluster.ts';
 import { isWritable } from './finish.ts';
 import { heldLines, type Written } from './heldEntries.ts';
+import { assertStillSilent } from './liveness.ts';
 import { type ExtraEvidence, observe } from './observe.ts';
 
 export interface RebuildInput {
@@ -48,6 +49,14 @@ export async function fenceRepository({ cluster, plan }: RebuildInput, log: LogP
       `The repository received a new snapshot of log ${log.logId} before it was fenced. ` +
       "The repository is now fenced; the log's register was not changed.",
   });
+}
+
+/** Throws if the chain gives up entries and is not yet installed, and a server has returned since planning. */
+export async function assertLossRemains({ cluster, into }: RebuildInput, log: LogPlan): Promise<void> {
+  if (log.lastSegment !== 'unsealable' || log.chain === undefined) return;
+  const current = await into.get(log.logId);
+  if (current !== undefined && sameGeneration(current.generation, log.chain.generation)) return;
+  await assertStillSilent(cluster, lastSegment(log.chain), log.segments.at(-1)?.responders ?? []);
 }
 
 const MOST_TRIES = 5;

@@ -26,7 +26,7 @@ import { partialTails } from '../../log/loglets/stores.ts';
 import { readBackedUpEnd } from './backedUp.ts';
 import { type Cluster, logContext } from './cluster.ts';
 import { changeChain, currentRegister } from './currentRegister.ts';
-import { assertNotAlive } from './liveness.ts';
+import { assertNotAlive, assertStillSilent } from './liveness.ts';
 import { observe } from './observe.ts';
 
 interface SealRequest {
@@ -142,11 +142,11 @@ async function observeAgain({ cluster, plan }: SealInput): Promise<SealState> {
   const observed = await observeSeal(cluster, { logId, logletId });
   if (observed.place === plan.place && compareGenerations(observed.chain.generation, plan.generation) === 0)
     return observed;
-  throw new DrError('E_PLAN_OUT_OF_DATE', {
+  throw refusal('E_PLAN_OUT_OF_DATE', {
     message:
       `When the plan was made, loglet ${logletId} was ${placeText(plan)} of log ${logId}, ` +
       `generation ${plan.generation.number}; now it is ${placeText(observed)}, ` +
-      `generation ${observed.chain.generation.number}. Nothing was sealed by this plan.`,
+      `generation ${observed.chain.generation.number}.`,
   });
 }
 
@@ -208,6 +208,12 @@ function assertNoNewLoss({ members, logletId }: LogletSeal, sealedOn: readonly S
       `than you accepted. Loglet ${logletId} is sealed on ${names(sealedOn)}; no loss was recorded.`,
     hint: 'Bring them back and resume the run, or plan again.',
   });
+}
+
+/** Throws if the loss is not yet recorded, and a server has returned since the seal. */
+export async function assertLossRemains({ cluster, plan }: SealInput, { whole }: SealStep): Promise<void> {
+  const last = assertLast(await currentRegister(cluster, plan.logId), plan);
+  if (last.loss === undefined) await assertStillSilent(cluster, last, whole);
 }
 
 export async function recordLoss(

@@ -13,6 +13,7 @@ import {
   type RunHead,
   type RunOutcome,
   type RunSummary,
+  toEndRecord,
 } from './journal.ts';
 import { acquireLock, currentHolder } from './lock.ts';
 import { decodeJournal, encodeLine, type OpenRun, type RunStore, summarize } from './store.ts';
@@ -69,14 +70,18 @@ export class RunsDirectory implements RunStore {
     });
   }
 
-  async list(): Promise<RunSummary[]> {
+  async list({ newest } = { newest: Infinity }): Promise<RunSummary[]> {
     const names = (await readdir(this.#runs).catch(orMissing)) ?? [];
     const summaries: RunSummary[] = [];
-    for (const runId of names.filter((name) => /^[0-9A-Z]{26}$/.test(name)).sort()) {
+    for (const runId of names
+      .filter((name) => /^[0-9A-Z]{26}$/.test(name))
+      .sort()
+      .reverse()) {
+      if (summaries.length >= newest) break;
       const summary = await this.#summary(runId);
       if (summary !== undefined) summaries.push(summary);
     }
-    return summaries;
+    return summaries.reverse();
   }
 
   async show(runId: string): ReturnType<RunStore['show']> {
@@ -141,7 +146,7 @@ export class RunsDirectory implements RunStore {
     const journal = createJournal({ runId, sink: file, clock: this.#place.clock, earlier });
     const finish = async (outcome: RunOutcome) => {
       try {
-        const end = file.append({ type: 'end', at: this.#place.clock.now(), outcome });
+        const end = file.append(toEndRecord(outcome, this.#place.clock.now()));
         // A failed run reports its own error, so ignore a failure here, even if the run failed because of the
         // journal.
         await (outcome === 'done' ? end : end.catch(() => undefined));

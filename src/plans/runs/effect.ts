@@ -1,7 +1,7 @@
 import { toDrError } from '../../cli/terminal/failure.ts';
 import { DrError } from '../../core/errors.ts';
 import { flattenSteps, type Steps } from '../steps.ts';
-import type { Journal, StepReport } from './journal.ts';
+import type { Journal, RunOutcome, StepReport } from './journal.ts';
 
 /**
  * The code that throws an error knows only its own call, and is often shared between planning and applying.
@@ -17,22 +17,23 @@ interface FailedRun {
 
 /**
  * Returns the outcome of a run that threw, and the error to report. A run is `refused` if its plan was out of
- * date before any step completed. Such a plan will not become valid again, so there is nothing to resume.
+ * date before any step completed, and `out of date` if that happened later. A resumed run would fail in the
+ * same way, so neither is offered for resuming.
  */
 export function explainFailure(
   error: unknown,
   { journal, steps, earlier }: FailedRun,
-): { readonly outcome: 'refused' | 'failed'; readonly error: unknown } {
+): { readonly outcome: RunOutcome; readonly error: unknown } {
   const journaled = [...new Map([...earlier, ...journal.report()].map((one) => [one.step, one])).values()];
+  const isOutOfDate = error instanceof DrError && error.code === 'E_PLAN_OUT_OF_DATE';
   const isRefused =
-    error instanceof DrError &&
-    error.code === 'E_PLAN_OUT_OF_DATE' &&
+    isOutOfDate &&
     listChanges(steps, earlier).length === 0 &&
     journaled.every(({ outcome }) => outcome !== 'done');
   if (isRefused) return { outcome: 'refused', error };
   const changes = listChanges(steps, journaled);
   return {
-    outcome: 'failed',
+    outcome: isOutOfDate ? 'out of date' : 'failed',
     error: changes.length === 0 ? error : withChanges(toDrError(error), journal.runId, changes),
   };
 }

@@ -42,6 +42,7 @@ const journalRecordSchema = z.discriminatedUnion('type', [
     type: z.literal('end'),
     at,
     outcome: z.enum(['done', 'failed', 'interrupted', 'refused']),
+    outOfDate: z.literal(true).exactOptional(),
   }),
 ]);
 export type JournalRecord = z.infer<typeof journalRecordSchema>;
@@ -74,13 +75,21 @@ export const runSummarySchema = z.object({
   startedAt: z.number(),
   /** `refused` means that the plan was out of date and nothing was done. */
   state: z.enum(['running', 'done', 'failed', 'interrupted', 'refused', 'killed', 'unreadable']),
+  /** The run failed midway because its plan no longer held, so a new plan has to take its place. */
+  outOfDate: z.literal(true).exactOptional(),
   stepsDone: z.number(),
   stepsBegun: z.number(),
 });
 export type RunSummary = Readonly<z.infer<typeof runSummarySchema>>;
 
 /** The outcome of a run that was not killed. */
-export type RunOutcome = Extract<JournalRecord, { type: 'end' }>['outcome'];
+export type RunOutcome = Extract<JournalRecord, { type: 'end' }>['outcome'] | 'out of date';
+
+/** A run whose plan went out of date midway is stored as a failed one, with a mark. */
+export function toEndRecord(outcome: RunOutcome, at: number): JournalRecord {
+  if (outcome === 'out of date') return { type: 'end', at, outcome: 'failed', outOfDate: true };
+  return { type: 'end', at, outcome };
+}
 
 /**
  * The destination of a journal's records. `append` resolves once the record is durable, and records keep
@@ -105,6 +114,11 @@ export interface Journal {
   step<T>(name: string, run: () => Promise<T>, decode: (stored: unknown) => T): Promise<T>;
   /** The steps so far, in the order in which they were first begun. */
   report(): readonly StepReport[];
+}
+
+/** Whether the run relies on steps that were completed before it was resumed. */
+export function isResumed(journal: Journal): boolean {
+  return journal.report().some(({ skipped }) => skipped);
 }
 
 export interface JournalOptions {

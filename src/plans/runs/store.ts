@@ -30,7 +30,8 @@ export interface RunStore {
     planJson: string | AsyncIterable<string>,
   ): Promise<OpenRun>;
   resume(runId: string): Promise<OpenRun>;
-  list(): Promise<RunSummary[]>;
+  /** Lists the runs, oldest first. `newest` limits how many journals are read. */
+  list(options?: { readonly newest: number }): Promise<RunSummary[]>;
   /** Throws `E_BAD_JOURNAL` if any line other than the last is damaged. */
   show(runId: string): Promise<{
     readonly head: RunHead;
@@ -112,15 +113,29 @@ export function summarize(records: readonly JournalRecord[], head: RunHead, isAl
   const count = (type: 'begin' | 'done') =>
     new Set(records.flatMap((record) => (record.type === type ? record.step : []))).size;
   const last = records.findLast(({ type }) => type === 'end' || type === 'resumed');
-  const end = last?.type === 'end' ? last.outcome : undefined;
+  const end = last?.type === 'end' ? last : undefined;
   return {
     runId: head.runId,
     command: head.command,
     startedAt: head.at,
-    state: end ?? (isAlive ? 'running' : 'killed'),
+    state: end?.outcome ?? (isAlive ? 'running' : 'killed'),
+    ...(end?.outOfDate && { outOfDate: true }),
     stepsDone: count('done'),
     stepsBegun: count('begin'),
   };
+}
+
+/**
+ * Returns the runs that are worth resuming. A run is left out if its plan is out of date, or if a later run
+ * has completed the same command.
+ */
+export function listUnfinished(runs: readonly RunSummary[]): RunSummary[] {
+  return runs.filter(
+    ({ state, command, outOfDate }, index) =>
+      ['interrupted', 'killed', 'failed'].includes(state) &&
+      !outOfDate &&
+      !runs.slice(index).some((later) => later.command === command && later.state === 'done'),
+  );
 }
 
 /** The steps of a journal in the order in which they first started, each with its latest outcome. */

@@ -11,6 +11,7 @@ import { limitProbes } from '../../repository/limited.ts';
 import type { App } from '../app.ts';
 import { assess } from './native.ts';
 import { assessLine, assessTexts, nextAfterAssess } from './text.ts';
+import { adviseResuming, withUnfinishedRun } from './unfinishedRun.ts';
 import { seenSince, type Watched, watchTexts } from './watch.ts';
 
 const DEFAULT_INTERVAL_S = 5;
@@ -28,7 +29,12 @@ export const assessCommand: Command<App, 'assess'> = async (app, _, options) => 
   const intervalMs = options.duration('interval', { bare: SECOND_MS }) ?? DEFAULT_INTERVAL_S * SECOND_MS;
   if (isWatch) return watch(app, connection, { intervalMs, options });
   const log = options.text('log');
-  const assessment = await assessAny(connection);
+  const observed = await assessAny(connection);
+  // An unfinished move of a Restate cluster is a finding, because both sites must see it.
+  const assessment =
+    connection.engine === 'native'
+      ? await withUnfinishedRun(observed, app.runs(connection.config))
+      : observed;
   if (log !== undefined && !assessment.logs.some(({ logId }) => logId === log))
     throw usageError(`Neither the MetaStore nor any reachable server has a log ${log}.`);
   if (page !== undefined) {
@@ -37,7 +43,8 @@ export const assessCommand: Command<App, 'assess'> = async (app, _, options) => 
     app.reporter.note(`The report is in ${page}.`);
   }
   const detail = { isVerbose: options.flag('verbose'), ...(log !== undefined && { log }) };
-  app.out.result(assessment, () => assessTexts(assessment, detail), nextAfterAssess(assessment));
+  const next = adviseResuming(assessment, nextAfterAssess(assessment));
+  app.out.result(assessment, () => assessTexts(assessment, detail), next);
   return chooseExit(assessment);
 };
 

@@ -8,7 +8,7 @@ import { checkMemberHosts } from '../../engines/doctor/members.ts';
 import { examineNative } from '../../engines/doctor/native.ts';
 import { examineRestate } from '../../engines/doctor/restate.ts';
 import { type DoctorCheck, failed, passed, warned } from '../../engines/doctor/result.ts';
-import type { RunSummary } from '../../plans/runs/journal.ts';
+import { listUnfinished } from '../../plans/runs/store.ts';
 import type { App } from '../app.ts';
 
 /** `doctor`: checks whether a recovery could be run from this machine now. */
@@ -69,7 +69,7 @@ async function stateCheck(app: App, config: AnyConfig): Promise<DoctorCheck> {
   try {
     await app.proveWritable(stateDir);
     const runs = await app.runs(config).list();
-    const open = openRuns(runs);
+    const open = listUnfinished(runs);
     const newest = open.at(-1);
     if (newest === undefined) return passed(check, plural(runs.length, 'run'));
     const detail =
@@ -80,15 +80,6 @@ async function stateCheck(app: App, config: AnyConfig): Promise<DoctorCheck> {
     if (!(error instanceof DrError)) throw error;
     return failed(check, error.message);
   }
-}
-
-/** Returns the unfinished runs, except those whose command a later run has completed. */
-function openRuns(runs: readonly RunSummary[]): RunSummary[] {
-  return runs.filter(
-    ({ state, command }, index) =>
-      ['interrupted', 'killed', 'failed'].includes(state) &&
-      !runs.slice(index).some((later) => later.command === command && later.state === 'done'),
-  );
 }
 
 function toExitCode(checks: readonly DoctorCheck[]): ExitCode {

@@ -5,11 +5,14 @@ import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import type { LogId } from '../../../src/core/ids.ts';
 import { logId, recoveryId } from '../../../src/core/ids.ts';
 import { raiseFence } from '../../../src/engines/native/rebuild.ts';
+import type { Journal } from '../../../src/plans/runs/journal.ts';
 import { claimKey } from '../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
+import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import type { World } from '../../support/cluster.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
+import { killBefore } from '../../support/journals.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
@@ -127,6 +130,27 @@ describe('rebuilding a lost MetaStore from the loglets', () => {
     const client = cluster.client({ metaStore: into });
     await client.append(payloads('after'));
     expect((await texts(client)).at(-1)).toBe('after');
+  });
+
+  it('records no loss when it is resumed after the unreachable servers have returned', async () => {
+    const { cluster } = await grown(1, {
+      durability: { kind: 'majority' },
+      nextRules: [{ durability: { kind: 'majority' }, minNodesetSize: 3, minZones: 0 }],
+    });
+    const away = (await cluster.members()).slice(1);
+    for (const server of away) server.kill();
+    const into = new MemoryMetaStore();
+    const ops = operationsOn(cluster);
+    const plan = await planned(ops, {
+      into,
+      consent: { acceptLoss: new Set([LOG]), acceptUnproven: new Set([LOG]) },
+    });
+    const apply = (journal: Journal) => applyRebuild({ cluster: ops, plan, into, extra: {}, journal });
+    const resumed = await killBefore(ops, `log ${LOG}: install`, apply);
+    for (const server of away) server.restart();
+    await expect(apply(resumed)).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
+    await applied(ops, await planned(ops, { into }), { into });
+    expect((await into.get(LOG))?.segments.filter(({ loss }) => loss !== undefined)).toEqual([]);
   });
 
   it('has nothing to do when the register is correct', async () => {

@@ -4,11 +4,12 @@ import { PortError } from '../../../src/core/errors.ts';
 import { logletId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observeSeal } from '../../../src/engines/native/seal.ts';
+import type { Journal } from '../../../src/plans/runs/journal.ts';
 import { applySeal, planSeal } from '../../../src/verbs/seal/native/apply.ts';
 import type { SealConsent, SealPlan } from '../../../src/verbs/seal/native/plan.ts';
 import { LOG, payloads, TestCluster, texts, type World } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
-import { aJournal, killedEverywhere } from '../../support/journals.ts';
+import { aJournal, killBefore, killedEverywhere } from '../../support/journals.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
 const LOSS: SealConsent = { acceptLoss: new Set([LOG]), metaStoreDown: false };
@@ -137,6 +138,18 @@ describe('seal', () => {
     await expect(applySeal({ cluster: ops, plan, journal: aJournal(ops) })).rejects.toMatchObject({
       code: 'E_PLAN_OUT_OF_DATE',
     });
+    const chain = await cluster.metaStore.get(LOG);
+    expect(chain && lastSegment(chain).loss).toBeUndefined();
+  });
+
+  it('records no loss when it is resumed after the unreachable servers have returned', async () => {
+    const cluster = await beyondQuorum();
+    const ops = operationsOn(cluster);
+    const plan = await sealPlan(ops, LOSS);
+    const apply = (journal: Journal) => applySeal({ cluster: ops, plan, journal });
+    const resumed = await killBefore(ops, 'record the loss', apply);
+    for (const { id, state } of plan.members) if (state === 'silent') cluster.server(id).restart();
+    await expect(apply(resumed)).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
     const chain = await cluster.metaStore.get(LOG);
     expect(chain && lastSegment(chain).loss).toBeUndefined();
   });

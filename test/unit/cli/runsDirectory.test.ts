@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Config } from '../../../src/config/config.ts';
 import { handOverRuns, playbooksDir, RunsDirectory } from '../../../src/plans/runs/directory.ts';
-import { encodeLine, type OpenRun } from '../../../src/plans/runs/store.ts';
+import { encodeLine, listUnfinished, type OpenRun } from '../../../src/plans/runs/store.ts';
 import { systemClock, systemRandom } from '../../../src/system/machine.ts';
 import { identifyProcess, isAlive } from '../../../src/system/processes.ts';
 
@@ -51,6 +51,15 @@ async function killedRun(): Promise<string> {
 function asPosition(stored: unknown): bigint {
   return BigInt(stored as string);
 }
+
+test('does not count a run as unfinished if its plan went out of date', async () => {
+  await (await store().open(head, '{}')).finish('failed');
+  await (await store().open(head, '{}')).finish('out of date');
+  const runs = await store().list();
+  expect(runs).toMatchObject([{ state: 'failed' }, { state: 'failed', outOfDate: true }]);
+  expect(listUnfinished(runs)).toEqual(runs.slice(0, 1));
+  expect(await store().list({ newest: 1 })).toEqual(runs.slice(1));
+});
 
 test('saves the plan and steps of a run, and lists the run as done', async () => {
   const run = await store().open(head, '{"plan":1}');

@@ -71,7 +71,7 @@ test('does not call a resumed run refused, even if it fails before it reaches it
   expect(await fail(outOfDate, 'look')).toMatchObject({ outcome: 'refused', error: outOfDate });
   const { records } = await fail(new Error('killed'), 'second');
   const { outcome, error } = await fail(outOfDate, undefined, records);
-  expect(outcome).toBe('failed');
+  expect(outcome).toBe('out of date');
   expect(error.message).toMatch(/^It broke\. Run R completed its steps up to "first"/);
 });
 

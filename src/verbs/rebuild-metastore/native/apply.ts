@@ -26,6 +26,7 @@ import {
   withBatchedReplies,
 } from '../../../engines/native/rebuild.ts';
 import {
+  assertLossRemains,
   completeActivation,
   fenceRepository,
   installChain,
@@ -40,6 +41,7 @@ import type { Applying, NativePlanKind } from '../../../engines/planTarget.ts';
 import type { Applied } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { recapRebuild } from '../../../plans/recap.ts';
+import { isResumed } from '../../../plans/runs/journal.ts';
 import {
   checkStep,
   forLog,
@@ -302,7 +304,10 @@ function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyInput, Re
     installed.from({
       name: 'install',
       describe: install,
-      run: (input) => installChain(input, log),
+      run: async (input) => {
+        if (isResumed(input.journal)) await assertLossRemains(input, log);
+        return await installChain(input, log);
+      },
     }),
     {
       name: 'snapshot',

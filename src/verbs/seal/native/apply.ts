@@ -3,11 +3,18 @@ import { hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import { type SealStep, sealStepSchema } from '../../../core/seal.ts';
-import { completeTail, proveMetaStore, recordLoss, sealLoglet } from '../../../engines/native/seal.ts';
+import {
+  assertLossRemains,
+  completeTail,
+  proveMetaStore,
+  recordLoss,
+  sealLoglet,
+} from '../../../engines/native/seal.ts';
 import type { LogVerb } from '../../../engines/native/severalLogs/flow.ts';
 import type { Applying } from '../../../engines/planTarget.ts';
 import { exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
+import { isResumed } from '../../../plans/runs/journal.ts';
 import { applier, type Procedure, planner, stepResult } from '../../../plans/steps.ts';
 import { draftSeal, type SealPlan } from './plan.ts';
 import { sealedText, sealSummary, sealText } from './text.ts';
@@ -43,7 +50,10 @@ function sealSteps(plan: Draft<SealPlan>): Procedure<Applying<SealPlan>, SealSte
         name: 'record the loss',
         describe: `Record in the chain that acknowledged entries starting at ${plan.tail} may be missing.`,
         isNeeded: () => sealed.value.lossFrom !== undefined,
-        run: (input) => recordLoss(input, sealed.value),
+        run: async (input) => {
+          if (isResumed(input.journal)) await assertLossRemains(input, sealed.value);
+          await recordLoss(input, sealed.value);
+        },
       },
       isLast &&
         completed.from({

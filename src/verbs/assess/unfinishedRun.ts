@@ -1,0 +1,32 @@
+import { nextCommand } from '../../core/commandLine.ts';
+import type { Assessment } from '../../core/findings/assessment.ts';
+import { DAY_MS } from '../../core/quantities.ts';
+import { momentText } from '../../core/text.ts';
+import { listUnfinished, type RunStore } from '../../plans/runs/store.ts';
+
+/**
+ * Adds this machine's newest run if it is unfinished. The cluster often shows no trace of such a run, and the
+ * terminal that named it may be gone. Older runs are left to `doctor`, because their plans are likely to be
+ * out of date.
+ */
+export async function withUnfinishedRun(assessment: Assessment, runs: RunStore): Promise<Assessment> {
+  // An unreadable state directory must not hide the state of the cluster. `doctor` reports it.
+  const [run] = listUnfinished(await runs.list({ newest: 1 }).catch(() => []));
+  if (run === undefined || assessment.takenAt - run.startedAt > DAY_MS) return assessment;
+  const { runId, command, state, startedAt } = run;
+  return { ...assessment, unfinishedRun: { runId, command, state, startedAt } };
+}
+
+/**
+ * Proposes to resume the unfinished run, and keeps `advice` as the alternative. If the run has failed, the
+ * advice comes first, because it may remove the cause of the failure.
+ */
+export function adviseResuming({ unfinishedRun, next, verdict }: Assessment, advice: string): string {
+  if (unfinishedRun === undefined) return advice;
+  const { runId, command, state, startedAt } = unfinishedRun;
+  if (state === 'failed' && verdict !== 'ok' && next?.command.verb !== 'doctor') return advice;
+  return (
+    `finish the ${state} run of ${command} from ${momentText(startedAt)} ` +
+    `with \`${nextCommand('runs resume', runId)}\`. If you no longer want that run: ${advice}`
+  );
+}

@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest';
+import { nextCommand } from '../../../src/core/commandLine.ts';
+import type { Assessment } from '../../../src/core/findings/assessment.ts';
+import { DAY_MS } from '../../../src/core/quantities.ts';
+import type { RunSummary } from '../../../src/plans/runs/journal.ts';
+import type { RunStore } from '../../../src/plans/runs/store.ts';
+import { adviseResuming, withUnfinishedRun } from '../../../src/verbs/assess/unfinishedRun.ts';
+
+const OWN = 'the advice for the cluster';
+const RESUME = /^finish the \w+ run of seal .* `vlog-dr runs resume R`\. .*: the advice for the cluster$/;
+const KILLED = { runId: 'R', command: 'seal', state: 'killed', startedAt: DAY_MS };
+
+async function advise(run: Partial<RunSummary> | Error, verb?: string): Promise<string> {
+  const list = async () => (run instanceof Error ? Promise.reject(run) : [{ ...KILLED, ...run }]);
+  const next = verb === undefined ? null : { command: nextCommand(verb) };
+  const assessment = { takenAt: DAY_MS + 1, verdict: next ? 'attention' : 'ok', next } as Assessment;
+  return adviseResuming(await withUnfinishedRun(assessment, { list } as unknown as RunStore), OWN);
+}
+
+test.each(['killed', 'interrupted'] as const)('proposes a %s run before any other command', async (state) => {
+  expect(await advise({ state })).toMatch(RESUME);
+  expect(await advise({ state }, 'reconfigure')).toMatch(RESUME);
+});
+
+test('proposes a failed run only after the commands that may remove the cause of its failure', async () => {
+  expect(await advise({ state: 'failed' }, 'reconfigure')).toBe(OWN);
+  expect(await advise({ state: 'failed' }, 'doctor')).toMatch(RESUME);
+  expect(await advise({ state: 'failed' })).toMatch(RESUME);
+});
+
+test.each([
+  ['is still running', { state: 'running' }],
+  ['is done', { state: 'done' }],
+  ['is out of date', { state: 'failed', outOfDate: true }],
+  ['is more than a day old', { startedAt: 0 }],
+  ['cannot be read', new Error('EACCES')],
+] as const)('does not propose a run that %s', async (_, run) => {
+  expect(await advise(run)).toBe(OWN);
+});
