@@ -1,4 +1,4 @@
-import { runCli, startCli } from '../cli.ts';
+import { type CliResult, runCli, startCli } from '../cli.ts';
 import { realClock } from '../realClock.ts';
 import { toScreen } from './operator.ts';
 
@@ -15,10 +15,13 @@ export interface Interruption {
 export class StepNotReached extends Error {}
 
 /** Lists the steps of any command's plan, so that a new step is covered without a change to the tests. */
-export async function listPlannedSteps(command: readonly string[]): Promise<string[]> {
-  const { stdout } = await runCli([...command, '--json']);
+export async function listPlannedSteps(
+  command: readonly string[],
+  run: (args: readonly string[]) => Promise<CliResult> = runCli,
+): Promise<string[]> {
+  const { stdout } = await run([...command, '--json']);
   const { decision, actions } = JSON.parse(stdout) as { decision?: string; actions: { step: string }[] };
-  if (decision !== 'apply') throw new Error(`the plan cannot be applied: ${stdout}`);
+  if (decision === 'refuse' || !actions?.length) throw new Error(`the plan cannot be applied: ${stdout}`);
   return actions.map(({ step }) => step);
 }
 

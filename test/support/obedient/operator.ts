@@ -6,34 +6,44 @@ import { commandsIn } from '../printed.ts';
 export interface Workplace {
   /** Starts a command that runs until it is stopped, such as `backup --follow`. */
   startService(args: readonly string[]): void;
-  /** Carries out the instructions on a screen that no command can, such as stopping a machine. */
-  doManualWork(screen: string): Promise<void>;
+  /** Runs any other command. By default, it gets a process of its own. */
+  run?(args: readonly string[]): Promise<CliResult>;
+  /**
+   * Carries out the instructions on a screen that no command can, such as stopping a machine. Returns
+   * `assess again` if that work replaces the command on the screen.
+   */
+  doManualWork(screen: string): Promise<unknown>;
   /** Says why the system is not back in order, or returns `undefined` if it is. */
   findDisorder(): Promise<string | undefined>;
 }
 
-const MOST_COMMANDS = 6;
-
 /**
  * An operator who never thinks. It runs the command that the last screen proposes, exactly as it is printed,
  * and `assess` if there is none. `--yes` stands for typing the cluster's name. Returns every screen, and
- * throws if the system is not in order after six commands.
+ * throws if the system is not in order after `mostCommands`.
  */
-export async function obey(workplace: Workplace, config: string, firstScreen: string): Promise<string[]> {
+export async function obey(
+  workplace: Workplace,
+  config: string,
+  firstScreen: string,
+  mostCommands = 6,
+): Promise<string[]> {
   const screens = [firstScreen];
+  const run = workplace.run?.bind(workplace) ?? runCli;
   let disorder: string | undefined;
-  for (let count = 1, screen = firstScreen; count <= MOST_COMMANDS; count += 1) {
+  for (let count = 1, screen = firstScreen; count <= mostCommands; count += 1) {
     const args = findProposal(screen) ?? ['assess', '--config', config];
     const isService = args.includes('--follow') || args[1] === 'follow';
     if (isService) workplace.startService(args);
-    screen = isService ? '' : toScreen(await runCli([...args, '--yes']));
+    screen = isService ? '' : toScreen(await run([...args, '--yes']));
     screens.push(`> ${args.join(' ')}\n${screen}`);
-    await workplace.doManualWork(screen);
+    const isOutdated = (await workplace.doManualWork(screen)) === 'assess again';
+    if (isOutdated) screen = '';
     const hasOnlyLooked = !isService && !args.includes('--apply') && args[1] !== 'resume';
-    if (hasOnlyLooked && findProposal(screen) !== undefined && count < MOST_COMMANDS) continue;
+    if (hasOnlyLooked && findProposal(screen) !== undefined && count < mostCommands) continue;
     disorder = await workplace.findDisorder();
     if (disorder === undefined) return screens;
-    if (args[0] === 'assess' && findProposal(screen) === undefined) break;
+    if (args[0] === 'assess' && !isOutdated && findProposal(screen) === undefined) break;
   }
   throw new Error(`The advice leads nowhere: ${disorder}\n${screens.join('\n')}`);
 }
