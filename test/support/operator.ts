@@ -61,7 +61,7 @@ export class Operator {
     let unchanged = 0;
     for (let n = 0; n < MOST_LOOKS; n += 1) {
       const looked = await this.#run('assess');
-      // This operator plans anew after a kill. The one in `obedient/` resumes the run.
+      // This operator plans again after a kill. The one in `obedient/` resumes the run.
       const next =
         this.#fromPlaybook(looked) ?? nextIn(looked).filter((line) => !line.includes(' runs resume '));
       if (next.length === 0 || !this.#isGone(next[0])) return;

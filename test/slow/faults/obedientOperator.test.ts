@@ -8,10 +8,10 @@ describe('an operator who only obeys', () => {
 
   test('learns from assess that a seal was killed before it changed anything', async () => {
     const screens = await scenario.run({ mishap: 'kill', seed: 1, chooseStep: ([first]) => first });
-    expect(String(screens)).toMatch(/next: finish the killed run of seal .* `vlog-dr runs resume /);
+    expect(String(screens)).toMatch(/Next: finish the killed run of seal .* `vlog-dr runs resume /);
   });
 
-  test('is not sent in a circle when the writer has overtaken an interrupted seal', async () => {
+  test('is not sent in a circle after a seal was killed in its last step, which the writer may overtake', async () => {
     const screens = await scenario.run({ mishap: 'kill', seed: 1, chooseStep: () => 'complete' });
     expect(String(screens)).not.toContain('Resume it with');
   });

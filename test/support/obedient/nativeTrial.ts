@@ -106,6 +106,7 @@ function drawInterruption({ repository }: NativeWorkplace, { mishap, seed }: Swe
 
 /** The position from which the reviewed plan gives up entries. */
 function findStatedLoss(plan: string): bigint | undefined {
-  const [, position] = /(?:from position|to be ended at) (\d+)/.exec(plan.replace(/\s+/g, ' ')) ?? [];
+  const [, position] =
+    /(?:entries starting at|to be ended at|POSSIBLY LOST: from) (\d+)/.exec(plan.replace(/\s+/g, ' ')) ?? [];
   return position === undefined ? undefined : BigInt(position);
 }
