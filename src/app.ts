@@ -156,6 +156,7 @@ export async function createApp(
       const { readClocks } = await import('./engines/clocks.ts');
       return await readClocks(loaded, context.clock);
     },
+    certificates: async (loaded) => (await import('./engines/certificates.ts')).readCertificates(loaded),
     proveWritable,
     readInventory: (dataDir) => readInventory(resolve(io.cwd, dataDir)),
     openDataDir: async (dataDir) => {

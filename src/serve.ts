@@ -225,7 +225,7 @@ export async function openLogServerAt(
   id = '(asked by address)',
 ): Promise<LogServer> {
   const { HttpLogServer } = await import('./log/http/httpLogServer.ts');
-  const credentials = credentialsNow(files, () => {});
+  const credentials = credentialsNow(files);
   const requestTimeoutMs = REQUEST_TIMEOUT_MS;
   return new HttpLogServer({ serverId: serverId(id), url, requestTimeoutMs, credentials });
 }

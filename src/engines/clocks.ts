@@ -2,6 +2,7 @@ import { Agent, request } from 'undici';
 import type { Config } from '../config/config.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { repositoryScheme } from '../repository/backends/schemes.ts';
+import { currentValue } from '../system/files.ts';
 import { parseSocketPath } from '../system/network.ts';
 import type { Clock, ClockReading } from '../system/ports.ts';
 import { etcdOptions } from './credentials.ts';
@@ -33,7 +34,7 @@ function metaStores({ metaStore, cluster, timeouts }: Config): Asked[] {
   // Only an HTTP server reports its time.
   if (metaStore.kind !== 'etcd') return [];
   const context = { clusterId: cluster.id, requestTimeoutMs: timeouts.requestMs };
-  const { tls: certificates = {} } = etcdOptions(metaStore, context);
+  const certificates = currentValue(etcdOptions(metaStore, context).tls ?? {});
   return metaStore.endpoints.map((endpoint) => ({
     of: `etcd at ${endpoint}`,
     url: `${endpoint}/version`,

@@ -1,13 +1,16 @@
 import { readFileSync } from 'node:fs';
+import { createSecureContext } from 'node:tls';
 import type { CredentialFiles, EtcdConfig, ZooKeeperMetaStoreConfig } from '../config/config.ts';
 import { omitUndefined } from '../core/compare.ts';
-import { DrError } from '../core/errors.ts';
+import { causeOf, DrError } from '../core/errors.ts';
+import { listOf } from '../core/text.ts';
 import type { Credentials } from '../log/http/connection.ts';
 import type { EtcdMetaStoreOptions } from '../log/metastore/etcd/etcdMetaStore.ts';
 import type { ZooKeeperMetaStoreOptions } from '../log/metastore/zookeeper/zooKeeperMetaStore.ts';
 import type { DigestAuth } from '../log/zookeeper/credentials.ts';
 import { filesNow } from '../system/files.ts';
 import { isOverheard } from '../system/network.ts';
+import type { Reporter } from '../system/ports.ts';
 
 /**
  * Reads a token, password, certificate or key from a file. `hint` tells the user how to proceed if it is
@@ -39,17 +42,34 @@ export function credentialsIn({ tokenFile, caFile, certFile, keyFile }: Credenti
  * Returns a function that gives the credentials currently in the files, because a long-running follower
  * outlives its certificates.
  */
-export function credentialsNow(
-  files: CredentialFiles,
-  report: (failure: unknown) => void,
-): () => Credentials {
-  return filesNow(Object.values(files), () => credentialsIn(files), report);
+export function credentialsNow(files: CredentialFiles, report: Report = () => {}): () => Credentials {
+  const { tokenFile, caFile, certFile, keyFile } = files;
+  let isRenewal = false;
+  const read = (): Credentials => {
+    const credentials = credentialsIn(files);
+    // This throws if only one of the certificate and the key has been replaced so far.
+    if (isRenewal) createSecureContext(omitUndefined({ cert: credentials.cert, key: credentials.key }));
+    isRenewal = true;
+    return credentials;
+  };
+  return filesNow(listOf(tokenFile, caFile, certFile, keyFile), read, report);
 }
 
-/** Returns the configured user of etcd or ZooKeeper, if there is one. */
-export function readLogin({ username, passwordFile }: Login): DigestAuth | undefined {
+/** Receives the reason why renewed files are unusable. The previous credentials then stay in use. */
+type Report = (failure: unknown) => void;
+
+export function warnOfRenewal(reporter: Reporter): Report {
+  return (failure) => reporter.warn(`The previous credentials stay in use: ${causeOf(failure)}`);
+}
+
+/** Returns a getter for the configured user of etcd or ZooKeeper, if there is one. */
+export function loginNow(
+  { username, passwordFile }: Login,
+  report: Report = () => {},
+): (() => DigestAuth) | undefined {
   if (username === undefined || passwordFile === undefined) return undefined;
-  return { username, password: readCredential(passwordFile, 'password file') };
+  const read = () => ({ username, password: readCredential(passwordFile, 'password file') });
+  return filesNow([passwordFile], read, report);
 }
 
 type Login = Pick<EtcdConfig, 'username' | 'passwordFile'>;
@@ -58,18 +78,23 @@ type Login = Pick<EtcdConfig, 'username' | 'passwordFile'>;
 export function zooKeeperOptions(
   config: ZooKeeperMetaStoreConfig,
   context: Pick<ZooKeeperMetaStoreOptions, 'clusterId' | 'timeoutMs'>,
+  report?: Report,
 ): ZooKeeperMetaStoreOptions {
   const { url, maxBufferBytes } = config;
-  const { token: _, ...tls } = credentialsIn(config);
-  return { ...context, url, auth: readLogin(config), tls, maxBufferBytes };
+  const tls = credentialsNow(config, report);
+  return { ...context, url, auth: loginNow(config, report), tls, maxBufferBytes };
 }
 
 type EtcdClientSettings = Pick<EtcdMetaStoreOptions, 'clusterId' | 'requestTimeoutMs'>;
 
 /** The driver's options. They also serve to reach other addresses of the same etcd, or a copy of it. */
-export function etcdOptions(etcd: EtcdConfig, context: EtcdClientSettings): EtcdMetaStoreOptions {
+export function etcdOptions(
+  etcd: EtcdConfig,
+  context: EtcdClientSettings,
+  report?: Report,
+): EtcdMetaStoreOptions {
   const { endpoints, prefix, passwordFile, maxRequestBytes } = etcd;
-  const tls = credentialsIn(etcd);
+  const tls = credentialsNow(etcd, report);
   const open = passwordFile === undefined ? undefined : endpoints.find(isOverheard);
   if (open !== undefined)
     throw new DrError('E_CONFIG', {
@@ -78,7 +103,7 @@ export function etcdOptions(etcd: EtcdConfig, context: EtcdClientSettings): Etcd
         'Nothing was sent.',
       hint: 'Use the https addresses of etcd.',
     });
-  const login = readLogin(etcd);
-  const user = login && { name: login.username, password: login.password };
+  const login = loginNow(etcd, report);
+  const user = login && (() => ({ name: login().username, password: login().password }));
   return { endpoints, prefix, ...context, tls, ...omitUndefined({ user, maxRequestBytes }) };
 }

@@ -1,4 +1,5 @@
 import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../config/config.ts';
+import type { CertificateValidity } from '../core/certificates.ts';
 import type { ClusterId } from '../core/ids.ts';
 import type { InventoryItem, LogServer, StoppedServer } from '../log/logServer.ts';
 import type { MetaStore } from '../log/metaStore.ts';
@@ -98,6 +99,8 @@ export interface Drivers {
    * omitted.
    */
   clocks(config: Config): Promise<readonly ClockReading[]>;
+  /** Reads the validity of the configured certificates, and of those that the configured servers present. */
+  certificates(config: AnyConfig): Promise<readonly CertificateValidity[]>;
   /** Sends an empty request to the URL, or posts a message to it. Throws if the request was not accepted. */
   ping(url: string, told?: { readonly message: object; readonly signal: AbortSignal }): Promise<void>;
 

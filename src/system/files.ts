@@ -100,6 +100,13 @@ export function filesNow<T>(
   };
 }
 
+/** A credential, or a getter such as `filesNow` that returns the same value until it has been renewed. */
+export type Renewable<T extends object | undefined> = T | (() => T);
+
+export function currentValue<T extends object | undefined>(source: Renewable<T>): T {
+  return typeof source === 'function' ? source() : source;
+}
+
 /** Ignores file errors, because the code that reads the file reports them. */
 function stateOfFile(file: string): string {
   try {

@@ -1,3 +1,4 @@
+import { type CertificateValidity, expiresSoon } from '../../core/certificates.ts';
 import { RESTORE_PARTS } from '../../core/restate/restoreTime.ts';
 import { listOf } from '../../core/text.ts';
 import type { Metric } from '../../system/ports.ts';
@@ -196,6 +197,25 @@ function ofRegisters(name: string, registers: RegistersStatus | undefined): Metr
     return [...versions].map(([register, value]) => ({ labels: { register }, value }));
   const total = { snapshots_total: snapshots, failures_total: failures }[name];
   return total === undefined ? [] : [{ labels: {}, value: total }];
+}
+
+export function listCertificateMetrics(certificates: readonly CertificateValidity[], now: number): Metric[] {
+  const ofEach = (name: string, help: string, measure: (one: CertificateValidity) => number): Metric => ({
+    ...gauge(name, help, 0),
+    samples: certificates.map((one) => ({ labels: { source: one.source }, value: measure(one) })),
+  });
+  return [
+    ofEach(
+      'certificate_remaining_seconds',
+      'Time until the certificate of this file or server expires.',
+      ({ until }) => seconds(until - now),
+    ),
+    ofEach(
+      'certificate_expires_soon',
+      'Whether the certificate has less than a fifth of its lifetime and less than 30 days left.',
+      (one) => Number(expiresSoon(one, now)),
+    ),
+  ];
 }
 
 export function gauge(name: string, help: string, value: number): Metric {

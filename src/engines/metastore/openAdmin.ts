@@ -8,6 +8,7 @@ import type { MetaStore } from '../../log/metaStore.ts';
 import { EtcdMetaStore } from '../../log/metastore/etcd/etcdMetaStore.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
 import { EtcdGateway, type GatewayOptions } from '../../log/metastore/etcd/gateway.ts';
+import { currentValue } from '../../system/files.ts';
 import type { Runtime } from '../../system/ports.ts';
 import { etcdOptions, zooKeeperOptions } from '../credentials.ts';
 import { openMemberDriver } from '../hosts/open.ts';
@@ -93,7 +94,7 @@ async function optionsOf(
 ) {
   const { caFile, certFile, keyFile, maxRequestBytes, localRunDir } = etcd;
   const files = { ETCDCTL_CACERT: caFile, ETCDCTL_CERT: certFile, ETCDCTL_KEY: keyFile };
-  const { user } = reach;
+  const user = currentValue(reach.user);
   return {
     workDir: join(stateDir, 'force-new-cluster'),
     openHosts: await openMemberHosts(etcd.processControl, ETCD_ON_HOST, etcd.members ?? [], context),

@@ -6,7 +6,7 @@ import type { SnapshotPolicy } from '../../core/chain.ts';
 import { Descriptors } from '../../core/codec/descriptor.ts';
 import { ensembleRule } from '../../core/durability.ts';
 import { ENSEMBLE_LOCATION } from '../../core/ensemble.ts';
-import { causeOf, DrError, isPortError, type PortError, reasonOf } from '../../core/errors.ts';
+import { DrError, isPortError, type PortError, reasonOf } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { FileChainCache } from '../../log/chainCacheFile.ts';
 import type { Credentials } from '../../log/http/connection.ts';
@@ -20,9 +20,15 @@ import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
 import { from, openedFrom } from '../../system/origin.ts';
-import type { Prompter, Random, Reporter, Runtime } from '../../system/ports.ts';
+import {
+  type Prompter,
+  type Random,
+  type Reporter,
+  type Runtime,
+  silentReporter,
+} from '../../system/ports.ts';
 import type { Connection } from '../connection.ts';
-import { credentialsNow, etcdOptions, zooKeeperOptions } from '../credentials.ts';
+import { credentialsNow, etcdOptions, warnOfRenewal, zooKeeperOptions } from '../credentials.ts';
 import type { Cluster } from './cluster.ts';
 import { readRequirements } from './ownRepository.ts';
 
@@ -39,12 +45,10 @@ export async function connect(
   config: Config,
   context: ConnectOptions,
 ): Promise<{ connection: Connection; disconnect: () => Promise<void> }> {
-  const credentials = credentialsNow(config.credentials, (failure) =>
-    context.reporter.warn(causeOf(failure)),
-  );
+  const credentials = credentialsNow(config.credentials, warnOfRenewal(context.reporter));
   const [{ logServers, locations, ensemble }, metaStore, found] = await Promise.all([
     openStores(config, credentials, context),
-    openMetaStore(config, credentials),
+    openMetaStore(config, credentials, context.reporter),
     openConfiguredRepository(config, false, context.reporter),
   ]);
   const { clock, random, reporter, prompter } = context;
@@ -122,15 +126,23 @@ async function openStores(
   return { logServers, locations, ensemble };
 }
 
-function openMetaStore(config: Config, credentials: () => Credentials): Promise<MetaStore> {
-  const opening = metaStoreDriver(config, credentials).then((driver) => ofCluster(config.cluster.id, driver));
+function openMetaStore(
+  config: Config,
+  credentials: () => Credentials,
+  reporter: Reporter,
+): Promise<MetaStore> {
+  const opening = metaStoreDriver(config, credentials, reporter).then((driver) =>
+    ofCluster(config.cluster.id, driver),
+  );
   return openedFrom('metaStore', opening);
 }
 
 async function metaStoreDriver(
   { metaStore, cluster: { id: clusterId }, timeouts }: Config,
   credentials: () => Credentials,
+  reporter: Reporter,
 ): Promise<MetaStore> {
+  const report = warnOfRenewal(reporter);
   const { requestMs: requestTimeoutMs } = timeouts;
   switch (metaStore.kind) {
     case 'file': {
@@ -143,11 +155,13 @@ async function metaStoreDriver(
     }
     case 'etcd': {
       const { EtcdMetaStore } = await import('../../log/metastore/etcd/etcdMetaStore.ts');
-      return new EtcdMetaStore(etcdOptions(metaStore, { clusterId, requestTimeoutMs }));
+      return new EtcdMetaStore(etcdOptions(metaStore, { clusterId, requestTimeoutMs }, report));
     }
     case 'zookeeper': {
       const { ZooKeeperMetaStore } = await import('../../log/metastore/zookeeper/zooKeeperMetaStore.ts');
-      return new ZooKeeperMetaStore(zooKeeperOptions(metaStore, { clusterId, timeoutMs: requestTimeoutMs }));
+      return new ZooKeeperMetaStore(
+        zooKeeperOptions(metaStore, { clusterId, timeoutMs: requestTimeoutMs }, report),
+      );
     }
   }
 }
@@ -160,10 +174,7 @@ export async function openMetaStoreAt(address: string, config: Config, cwd: stri
       message: `${describeValue(address)} is not a valid MetaStore address. Nothing was done.`,
       hint: `Write it as ${METASTORE_FORMS}.`,
     });
-  return await openMetaStore(
-    { ...config, metaStore },
-    credentialsNow(config.credentials, () => {}),
-  );
+  return await openMetaStore({ ...config, metaStore }, credentialsNow(config.credentials), silentReporter);
 }
 
 /**

@@ -4,19 +4,19 @@ import { ZooKeeperStore } from '../../log/loglets/zookeeper/zooKeeperStore.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import { ZooKeeperSession } from '../../log/zookeeper/session.ts';
 import { toMember } from '../../log/zookeeper/splitGuard.ts';
-import type { Clock, Random } from '../../system/ports.ts';
-import { credentialsIn, readLogin } from '../credentials.ts';
+import type { Random, Runtime } from '../../system/ports.ts';
+import { credentialsNow, loginNow, warnOfRenewal } from '../credentials.ts';
 import type { Ensemble } from './cluster.ts';
 
 /** Opens the ensemble for ZooKeeper loglets. Nothing is contacted until the first call. */
 export function openEnsemble(
   { id: serverId, url, ...files }: EnsembleConfig,
   { cluster, timeouts }: Pick<Config, 'cluster' | 'timeouts'>,
-  { clock, random, version }: { readonly clock: Clock; readonly random: Random; readonly version: string },
+  { clock, random, reporter, version }: Runtime & { readonly random: Random; readonly version: string },
 ): { readonly ensemble: Ensemble; readonly store: LogServer } {
   const timeoutMs = timeouts.requestMs;
-  const certificates = credentialsIn(files);
-  const auth = readLogin(files);
+  const certificates = credentialsNow(files, warnOfRenewal(reporter));
+  const auth = loginNow(files, warnOfRenewal(reporter));
   const session = new ZooKeeperSession({ url, timeoutMs, auth, tls: certificates, refusesSplit: true });
   const store = new ZooKeeperStore({
     session,

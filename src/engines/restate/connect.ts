@@ -5,8 +5,9 @@ import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts
 import type { RegisterStore } from '../../log/registerStore.ts';
 import { SnapshotCache } from '../../repository/restate/bases/snapshotCache.ts';
 import { from } from '../../system/origin.ts';
+import type { Reporter } from '../../system/ports.ts';
 import type { RestateConnection } from '../connection.ts';
-import { credentialsIn, etcdOptions } from '../credentials.ts';
+import { credentialsNow, etcdOptions, warnOfRenewal } from '../credentials.ts';
 import { openPlatform, type Platform } from '../hosts/open.ts';
 import { type ConnectOptions, openConfiguredRepository, openRepositoryAt } from '../native/connect.ts';
 import { BackupsWithConfig } from './backup/savedConfig.ts';
@@ -28,7 +29,7 @@ export async function connectRestate(
   context: ConnectOptions,
 ): Promise<{ connection: RestateConnection; disconnect: () => Promise<void> }> {
   const platform = await openPlatform(config, context);
-  const cluster = openCluster(config, platform);
+  const cluster = openCluster(config, platform, context.reporter);
   const processControl = openNodeControl(config, cluster, platform, context);
   const repository = await openConfiguredRepository(config, context.create, context.reporter);
   const { partitionSnapshots: destination } = config;
@@ -86,27 +87,31 @@ export function restateClusterAt(
   requestTimeoutMs: number,
   route: Pick<RestateConfig, 'dial' | 'tls'> = {},
 ): RestateCluster {
-  const tls = credentialsIn(route.tls ?? {});
+  const tls = credentialsNow(route.tls ?? {});
   return new GrpcRestateCluster({ addresses: [address], requestTimeoutMs, tls, dial: route.dial ?? {} });
 }
 
-function openCluster(config: RestateConfig, { resolve }: Platform): GrpcRestateCluster {
-  const registers = openRegisters(config);
+function openCluster(config: RestateConfig, { resolve }: Platform, reporter: Reporter): GrpcRestateCluster {
+  const registers = openRegisters(config, reporter);
   return new GrpcRestateCluster({
     addresses: config.addresses,
     nodes: config.nodes,
     requestTimeoutMs: config.timeouts.requestMs,
-    tls: credentialsIn(config.tls ?? {}),
+    tls: credentialsNow(config.tls ?? {}, warnOfRenewal(reporter)),
     ...omitUndefined({ dial: config.dial, resolve, registers }),
     ...(config.metaStore.kind === 'object-store' && { keepsObjects: true }),
   });
 }
 
 /** Returns `undefined` if the registers are accessed through the nodes. */
-function openRegisters({ metaStore, timeouts }: RestateConfig): RegisterStore | undefined {
+function openRegisters(
+  { metaStore, timeouts }: RestateConfig,
+  reporter: Reporter,
+): RegisterStore | undefined {
   if (metaStore.kind !== 'etcd') return undefined;
   const context = { requestTimeoutMs: timeouts.requestMs };
-  return from('metaStore', new EtcdRegisterStore(etcdOptions({ ...metaStore, prefix: '' }, context)));
+  const options = etcdOptions({ ...metaStore, prefix: '' }, context, warnOfRenewal(reporter));
+  return from('metaStore', new EtcdRegisterStore(options));
 }
 
 function openNodeControl(

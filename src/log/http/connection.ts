@@ -70,7 +70,7 @@ export class Connection {
     this.credentials = credentials;
     this.#timeoutMs = requestTimeoutMs;
     this.#agent = new Agent({
-      connect: createConnector(options, credentials),
+      connect: createConnector({ timeout: requestTimeoutMs, socketPath: parseSocketPath(url) }, credentials),
       headersTimeout: requestTimeoutMs,
       bodyTimeout: requestTimeoutMs,
       ...(connections !== undefined && { connections }),
@@ -175,11 +175,10 @@ function overheard(url: string): DrError {
 }
 
 /** Creates a connector that picks up renewed certificates on the next connection. */
-function createConnector(
-  { url, requestTimeoutMs: timeout }: ConnectionOptions,
+export function createConnector(
+  { timeout, socketPath }: { readonly timeout: number; readonly socketPath?: string | undefined },
   credentials: () => Credentials,
 ): buildConnector.connector {
-  const socketPath = parseSocketPath(url);
   let made: { readonly of: Credentials; readonly connector: buildConnector.connector } | undefined;
   return (options, callback) => {
     const now = credentials();

@@ -47,6 +47,7 @@ const ANYONE_MAY_ADD = new ACL(Permission.READ | Permission.CREATE, new Id('worl
  */
 export class Connection {
   readonly server: ZooKeeperServer;
+  readonly auth: DigestAuth | undefined;
   /** Resolves when the server has granted a session, and rejects with `ConnectionLost` otherwise. */
   readonly ready: Promise<void>;
   readonly #client: Client;
@@ -57,6 +58,7 @@ export class Connection {
 
   constructor(server: ZooKeeperServer, { auth, tls }: ConnectionOptions) {
     this.server = server;
+    this.auth = auth;
     this.#acl = auth === undefined ? ACLS.OPEN_ACL_UNSAFE : ACLS.CREATOR_ALL_ACL;
     // The library requires an address, but never uses it, because its `connect` is not called.
     const client = createClient('unused', { sessionTimeout: SESSION_TIMEOUT_MS, retries: 0 });

@@ -1,5 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { DrError, reasonOf } from '../../core/errors.ts';
+import { listOf } from '../../core/text.ts';
+import { filesNow } from '../../system/files.ts';
 
 /** The credentials for ZooKeeper's `digest` authentication scheme. */
 export interface DigestAuth {
@@ -25,6 +27,17 @@ export function readDigestAuth(env: NodeJS.ProcessEnv): DigestAuth | undefined {
       'Nothing was done.',
     hint: `Correct them, or unset ${VARIABLE} and ${VARIABLE}_FILE to connect without authentication.`,
   });
+}
+
+/** Like `readDigestAuth`, but follows changes of the file. */
+export function digestAuthNow(env: NodeJS.ProcessEnv): () => DigestAuth | undefined {
+  const files = listOf(env[`${VARIABLE}_FILE`]);
+  // If the file becomes unusable and the previous password stops working, the failed calls report that.
+  return filesNow(
+    files,
+    () => readDigestAuth(env),
+    () => {},
+  );
 }
 
 function readAuthFile(file: string): string {

@@ -1,4 +1,5 @@
 import { attempt, isPortError, PortError } from '../../core/errors.ts';
+import { currentValue, type Renewable } from '../../system/files.ts';
 import { waitAtMost } from '../../system/hedge.ts';
 import { systemClock } from '../../system/machine.ts';
 import { isLoopback } from '../../system/network.ts';
@@ -9,8 +10,8 @@ import {
   type ZooKeeperAddress,
   type ZooKeeperServer,
 } from './address.ts';
-import type { Connection, ConnectionOptions, Reply } from './connection.ts';
-import { type DigestAuth, readDigestAuth } from './credentials.ts';
+import type { Connection, Reply } from './connection.ts';
+import { type DigestAuth, digestAuthNow } from './credentials.ts';
 import { ConnectionLost, closedError, connectError, replyError } from './failures.ts';
 import {
   MAX_REQUEST_BYTES,
@@ -34,9 +35,9 @@ export interface SessionOptions {
    * The default comes from the environment (see `readDigestAuth`). New znodes are accessible only to this
    * user.
    */
-  readonly auth?: DigestAuth | undefined;
+  readonly auth?: Renewable<DigestAuth | undefined>;
   /** Used only with a `zks://` URL. */
-  readonly tls?: ZooKeeperTls | undefined;
+  readonly tls?: Renewable<ZooKeeperTls> | undefined;
   /** The servers' `jute.maxbuffer`, if it is not the default. */
   readonly maxBufferBytes?: number | undefined;
   /** If true, every call throws `EnsembleSplit` while the servers of the URL do not form one ensemble. */
@@ -73,7 +74,8 @@ export class ZooKeeperSession {
   /** The largest request that is sent. */
   readonly maxRequestBytes: number;
   readonly #timeoutMs: number;
-  readonly #options: ConnectionOptions;
+  readonly #auth: Renewable<DigestAuth | undefined>;
+  readonly #tls: Renewable<ZooKeeperTls | undefined>;
   readonly #splitGuard: SplitGuard | undefined;
   readonly #candidates = new Set<Connection>();
   #connection: Connection | undefined;
@@ -84,13 +86,14 @@ export class ZooKeeperSession {
   #isClosed = false;
 
   constructor(options: SessionOptions) {
-    const { url, timeoutMs, auth = readDigestAuth(process.env), tls, maxBufferBytes } = options;
+    const { url, timeoutMs, auth = digestAuthNow(process.env), tls, maxBufferBytes } = options;
     this.address = parseZooKeeperUrl(url);
     this.url = formatZooKeeperUrl(this.address);
     this.maxRequestBytes =
       maxBufferBytes === undefined ? MAX_REQUEST_BYTES : maxBufferBytes - REPLICATION_BYTES;
     this.#timeoutMs = timeoutMs;
-    this.#options = { auth, tls: this.address.usesTls ? (tls ?? {}) : undefined };
+    this.#auth = auth;
+    this.#tls = this.address.usesTls ? (tls ?? {}) : undefined;
     this.#nextServer = Math.floor(Math.random() * this.address.servers.length);
     if (options.refusesSplit)
       this.#splitGuard = new SplitGuard(this.address.servers, (one) => this.readStatus(one));
@@ -160,7 +163,7 @@ export class ZooKeeperSession {
 
   /** Asks one server for its state, outside the session. */
   readStatus(server: ZooKeeperServer): Promise<ServerStatus> {
-    return readServerStatus(server, { timeoutMs: this.#timeoutMs, tls: this.#options.tls });
+    return readServerStatus(server, { timeoutMs: this.#timeoutMs, tls: currentValue(this.#tls) });
   }
 
   /** Asks every server of the URL for its state. */
@@ -241,6 +244,9 @@ export class ZooKeeperSession {
   }
 
   async #call<T>(name: string, isWrite: boolean, send: (connection: Connection) => Promise<T>): Promise<T> {
+    // The password is part of a session's identity, so a new password needs a new session.
+    if (this.#connection?.isOpen && this.#connection.auth?.password !== currentValue(this.#auth)?.password)
+      this.#connection.destroy('the password was renewed');
     const connection = this.#connection?.isOpen ? this.#connection : await this.#connect();
     const subject = `zookeeper ${name}`;
     await this.#splitGuard?.assertWhole(connection);
@@ -277,6 +283,7 @@ export class ZooKeeperSession {
     const { servers } = this.address;
     this.#refuseCleartextPassword();
     const { Connection } = await import('./connection.ts');
+    const options = { auth: currentValue(this.#auth), tls: currentValue(this.#tls) };
     const attempts: Promise<Connection>[] = [];
     const failures: { server: string; cause: unknown }[] = [];
     let chosen: Connection | undefined;
@@ -289,7 +296,7 @@ export class ZooKeeperSession {
     const first = this.#nextServer;
     for (const server of [...servers.slice(first), ...servers.slice(0, first)]) {
       if (chosen !== undefined || this.#isClosed) break;
-      const candidate = new Connection(server, this.#options);
+      const candidate = new Connection(server, options);
       this.#candidates.add(candidate);
       // The barrier keeps `sync` valid if the connection is replaced between it and the read that follows.
       const granted = candidate.ready
@@ -322,7 +329,8 @@ export class ZooKeeperSession {
 
   #refuseCleartextPassword(): void {
     const { servers, usesTls } = this.address;
-    if (this.#options.auth === undefined || usesTls || servers.every(({ host }) => isLoopback(host))) return;
+    if (currentValue(this.#auth) === undefined || usesTls || servers.every(({ host }) => isLoopback(host)))
+      return;
     throw new PortError('denied', {
       subject: 'zookeeper connect',
       message: `the password would cross the network unencrypted to ${this.url}, so it was not sent`,

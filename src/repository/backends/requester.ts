@@ -15,6 +15,8 @@ export interface Timeouts {
 export interface Service {
   /** Obtains a token in advance, because that can take longer than the timeout for the first response. */
   authenticate(): Promise<void>;
+  /** Reads the credentials from their source again, and returns whether they have changed. */
+  reloadCredentials?(): Promise<boolean>;
   describe(error: unknown): StoreFailure;
   readonly retries?: Retries;
 }
@@ -34,6 +36,9 @@ const ATTEMPTS = 3;
 /** After the first request to a server has timed out, further requests fail immediately for this long. */
 const SILENCE_MS = 30_000;
 
+/** Reloading the credentials may run a program or call a service, so denied requests share one reload. */
+const RELOAD_EVERY_MS = 1_000;
+
 /**
  * Sends requests to an object store with timeouts and retries, and converts their failures to `PortError`.
  */
@@ -43,6 +48,9 @@ export class Requester {
   readonly #firstAnswerMs: number;
   #hasAnswered = false;
   #silentUntil = 0;
+  /** Counts the reloads that found new credentials. */
+  #renewals = 0;
+  #reload: { readonly at: number; readonly done: Promise<void> } | undefined;
 
   constructor(service: Service, { requestTimeoutMs = 30_000, firstAnswerMs = 5_000 }: Timeouts) {
     this.#service = service;
@@ -72,6 +80,7 @@ export class Requester {
     const once = async (earlier: number): Promise<T> => {
       mayRetry = false;
       if (!this.#hasAnswered) await this.#prepare(subject);
+      const renewals = this.#renewals;
       try {
         const result = await withTimeout(
           this.#hasAnswered ? this.#requestTimeoutMs : this.#firstAnswerMs,
@@ -90,7 +99,9 @@ export class Requester {
         if (failure.failure === 'outcomeUnknown') unknown ??= failure;
         isThrottled = found.status === 429 || found.status === 503;
         const hasAttemptsLeft = earlier + 1 < ATTEMPTS || (isThrottled && systemClock.now() < throttledUntil);
-        mayRetry = hasAttemptsLeft && (failure.isTransient || found.isCorrected === true);
+        if (failure.failure === 'denied') await this.#reloadCredentials();
+        const isCorrected = found.isCorrected === true || this.#renewals !== renewals;
+        mayRetry = hasAttemptsLeft && (failure.isTransient || isCorrected);
         throw failure;
       }
     };
@@ -101,6 +112,18 @@ export class Requester {
       // A later attempt that certainly failed says nothing about an earlier one that may have succeeded.
       throw unknown ?? error;
     }
+  }
+
+  /** If the source of the credentials fails, the previous ones stay in use, and the denial is reported. */
+  #reloadCredentials(): Promise<void> {
+    const reload = async (): Promise<void> => {
+      const read = async () => await this.#service.reloadCredentials?.();
+      if (await withTimeout(this.#firstAnswerMs, read).catch(() => false)) this.#renewals += 1;
+    };
+    const at = systemClock.now();
+    if (this.#reload === undefined || at - this.#reload.at >= RELOAD_EVERY_MS)
+      this.#reload = { at, done: reload() };
+    return this.#reload.done;
   }
 
   /**

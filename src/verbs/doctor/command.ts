@@ -4,6 +4,7 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { asFailure, DrError } from '../../core/errors.ts';
 import { folded, inflect, plural } from '../../core/text.ts';
 import { checkStoredBackups } from '../../engines/doctor/backups.ts';
+import { checkCertificates } from '../../engines/doctor/certificates.ts';
 import { checkMemberHosts } from '../../engines/doctor/members.ts';
 import { examineNative } from '../../engines/doctor/native.ts';
 import { examineRestate } from '../../engines/doctor/restate.ts';
@@ -14,10 +15,14 @@ import type { App } from '../app.ts';
 /** `doctor`: checks whether a recovery could be run from this machine now. */
 export const doctorCommand: Command<App> = async (app) => {
   const config = await app.anyConfig();
+  const state = await stateCheck(app, config);
+  // Both wait for a server that is unreachable, so they run concurrently.
+  const [clusterChecks, certificates] = await Promise.all([checkCluster(app), app.certificates(config)]);
   const checks = [
     checkIdentity(config),
-    await stateCheck(app, config),
-    ...(await checkCluster(app)),
+    state,
+    ...clusterChecks,
+    ...checkCertificates(certificates, app.clock.now()),
     ...(await checkMemberHosts(config, () =>
       config.driver === 'native' ? app.openMetaStoreAdmin(config) : app.openRegisterStoreAdmin(config),
     )),

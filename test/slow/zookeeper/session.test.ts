@@ -1,7 +1,11 @@
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { EnsembleSplit } from '../../../src/core/ensemble.ts';
+import { zooKeeperOptions } from '../../../src/engines/credentials.ts';
 import { MAX_REQUEST_BYTES, operationBytes } from '../../../src/log/zookeeper/operations.ts';
 import { freePorts } from '../../../src/system/network.ts';
+import { directoryForTest } from '../../support/loopback.ts';
 import { describeWith } from '../../support/programs.ts';
 import { ZooKeeper } from '../../support/zookeeper.ts';
 
@@ -63,6 +67,18 @@ describeWith('zookeeper', 'a ZooKeeper session', () => {
     const other = zookeeper.session({ url, auth: { username: 'dr', password: 'wrong' } });
     await expect(other.get('/a')).rejects.toMatchObject({ failure: 'denied' });
     await expect(other.set('/a', bytes('two'))).rejects.toMatchObject({ failure: 'denied' });
+  });
+
+  test('a running session uses the password that is now in its file', async () => {
+    const url = zookeeper.url('/renewed');
+    await open({ url, auth: { username: 'dr', password: 'second' } });
+    const passwordFile = join(await directoryForTest(), 'password');
+    await writeFile(passwordFile, 'first');
+    const config = { kind: 'zookeeper', url, username: 'dr', passwordFile } as const;
+    const session = zookeeper.session(zooKeeperOptions(config, { timeoutMs: 5_000 }));
+    await expect(session.children('/')).rejects.toMatchObject({ failure: 'denied' });
+    await writeFile(passwordFile, 'second');
+    expect(await session.children('/')).toEqual([]);
   });
 
   test('two users can keep their paths under one parent, and cannot access each other', async () => {

@@ -11,7 +11,7 @@ import { socketPath } from '../../../config/restateAddresses.ts';
 import { NotOffered, PortError, type PortFailure } from '../../../core/errors.ts';
 import type { AccessFailure } from '../../../core/evidence.ts';
 import { toArray } from '../../../system/concurrency.ts';
-import { Dialer, type DialerOptions, type Endpoint } from './dialer.ts';
+import { Dialer, type DialerOptions, type Endpoint, isSameEndpoint } from './dialer.ts';
 import { type Method, reflect } from './reflection.ts';
 import { UnaryReplies } from './unaryReply.ts';
 import { UncompressedReplies } from './uncompressedReplies.ts';
@@ -48,7 +48,7 @@ const PACKAGE = 'restate';
 export class RestateClient {
   readonly dialer: Dialer;
   readonly #options: RestateClientOptions;
-  readonly #clients = new Map<string, { readonly dialled: string; readonly client: Client }>();
+  readonly #clients = new Map<string, { readonly endpoint: Endpoint; readonly client: Client }>();
   readonly #replies = new UnaryReplies();
   readonly #offers = new Map<string, Promise<PackageDefinition>>();
 
@@ -159,17 +159,17 @@ export class RestateClient {
 
   /**
    * The gRPC channel to a node. It is closed together with this client. Unless the channel is connected, the
-   * address is resolved again, because a port-forward may have moved.
+   * address is resolved again, because a port-forward may have moved or a certificate may have been renewed.
    */
   async channel(address: string): Promise<Client> {
     const open = this.#clients.get(address)?.client;
     if (open?.getChannel().getConnectivityState(false) === connectivityState.READY) return open;
     const endpoint = await this.dialer.resolve(address);
     const known = this.#clients.get(address);
-    if (known?.dialled === endpoint.dialled) return known.client;
+    if (known !== undefined && isSameEndpoint(known.endpoint, endpoint)) return known.client;
     known?.client.close();
     const client = openChannel(endpoint);
-    this.#clients.set(address, { dialled: endpoint.dialled, client });
+    this.#clients.set(address, { endpoint, client });
     return client;
   }
 

@@ -10,6 +10,7 @@ import {
 } from '../../../config/restateAddresses.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { DrError, messageOf, PortError } from '../../../core/errors.ts';
+import { currentValue, type Renewable } from '../../../system/files.ts';
 import type { HttpCall } from '../cluster.ts';
 
 /**
@@ -24,8 +25,14 @@ export interface DialerOptions {
   /** The address to dial for each advertised address. It takes precedence over `resolve`. */
   readonly dial?: Readonly<Record<string, string>>;
   readonly resolve?: AddressResolver;
-  /** PEM texts. */
-  readonly tls?: { readonly ca?: string; readonly cert?: string; readonly key?: string };
+  readonly tls?: Renewable<Certificates>;
+}
+
+/** PEM texts. */
+interface Certificates {
+  readonly ca?: string;
+  readonly cert?: string;
+  readonly key?: string;
 }
 
 /** Where and how to connect. */
@@ -33,10 +40,17 @@ export interface Endpoint {
   /** `http://host:port`, `https://host:port` or `unix:/path`. */
   readonly dialled: string;
   /** Present if the connection uses TLS. */
-  readonly tls?: NonNullable<DialerOptions['tls']> & {
+  readonly tls?: Certificates & {
     readonly servername?: string;
     readonly checkServerIdentity: (host: string, certificate: PeerCertificate) => Error | undefined;
   };
+}
+
+/** Whether a client that was created for one endpoint also serves the other. A renewed certificate differs. */
+export function isSameEndpoint(a: Endpoint, b: Endpoint): boolean {
+  return (
+    a.dialled === b.dialled && (['ca', 'cert', 'key'] as const).every((pem) => a.tls?.[pem] === b.tls?.[pem])
+  );
 }
 
 /**
@@ -48,7 +62,7 @@ export class Dialer {
   readonly #options: DialerOptions;
   readonly #routes: ReadonlyMap<string, string>;
   readonly #resolving = new Map<string, Promise<Endpoint>>();
-  readonly #agents = new Map<string, Agent>();
+  readonly #agents = new Map<string, { readonly endpoint: Endpoint; readonly agent: Agent }>();
 
   constructor(options: DialerOptions) {
     this.#options = options;
@@ -92,7 +106,7 @@ export class Dialer {
   }
 
   close(): void {
-    for (const agent of this.#agents.values()) agent.destroy().catch(() => undefined);
+    for (const { agent } of this.#agents.values()) agent.destroy().catch(() => undefined);
     this.#agents.clear();
   }
 
@@ -120,19 +134,21 @@ export class Dialer {
     const advertisedHost = hostName(advertised) ?? dialledHost;
     const name = isLoopbackAddress(dialled) ? advertisedHost : dialledHost;
     return {
-      ...this.#options.tls,
+      ...currentValue(this.#options.tls),
       ...omitUndefined({ servername: isIP(name) === 0 ? name : undefined }),
       checkServerIdentity: (_, certificate) =>
         checkServerIdentity(advertisedHost, certificate) && checkServerIdentity(dialledHost, certificate),
     };
   }
 
-  #agent(address: string, { dialled, tls }: Endpoint): Agent {
-    const key = `${address} ${dialled}`;
-    const agent =
-      this.#agents.get(key) ??
-      new Agent({ connect: { ...tls, ...omitUndefined({ socketPath: socketPath(dialled) }) } });
-    this.#agents.set(key, agent);
+  #agent(address: string, endpoint: Endpoint): Agent {
+    const known = this.#agents.get(address);
+    if (known !== undefined && isSameEndpoint(known.endpoint, endpoint)) return known.agent;
+    // Closing lets the requests in flight finish.
+    known?.agent.close().catch(() => undefined);
+    const { dialled, tls } = endpoint;
+    const agent = new Agent({ connect: { ...tls, ...omitUndefined({ socketPath: socketPath(dialled) }) } });
+    this.#agents.set(address, { endpoint, agent });
     return agent;
   }
 }

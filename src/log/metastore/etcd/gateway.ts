@@ -2,8 +2,10 @@ import { Agent } from 'undici';
 import { z } from 'zod';
 import { decodeJson, tryDecodeJson } from '../../../core/codec/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
+import { currentValue, type Renewable } from '../../../system/files.ts';
 import { systemClock } from '../../../system/machine.ts';
 import { retry } from '../../../system/retry.ts';
+import { type Credentials, createConnector } from '../../http/connection.ts';
 import { EtcdError, noAnswer, refusal } from './failures.ts';
 import { SplitGuard } from './split.ts';
 
@@ -11,8 +13,8 @@ export interface GatewayOptions {
   readonly endpoints: readonly string[];
   readonly requestTimeoutMs: number;
   /** All values are in PEM format. */
-  readonly tls?: { readonly ca?: string; readonly cert?: string; readonly key?: string };
-  readonly user?: { readonly name: string; readonly password: string };
+  readonly tls?: Renewable<Omit<Credentials, 'token'>>;
+  readonly user?: Renewable<{ readonly name: string; readonly password: string }>;
   /** etcd's `--max-request-bytes`, if it differs from the default. */
   readonly maxRequestBytes?: number;
 }
@@ -47,11 +49,11 @@ export class EtcdGateway {
 
   constructor(options: GatewayOptions) {
     this.#options = options;
-    const { requestTimeoutMs, tls } = options;
+    const { requestTimeoutMs, tls = {} } = options;
     this.#agent = new Agent({
       // Shorter than the request timeout, so that a failed connect is reported as such. It proves that
       // nothing was sent.
-      connect: { timeout: Math.ceil(requestTimeoutMs / 2), ...tls },
+      connect: createConnector({ timeout: Math.ceil(requestTimeoutMs / 2) }, () => currentValue(tls)),
       headersTimeout: requestTimeoutMs,
       bodyTimeout: requestTimeoutMs,
       maxResponseSize: REPLY_BYTES,
@@ -223,8 +225,9 @@ export class EtcdGateway {
   async #currentToken(endpoint: string): Promise<string | undefined> {
     const { user } = this.#options;
     if (user === undefined) return undefined;
-    const body = JSON.stringify(AUTHENTICATE.request.parse(user));
-    this.#token ??= { issuer: endpoint, value: this.#post(endpoint, AUTHENTICATE, body) };
+    // etcd revokes the tokens of a user whose password changes, so the next login uses the new password.
+    const login = () => JSON.stringify(AUTHENTICATE.request.parse(currentValue(user)));
+    this.#token ??= { issuer: endpoint, value: this.#post(endpoint, AUTHENTICATE, login()) };
     const token = this.#token;
     try {
       return (await token.value).token;
@@ -259,7 +262,9 @@ export class EtcdGateway {
       const problem = `the reply to ${path} is not a valid etcd reply. ${decoded.problem}`;
       throw new EtcdError('lost', 'unreachable', problem);
     } catch (error) {
-      throw error instanceof EtcdError ? error : noAnswer(endpoint, error, this.#options.tls?.cert);
+      throw error instanceof EtcdError
+        ? error
+        : noAnswer(endpoint, error, currentValue(this.#options.tls)?.cert);
     }
   }
 }

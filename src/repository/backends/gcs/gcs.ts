@@ -1,5 +1,7 @@
 import { type Bucket, type LifecycleRule, Storage } from '@google-cloud/storage';
 import { messageOf } from '../../../core/errors.ts';
+import { listOf } from '../../../core/text.ts';
+import { filesNow } from '../../../system/files.ts';
 import { errorCodes, isOverheard } from '../../../system/network.ts';
 import type { ByteRange, Repository } from '../../repository.ts';
 import { parseBucketAddress } from '../bucketAddress.ts';
@@ -38,7 +40,8 @@ export async function readGcsRules(bucket: string, options: BucketOptions) {
 const MAX_SOURCES = 32;
 
 class GcsClient implements BucketClient {
-  readonly #storage: Storage;
+  /** The SDK reads its key file only once, so a renewed file gets a new client. */
+  readonly #storage: () => Storage;
   readonly #bucketName: string;
   readonly #isAnonymous: boolean;
 
@@ -51,16 +54,21 @@ class GcsClient implements BucketClient {
       emulator !== undefined ||
       (endpoint !== undefined && /^http:/i.test(endpoint) && (!credentials || isOverheard(endpoint)));
     this.#bucketName = bucketName;
-    this.#storage = new Storage({
+    const settings = {
       ...(endpoint !== undefined && { apiEndpoint: endpoint }),
       ...(own?.envPrefix !== undefined && credentials !== undefined && { keyFilename: credentials }),
       useAuthWithCustomEndpoint: !this.#isAnonymous,
       retryOptions: { autoRetry: false },
-    });
+    };
+    this.#storage = filesNow(
+      listOf(credentials),
+      () => new Storage(settings),
+      () => {},
+    );
   }
 
   async authenticate(): Promise<void> {
-    if (!this.#isAnonymous) await this.#storage.authClient.getAccessToken();
+    if (!this.#isAnonymous) await this.#storage().authClient.getAccessToken();
   }
 
   async create(name: string, bytes: Buffer, attempt: Attempt): Promise<'created' | 'exists'> {
@@ -164,7 +172,7 @@ class GcsClient implements BucketClient {
 
   #save(name: string, bytes: Buffer, attempt: Attempt, { ifAbsent }: { ifAbsent: boolean }): Promise<void> {
     const upload = { bucket: this.#bucketName, name, bytes, ifAbsent, isAnonymous: this.#isAnonymous };
-    return uploadToGcs(this.#storage, upload, attempt);
+    return uploadToGcs(this.#storage(), upload, attempt);
   }
 
   /**
@@ -184,7 +192,7 @@ class GcsClient implements BucketClient {
 
   /** The SDK takes no abort signal, so each request gets the attempt's timeout instead. */
   #bucket({ timeoutMs }: Pick<Attempt, 'timeoutMs'>): Bucket {
-    const bucket = this.#storage.bucket(this.#bucketName);
+    const bucket = this.#storage().bucket(this.#bucketName);
     bucket.interceptors.push({ request: (options) => ({ uri: '', ...options, timeout: timeoutMs }) });
     return bucket;
   }

@@ -69,6 +69,13 @@ export class S3Bucket implements BucketClient {
     await this.sdk.config.credentials();
   }
 
+  async reloadCredentials(): Promise<boolean> {
+    const before = await this.sdk.config.credentials();
+    const after = await this.sdk.config.credentials({ forceRefresh: true });
+    const parts = ['accessKeyId', 'secretAccessKey', 'sessionToken'] as const;
+    return parts.some((part) => before[part] !== after[part]);
+  }
+
   async create(
     name: string,
     bytes: Buffer,

@@ -1,6 +1,7 @@
 import { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3';
+import { omitUndefined } from '../../../core/compare.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
 import { type Attempt, readChunks, SLICE_BYTES, streamUpload } from '../progress.ts';
@@ -44,10 +45,13 @@ export function during<Command extends object>(attempt: Attempt, command: Comman
   return Object.assign(command, { attempt });
 }
 
+/** The client passes this to its provider chain, which otherwise reads each file only once per process. */
+const UNCACHED = { ignoreCache: true };
+
 /** Without `credentials`, the SDK's default provider chain applies. */
 function selectCredentials(url: string, { credentials }: S3ClientOptions): S3ClientConfig {
   const { envPrefix, profile } = credentials ?? {};
-  if (envPrefix === undefined) return profile === undefined ? {} : { profile };
+  if (envPrefix === undefined) return { ...UNCACHED, ...omitUndefined({ profile }) };
   const env = selectEnvironment(credentials);
   const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = env;
   if (!accessKeyId || !secretAccessKey)
