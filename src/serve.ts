@@ -19,6 +19,7 @@ import { makeDirectory } from './system/durableFile.ts';
 import { createFile, filesNow, orDiskError } from './system/files.ts';
 import { systemClock, systemRandom } from './system/machine.ts';
 import type { Metric, Reporter } from './system/ports.ts';
+import { withOutsideDispatcher } from './system/proxyDispatcher.ts';
 import type { App } from './verbs/app.ts';
 
 interface ServerOutput {
@@ -205,9 +206,11 @@ export const ping: App['ping'] = async (url, told) => {
   const headers = { 'content-type': 'application/json' };
   const asked = told && { method: 'POST' as const, headers, body: JSON.stringify(told.message) };
   try {
-    const { statusCode, body } = await request(url, { ...asked, signal });
-    await body.dump();
-    if (statusCode >= 300) throw new Error(`it answered ${statusCode}`);
+    await withOutsideDispatcher(url, async (dispatcher) => {
+      const { statusCode, body } = await request(url, { ...asked, signal, dispatcher });
+      await body.dump();
+      if (statusCode >= 300) throw new Error(`it answered ${statusCode}`);
+    });
   } catch (error) {
     if (timeout.aborted) throw new Error(`no answer within ${TIMEOUT_MS / 1_000} s`);
     // If a host name has several addresses, the error has one inner error for each, and an empty message.

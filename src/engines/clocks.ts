@@ -1,15 +1,18 @@
-import { Agent, request } from 'undici';
+import { Agent, type Dispatcher, request } from 'undici';
 import type { Config } from '../config/config.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { repositoryScheme } from '../repository/backends/schemes.ts';
 import { currentValue } from '../system/files.ts';
 import { parseSocketPath } from '../system/network.ts';
 import type { Clock, ClockReading } from '../system/ports.ts';
+import { withOutsideDispatcher } from '../system/proxyDispatcher.ts';
 import { etcdOptions } from './credentials.ts';
 
 interface Asked {
   readonly of: string;
   readonly url: string;
+  /** Whether the server is outside the cluster, so that a proxy may apply. */
+  readonly isOutside?: boolean;
   readonly certificates?: { readonly cert?: string; readonly key?: string };
 }
 
@@ -46,9 +49,11 @@ function repositories({ repository }: Config): Asked[] {
   if (repository === undefined || repositoryScheme(repository.url) === 'file') return [];
   const { endpoint, region } = repository;
   if (repositoryScheme(repository.url) !== 's3')
-    return endpoint === undefined ? [] : [{ of: `the object store at ${endpoint}`, url: endpoint }];
+    return endpoint === undefined
+      ? []
+      : [{ of: `the object store at ${endpoint}`, url: endpoint, isOutside: true }];
   const url = endpoint ?? (region === undefined ? undefined : `https://s3.${region}.amazonaws.com`);
-  return url === undefined ? [] : [{ of: `S3 at ${url}`, url }];
+  return url === undefined ? [] : [{ of: `S3 at ${url}`, url, isOutside: true }];
 }
 
 /**
@@ -57,19 +62,24 @@ function repositories({ repository }: Config): Asked[] {
  * nothing secret is sent and a wrong clock could make every certificate invalid.
  */
 async function measureSkew(
-  { url, certificates = {} }: Asked,
+  { url, certificates = {}, isOutside }: Asked,
   { clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs: number },
 ): Promise<number | undefined> {
   const { cert, key } = certificates;
   const own = omitUndefined({ cert, key });
-  const agent = new Agent({ connect: { timeout: timeoutMs, rejectUnauthorized: false, ...own } });
-  const asked = clock.now();
-  try {
-    const { headers, body } = await request(url, { dispatcher: agent, headersTimeout: timeoutMs });
+  const connect = { timeout: timeoutMs, rejectUnauthorized: false, ...own };
+  const measure = async (dispatcher: Dispatcher): Promise<number | undefined> => {
+    const asked = clock.now();
+    const { headers, body } = await request(url, { dispatcher, headersTimeout: timeoutMs });
     await body.dump();
     const reported = typeof headers.date === 'string' ? Date.parse(headers.date) : Number.NaN;
     // The header omits the milliseconds, so add their expected value of half a second.
     return Number.isNaN(reported) ? undefined : reported + 500 - (asked + clock.now()) / 2;
+  };
+  if (isOutside) return await withOutsideDispatcher(url, measure, connect).catch(() => undefined);
+  const agent = new Agent({ connect });
+  try {
+    return await measure(agent);
   } catch {
     return undefined;
   } finally {

@@ -197,15 +197,20 @@ export async function openRepositoryAt(
   create: boolean,
   reporter?: Reporter,
 ): Promise<Repository> {
-  const repository = await openUnsigned(config, create);
+  const repository = await openUnsigned(config, create, reporter);
   if (config.keys === undefined) return repository;
   const { signedRepository } = await import('../signing.ts');
   return await signedRepository(repository, config.keys, reporter);
 }
 
-async function openUnsigned(repository: RepositoryToOpen, create: boolean): Promise<Repository> {
+async function openUnsigned(
+  repository: RepositoryToOpen,
+  create: boolean,
+  reporter?: Reporter,
+): Promise<Repository> {
+  const warn = (message: string) => reporter?.warn(`${repository.url}: ${message}`);
   try {
-    return from('repository', await openBackend({ ...repository, create }));
+    return from('repository', await openBackend({ ...repository, create, warn }));
   } catch (error) {
     if (!isPortError(error, 'unavailable', 'denied')) throw error;
     return from('repository', absentRepository(repository.url, error));

@@ -33,12 +33,14 @@ export async function connectRestate(
   const processControl = openNodeControl(config, cluster, platform, context);
   const repository = await openConfiguredRepository(config, context.create, context.reporter);
   const { partitionSnapshots: destination } = config;
-  const partitionSnapshots = destination && (await openRepositoryAt(destination, false));
+  const partitionSnapshots = destination && (await openRepositoryAt(destination, false, context.reporter));
   const { clock, random, reporter, prompter } = context;
   // A store copies only within itself, so the cache shares the endpoint and the account of the destination.
   const { snapshotCache: url } = config;
   const cacheStore =
-    destination && url !== undefined ? await openRepositoryAt({ ...destination, url }, false) : undefined;
+    destination && url !== undefined
+      ? await openRepositoryAt({ ...destination, url }, false, reporter)
+      : undefined;
   const snapshotCache = cacheStore && new SnapshotCache(cacheStore, reporter);
   const writtenBy = `vlog-dr ${context.version}`;
   const backups = repository && new BackupsWithConfig({ repository, clock, writtenBy }, config.text);

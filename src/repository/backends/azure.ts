@@ -7,6 +7,7 @@ import {
 } from '@azure/storage-blob';
 import { messageOf, PortError } from '../../core/errors.ts';
 import { errorCodes, isOverheard } from '../../system/network.ts';
+import { findExemption } from '../../system/proxy.ts';
 import type { ByteRange, Repository } from '../repository.ts';
 import { parseBucketAddress } from './bucketAddress.ts';
 import type { StoreFailure } from './bucketFailures.ts';
@@ -32,8 +33,20 @@ const PIPELINE = { retryOptions: { maxTries: 1 } } as const;
 export async function openAzureRepository(url: string, options: BucketOptions = {}): Promise<Repository> {
   const address = parseBucketAddress('az', url);
   const { service, authenticate = async () => {} } = await connect(address.url, options);
+  if (findExemption(service.url) !== undefined) bypassProxy(service);
   const client = new AzureClient(service.getContainerClient(address.bucket), authenticate);
   return new BucketRepository(client, address, options);
+}
+
+/**
+ * The SDK applies the proxy variables itself, but also to loopback, and it understands only some forms of
+ * NO_PROXY. It has no option that turns this off. All clients that derive from the service share its pipeline.
+ */
+function bypassProxy(service: BlobServiceClient): void {
+  const { storageClientContext } = service as unknown as {
+    storageClientContext: { pipeline: { removePolicy(policy: { name: string }): unknown } };
+  };
+  storageClientContext.pipeline.removePolicy({ name: 'proxyPolicy' });
 }
 
 /** Accepts the variable names of both the Azure CLI and Restate, so that one environment serves all three. */

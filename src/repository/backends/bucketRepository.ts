@@ -13,9 +13,9 @@ import {
 import type { BucketAddress } from './bucketAddress.ts';
 import type { StoreCredentials } from './credentials.ts';
 import type { Attempt } from './progress.ts';
-import { Requester, type Service, type Timeouts } from './requester.ts';
+import { Requester, type RequestOptions, type Service } from './requester.ts';
 
-export interface BucketOptions extends Timeouts {
+export interface BucketOptions extends RequestOptions {
   /** The address of the service, if it is not the default one. */
   readonly endpoint?: string;
   readonly credentials?: StoreCredentials;
@@ -199,6 +199,7 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
   }
 
   async close(): Promise<void> {
+    this.requests.close();
     this.client.close?.();
   }
 

@@ -1,10 +1,15 @@
+import { setMaxListeners } from 'node:events';
 import { isPortError, messageOf, PortError } from '../../core/errors.ts';
 import { systemClock } from '../../system/machine.ts';
-import { retry } from '../../system/retry.ts';
+import type { Clock } from '../../system/ports.ts';
+import { rest, retry } from '../../system/retry.ts';
 import { type StoreFailure, toPortError } from './bucketFailures.ts';
 import { type Attempt, TimedOut, withTimeout } from './progress.ts';
+import { Throttling } from './throttling.ts';
 
-export interface Timeouts {
+export interface RequestOptions {
+  /** Receives a notice while the store is throttling. */
+  readonly warn?: ((message: string) => void) | undefined;
   /** How long a request may make no progress. */
   readonly requestTimeoutMs?: number;
   /** The timeout for the server's first response. */
@@ -23,13 +28,13 @@ export interface Service {
 
 interface Retries {
   readonly everyMs: number;
-  /** While the server is throttling, a request is retried for this long, even after its last attempt. */
-  readonly throttledForMs: number;
-  /** The pause after a throttled attempt. */
-  readonly throttledEveryMs: number;
+  /** While the server answers 503, a request is retried for this long, even after its last attempt. */
+  readonly busyForMs: number;
+  /** The pause after such an attempt. */
+  readonly busyEveryMs: number;
 }
 
-const RETRIES: Retries = { everyMs: 200, throttledForMs: 10_000, throttledEveryMs: 200 };
+const RETRIES: Retries = { everyMs: 200, busyForMs: 10_000, busyEveryMs: 200 };
 /** There is no limit on the total time, because one attempt may take long while it makes progress. */
 const ATTEMPTS = 3;
 
@@ -46,13 +51,21 @@ export class Requester {
   readonly #service: Service;
   readonly #requestTimeoutMs: number;
   readonly #firstAnswerMs: number;
+  readonly #clock: Clock;
+  readonly #throttling: Throttling;
+  readonly #closing = new AbortController();
   #hasAnswered = false;
   #silentUntil = 0;
   /** Counts the reloads that found new credentials. */
   #renewals = 0;
   #reload: { readonly at: number; readonly done: Promise<void> } | undefined;
 
-  constructor(service: Service, { requestTimeoutMs = 30_000, firstAnswerMs = 5_000 }: Timeouts) {
+  constructor(service: Service, options: RequestOptions, clock: Clock = systemClock) {
+    const { requestTimeoutMs = 30_000, firstAnswerMs = 5_000, warn = () => {} } = options;
+    this.#clock = clock;
+    this.#throttling = new Throttling(clock, warn);
+    // Every paused request listens to this signal.
+    setMaxListeners(0, this.#closing.signal);
     this.#service = service;
     this.#requestTimeoutMs = requestTimeoutMs;
     this.#firstAnswerMs = Math.min(firstAnswerMs, requestTimeoutMs);
@@ -67,14 +80,21 @@ export class Requester {
     return this.#send(subject, { writes: true }, request);
   }
 
+  /** Ends the requests that are waiting for a throttling store, so that they do not keep the process alive. */
+  close(): void {
+    this.#closing.abort();
+  }
+
   async #send<T>(
     subject: string,
     { writes }: { readonly writes: boolean },
     request: (attempt: Attempt) => Promise<T>,
   ): Promise<T> {
-    const { everyMs, throttledForMs, throttledEveryMs } = this.#service.retries ?? RETRIES;
-    const throttledUntil = systemClock.now() + throttledForMs;
-    let isThrottled = false;
+    const { everyMs, busyForMs, busyEveryMs } = this.#service.retries ?? RETRIES;
+    const startedAt = this.#clock.monotonic();
+    /** The throttled attempts, which do not count towards the limit. */
+    let pauses = 0;
+    let pauseMs = everyMs;
     let mayRetry = false;
     let unknown: PortError | undefined;
     const once = async (earlier: number): Promise<T> => {
@@ -87,18 +107,29 @@ export class Requester {
           request,
         );
         this.#hasAnswered = true;
+        this.#throttling.served();
         return result;
       } catch (error) {
         if (isPortError(error)) throw error;
         if (error instanceof TimedOut && !this.#hasAnswered)
-          this.#silentUntil = systemClock.now() + SILENCE_MS;
+          this.#silentUntil = this.#clock.now() + SILENCE_MS;
         // The SDK's error is not kept as the cause, because it holds the request with its credentials.
         const found = this.#service.describe(error);
         const failure = toPortError(subject, found, { writes });
         this.#hasAnswered ||= found.status !== undefined;
         if (failure.failure === 'outcomeUnknown') unknown ??= failure;
-        isThrottled = found.status === 429 || found.status === 503;
-        const hasAttemptsLeft = earlier + 1 < ATTEMPTS || (isThrottled && systemClock.now() < throttledUntil);
+        const throttledMs = this.#throttling.pauseAfter(found, { startedAt, pauses });
+        if (throttledMs !== undefined) {
+          pauses += 1;
+          pauseMs = 0;
+          await rest(this.#clock, throttledMs, this.#closing.signal);
+          mayRetry = !this.#closing.signal.aborted;
+          throw failure;
+        }
+        const isBusy = found.status === 503;
+        pauseMs = isBusy ? busyEveryMs : everyMs;
+        const hasAttemptsLeft =
+          earlier - pauses + 1 < ATTEMPTS || (isBusy && this.#clock.monotonic() - startedAt < busyForMs);
         if (failure.failure === 'denied') await this.#reloadCredentials();
         const isCorrected = found.isCorrected === true || this.#renewals !== renewals;
         mayRetry = hasAttemptsLeft && (failure.isTransient || isCorrected);
@@ -106,8 +137,7 @@ export class Requester {
       }
     };
     try {
-      const schedule = { everyMs: () => (isThrottled ? throttledEveryMs : everyMs) };
-      return await retry(systemClock, schedule, once, () => mayRetry);
+      return await retry(this.#clock, { everyMs: () => pauseMs }, once, () => mayRetry);
     } catch (error) {
       // A later attempt that certainly failed says nothing about an earlier one that may have succeeded.
       throw unknown ?? error;
@@ -120,7 +150,7 @@ export class Requester {
       const read = async () => await this.#service.reloadCredentials?.();
       if (await withTimeout(this.#firstAnswerMs, read).catch(() => false)) this.#renewals += 1;
     };
-    const at = systemClock.now();
+    const at = this.#clock.now();
     if (this.#reload === undefined || at - this.#reload.at >= RELOAD_EVERY_MS)
       this.#reload = { at, done: reload() };
     return this.#reload.done;
@@ -131,7 +161,7 @@ export class Requester {
    * responds would otherwise cost one timeout for each of the many requests of a command.
    */
   async #prepare(subject: string): Promise<void> {
-    if (systemClock.now() < this.#silentUntil) {
+    if (this.#clock.now() < this.#silentUntil) {
       const message = `no answer: no response within ${this.#firstAnswerMs} ms`;
       throw new PortError('unavailable', { subject, message });
     }
@@ -144,6 +174,6 @@ export class Requester {
       }
     };
     const schedule = { attempts: ATTEMPTS, everyMs: RETRIES.everyMs };
-    await retry(systemClock, schedule, authenticate, (error) => isPortError(error, 'unavailable'));
+    await retry(this.#clock, schedule, authenticate, (error) => isPortError(error, 'unavailable'));
   }
 }

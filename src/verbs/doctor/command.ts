@@ -7,6 +7,7 @@ import { checkStoredBackups } from '../../engines/doctor/backups.ts';
 import { checkCertificates } from '../../engines/doctor/certificates.ts';
 import { checkMemberHosts } from '../../engines/doctor/members.ts';
 import { examineNative } from '../../engines/doctor/native.ts';
+import { checkProxy } from '../../engines/doctor/proxy.ts';
 import { examineRestate } from '../../engines/doctor/restate.ts';
 import { type DoctorCheck, failed, passed, warned } from '../../engines/doctor/result.ts';
 import { listUnfinished } from '../../plans/runs/store.ts';
@@ -21,6 +22,7 @@ export const doctorCommand: Command<App> = async (app) => {
   const checks = [
     checkIdentity(config),
     state,
+    ...checkProxy(config),
     ...clusterChecks,
     ...checkCertificates(certificates, app.clock.now()),
     ...(await checkMemberHosts(config, () =>

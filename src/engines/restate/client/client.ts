@@ -198,6 +198,8 @@ function openChannel({ dialled, tls }: Endpoint): Client {
     'grpc.max_receive_message_length': MESSAGE_BYTES,
     'grpc.max_send_message_length': MESSAGE_BYTES,
     'grpc-node.flow_control_window': WINDOW_BYTES,
+    // grpc-js would also apply `https_proxy` and `http_proxy`, which are meant for traffic that leaves the site.
+    'grpc.enable_http_proxy': process.env.grpc_proxy ? 1 : 0,
     // Keep the backoff short, so that a node is reachable as soon as it comes back.
     'grpc.initial_reconnect_backoff_ms': 100,
     'grpc.max_reconnect_backoff_ms': 250,

@@ -3,6 +3,7 @@ import { messageOf } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import { filesNow } from '../../../system/files.ts';
 import { errorCodes, isOverheard } from '../../../system/network.ts';
+import { findExemption, hasProxyVariable } from '../../../system/proxy.ts';
 import type { ByteRange, Repository } from '../../repository.ts';
 import { parseBucketAddress } from '../bucketAddress.ts';
 import { type StoreFailure, toPortError } from '../bucketFailures.ts';
@@ -37,6 +38,19 @@ export async function readGcsRules(bucket: string, options: BucketOptions) {
   return rules.flatMap(convertGcsRule);
 }
 
+/**
+ * The SDK applies the proxy variables itself, but also to loopback, and it understands only some forms of
+ * NO_PROXY. The only way to exempt a host is to list its exact name in that variable.
+ */
+function exemptFromProxy(endpoint: string): void {
+  const url = endpoint.includes('://') ? endpoint : `https://${endpoint}`;
+  if (!hasProxyVariable() || !URL.canParse(url) || findExemption(url) === undefined) return;
+  const { hostname } = new URL(url);
+  const listed = process.env.NO_PROXY || process.env.no_proxy;
+  if (!listed?.split(',').includes(hostname))
+    process.env.NO_PROXY = listed ? `${listed},${hostname}` : hostname;
+}
+
 const MAX_SOURCES = 32;
 
 class GcsClient implements BucketClient {
@@ -60,6 +74,7 @@ class GcsClient implements BucketClient {
       useAuthWithCustomEndpoint: !this.#isAnonymous,
       retryOptions: { autoRetry: false },
     };
+    exemptFromProxy(endpoint ?? emulator ?? 'https://storage.googleapis.com');
     this.#storage = filesNow(
       listOf(credentials),
       () => new Storage(settings),

@@ -1,6 +1,8 @@
 import { createHash, randomUUID } from 'node:crypto';
 import type { Storage } from '@google-cloud/storage';
+import { request as send } from 'undici';
 import { sumBy } from '../../../core/compare.ts';
+import { withOutsideDispatcher } from '../../../system/proxyDispatcher.ts';
 import { type Attempt, streamUpload } from '../progress.ts';
 
 export interface GcsUpload {
@@ -41,10 +43,11 @@ export async function uploadToGcs(storage: Storage, upload: GcsUpload, attempt: 
     body: streamUpload(pieces, attempt),
     signal: attempt.signal,
   } as const;
-  if (isAnonymous) {
-    const response = await fetch(url, { ...request, duplex: 'half', redirect: 'error' });
-    return assertStored(response.status, await response.text());
-  }
+  if (isAnonymous)
+    return await withOutsideDispatcher(url, async (dispatcher) => {
+      const { statusCode, body } = await send(url, { ...request, dispatcher });
+      assertStored(statusCode, await body.text());
+    });
   const { status, data } = await storage.authClient.request<string>({
     ...request,
     url,

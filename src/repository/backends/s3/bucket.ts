@@ -39,10 +39,10 @@ const COPIED_ABOVE_BYTES = 5 * 1024 * 1024;
 /** The requests to one bucket of any S3-compatible store. */
 export class S3Bucket implements BucketClient {
   /**
-   * These are close to the SDK's own pauses. S3 also answers 503 during an outage, so it gets no extra
-   * attempts.
+   * These are close to the SDK's own pauses. S3 also answers 503 during an outage, so it gets extra
+   * attempts only if it asks the client to slow down.
    */
-  readonly retries = { everyMs: 75, throttledForMs: 0, throttledEveryMs: 250 } as const;
+  readonly retries = { everyMs: 75, busyForMs: 0, busyEveryMs: 250 } as const;
   readonly name: string;
   readonly service: string;
   readonly sdk: S3Client;

@@ -2,9 +2,11 @@ import { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3';
 import { omitUndefined } from '../../../core/compare.ts';
+import { hasProxyVariable } from '../../../system/proxy.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
 import { type Attempt, readChunks, SLICE_BYTES, streamUpload } from '../progress.ts';
+import { EnvironmentAgent } from './proxyAgent.ts';
 
 export interface S3ClientOptions extends BucketOptions {
   readonly region?: string;
@@ -28,7 +30,7 @@ export function createS3Client(url: string, options: S3ClientOptions): S3Client 
     // Callers check everything that they read against its own digest, so hashing it here as well would add
     // nothing.
     responseChecksumValidation: 'WHEN_REQUIRED',
-    requestHandler: { connectionTimeout: Math.min(requestTimeoutMs, 5_000) },
+    requestHandler: { connectionTimeout: Math.min(requestTimeoutMs, 5_000), ...selectAgents() },
   });
   // This middleware copies every request and response for a log that we do not use.
   client.middlewareStack.remove('loggerMiddleware');
@@ -43,6 +45,10 @@ export function createS3Client(url: string, options: S3ClientOptions): S3Client 
  */
 export function during<Command extends object>(attempt: Attempt, command: Command): Command {
   return Object.assign(command, { attempt });
+}
+
+function selectAgents() {
+  return hasProxyVariable() ? { httpAgent: new EnvironmentAgent(), httpsAgent: new EnvironmentAgent() } : {};
 }
 
 /** The client passes this to its provider chain, which otherwise reads each file only once per process. */
