@@ -9,6 +9,7 @@ import { request } from 'undici';
 import type { CredentialFiles } from './config/config.ts';
 import { DrError } from './core/errors.ts';
 import { clusterId, serverId } from './core/ids.ts';
+import type { Room } from './core/logletState.ts';
 import { credentialsNow } from './engines/credentials.ts';
 import type { LogServerLaunch, MetaStoreLaunch, RunningServer, ServingLaunch } from './engines/drivers.ts';
 import type { LogServer } from './log/logServer.ts';
@@ -16,7 +17,7 @@ import { parseAccess } from './log/serving/access.ts';
 import type { ServerTls, Serving } from './log/serving/httpServer.ts';
 import { Peers } from './peers.ts';
 import { makeDirectory } from './system/durableFile.ts';
-import { createFile, filesNow, orDiskError } from './system/files.ts';
+import { createFile, filesNow, orDiskError, roomAt } from './system/files.ts';
 import { systemClock, systemRandom } from './system/machine.ts';
 import type { Metric, Reporter } from './system/ports.ts';
 import { withOutsideDispatcher } from './system/proxyDispatcher.ts';
@@ -233,10 +234,14 @@ export async function openLogServerAt(
   return new HttpLogServer({ serverId: serverId(id), url, requestTimeoutMs, credentials });
 }
 
-/** Checks that a directory is writable by creating and removing a file in it. */
-export async function proveWritable(directory: string): Promise<void> {
+const PROBE_BYTES = 4_096;
+
+/** Checks that a directory is writable by creating and removing a file in it, and returns its free space. */
+export async function proveWritable(directory: string): Promise<Room | undefined> {
   await orDiskError(directory, () => makeDirectory(directory));
   const probe = join(directory, `.probe-${process.pid}`);
-  await createFile(probe, '');
+  // An empty file can be created even on a full disk.
+  await createFile(probe, Buffer.alloc(PROBE_BYTES));
   await orDiskError(probe, () => unlink(probe));
+  return await orDiskError(directory, () => roomAt(directory));
 }

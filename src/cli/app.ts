@@ -2,6 +2,7 @@ import type { NextCommand } from '../core/commandLine.ts';
 import type { CommandPath } from '../core/commandPaths.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { refusal, usageError } from '../core/errors.ts';
+import type { Room } from '../core/logletState.ts';
 import type { Advice } from '../core/text.ts';
 import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
 import type { ListName, OptionSpec } from './declarations.ts';
@@ -76,8 +77,8 @@ export interface Cli {
 /** Files on this machine. */
 export interface Files {
   exists(path: string): Promise<boolean>;
-  /** Throws `E_DISK` unless a file can be created in this directory now. */
-  proveWritable(directory: string): Promise<void>;
+  /** Throws `E_DISK` unless a file can be created in this directory now. Returns its free space, if low. */
+  proveWritable(directory: string): Promise<Room | undefined>;
   absolute(path: string): string;
   /** Returns the path itself if it is a file, or the files in it if it is a directory. */
   filesAt(path: string): Promise<string[]>;

@@ -127,6 +127,9 @@ export class UnknownVersion extends PortError {
   }
 }
 
+/** The object is in an archive storage class. It is listed, but cannot be read until it is restored there. */
+export class ArchivedObject extends PortError {}
+
 export function isPortError(error: unknown, ...failures: PortFailure[]): error is PortError {
   return error instanceof PortError && (failures.length === 0 || failures.includes(error.failure));
 }

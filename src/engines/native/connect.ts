@@ -13,6 +13,7 @@ import type { Credentials } from '../../log/http/connection.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { cacheOfCluster, evidenceOfCluster, ofCluster } from '../../log/metastore/sameCluster.ts';
+import { rememberRepository } from '../../repository/backends/file.ts';
 import { type BackendOptions, openBackend } from '../../repository/backends/schemes.ts';
 import { repositoryIdentity } from '../../repository/identity.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
@@ -57,6 +58,9 @@ export async function connect(
   const isNew = context.create && found && (await mayBeMade(found, { clusterId, logServers, metaStore }));
   if (isNew) await found.close();
   const repository = isNew ? await openConfiguredRepository(config, true, reporter) : found;
+  // A log that requires its repository recognizes it by its identity, and reports an empty one more precisely.
+  if (context.create && repository && config.repository?.mode !== 'required')
+    await rememberRepository(repository.url, config.stateDir);
   const snapshots = repository && new Snapshots({ repository, clusterId, clock, random, writtenBy });
   // If this fails, `snapshotPolicy` below reports the reason.
   if (isNew) await snapshots?.ensureRepositoryIdentity().catch(() => {});
@@ -182,15 +186,22 @@ export async function openMetaStoreAt(address: string, config: Config, cwd: stri
  * become a new repository.
  */
 export async function openConfiguredRepository(
-  { repository, timeouts }: Pick<Config, 'repository'> & Pick<RestateConfig, 'timeouts'>,
+  {
+    repository,
+    timeouts,
+    stateDir,
+  }: Pick<Config, 'repository' | 'stateDir'> & Pick<RestateConfig, 'timeouts'>,
   create: boolean,
   reporter: Reporter,
 ): Promise<Repository | undefined> {
   const firstAnswerMs = timeouts.requestMs;
-  return repository && keyless(await openRepositoryAt({ ...repository, firstAnswerMs }, create, reporter));
+  return (
+    repository &&
+    keyless(await openRepositoryAt({ ...repository, firstAnswerMs, stateDir }, create, reporter))
+  );
 }
 
-type RepositoryToOpen = RepositoryConfig & Pick<BackendOptions, 'firstAnswerMs'>;
+type RepositoryToOpen = RepositoryConfig & Pick<BackendOptions, 'firstAnswerMs' | 'stateDir'>;
 
 export async function openRepositoryAt(
   config: RepositoryToOpen,

@@ -3,6 +3,7 @@ import { inlineCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
+import { rememberRepository } from '../../repository/backends/file.ts';
 import { SnapshotCache } from '../../repository/restate/bases/snapshotCache.ts';
 import { from } from '../../system/origin.ts';
 import type { Reporter } from '../../system/ports.ts';
@@ -13,6 +14,7 @@ import { type ConnectOptions, openConfiguredRepository, openRepositoryAt } from 
 import { BackupsWithConfig } from './backup/savedConfig.ts';
 import type { NodeControl, RestateCluster } from './cluster.ts';
 import { decodeChains, decodedOrUndefined } from './format/decode.ts';
+import { AddressBook } from './nodes/addressBook.ts';
 import { DriverNodeControl } from './nodes/driverNodeControl.ts';
 import { LocalNodeControl } from './nodes/local.ts';
 import { EvidenceNodeWatch } from './nodes/nodeWatch.ts';
@@ -30,8 +32,10 @@ export async function connectRestate(
 ): Promise<{ connection: RestateConnection; disconnect: () => Promise<void> }> {
   const platform = await openPlatform(config, context);
   const cluster = openCluster(config, platform, context.reporter);
+  await cluster.recallAddresses();
   const processControl = openNodeControl(config, cluster, platform, context);
   const repository = await openConfiguredRepository(config, context.create, context.reporter);
+  if (context.create && repository) await rememberRepository(repository.url, config.stateDir);
   const { partitionSnapshots: destination } = config;
   const partitionSnapshots = destination && (await openRepositoryAt(destination, false, context.reporter));
   const { clock, random, reporter, prompter } = context;
@@ -95,12 +99,14 @@ export function restateClusterAt(
 
 function openCluster(config: RestateConfig, { resolve }: Platform, reporter: Reporter): GrpcRestateCluster {
   const registers = openRegisters(config, reporter);
+  const { fingerprint } = config.cluster;
+  const addressBook = fingerprint === undefined ? undefined : new AddressBook(config.stateDir, fingerprint);
   return new GrpcRestateCluster({
     addresses: config.addresses,
     nodes: config.nodes,
     requestTimeoutMs: config.timeouts.requestMs,
     tls: credentialsNow(config.tls ?? {}, warnOfRenewal(reporter)),
-    ...omitUndefined({ dial: config.dial, resolve, registers }),
+    ...omitUndefined({ dial: config.dial, resolve, registers, addressBook }),
     ...(config.metaStore.kind === 'object-store' && { keepsObjects: true }),
   });
 }

@@ -46,6 +46,7 @@ import {
   snapshotRepository,
 } from './client/sql.ts';
 import type { AdminStatus, RestateCluster } from './cluster.ts';
+import type { AddressBook } from './nodes/addressBook.ts';
 import { provisionWithoutPartitions } from './nodes/provision.ts';
 import { findSignsOfLife, type LivenessProbe } from './observe/liveness.ts';
 import { BuiltinStore } from './registers/builtinStore.ts';
@@ -60,6 +61,7 @@ interface RestateClusterOptions extends RestateClientOptions {
   readonly registers?: RegisterStore;
   /** The nodes keep the registers in an object store. */
   readonly keepsObjects?: boolean;
+  readonly addressBook?: AddressBook;
 }
 
 const CONTROL = 'cluster_ctrl.ClusterCtrlSvc';
@@ -84,6 +86,7 @@ export class GrpcRestateCluster implements RestateCluster {
   readonly #configured: readonly string[];
   readonly #names: ReadonlyMap<string, string>;
   readonly #requestTimeoutMs: number;
+  readonly #addressBook: AddressBook | undefined;
   readonly #query: Query = (text) => askTables(this.client, this.#addresses(), text);
   /** Addresses that were learned from the nodes. */
   readonly #found = new Set<string>();
@@ -96,6 +99,7 @@ export class GrpcRestateCluster implements RestateCluster {
     this.client = new RestateClient(options);
     this.records = new Fabric(this.client, CONTROL_TIMEOUT_MS);
     this.#requestTimeoutMs = options.requestTimeoutMs;
+    this.#addressBook = options.addressBook;
     this.#configured = options.addresses.map(normalAddress);
     this.#names = new Map(options.nodes?.map(({ name, address }) => [normalAddress(address), name]));
     const throughNodes = () =>
@@ -134,7 +138,14 @@ export class GrpcRestateCluster implements RestateCluster {
     // unreachable node.
     for (const address of found) this.#found.add(address);
     this.#others = new Set(this.#known().filter((known) => nodes.every(({ address }) => address !== known)));
+    await this.#addressBook?.update(nodes, this.#configured);
     return nodes;
+  }
+
+  /** Looks for the cluster at the addresses that earlier commands discovered, if no configured one answers. */
+  async recallAddresses(): Promise<void> {
+    const recalled = (await this.#addressBook?.recall(this.client, this.#configured)) ?? [];
+    for (const address of recalled) this.#found.add(address);
   }
 
   identify(address: string): Promise<NodeIdent> {

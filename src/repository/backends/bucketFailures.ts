@@ -1,4 +1,4 @@
-import { PortError, type PortFailure } from '../../core/errors.ts';
+import { ArchivedObject, PortError, type PortFailure } from '../../core/errors.ts';
 import { NOT_SENT, tlsFailure } from '../../system/network.ts';
 
 /** A failed request to an object store, in terms that are common to S3, Google Cloud Storage and Azure. */
@@ -21,6 +21,7 @@ interface KnownCause {
   readonly pattern: RegExp;
   readonly failure: PortFailure;
   readonly isTransient?: boolean;
+  readonly type?: typeof PortError;
   /** What the operator can do. It replaces the general advice to check the credentials. */
   readonly advice?: string;
 }
@@ -44,6 +45,7 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
     pattern: /^(InvalidObjectState|BlobArchived|BlobBeingRehydrated)\b/,
     failure: 'unavailable',
     isTransient: false,
+    type: ArchivedObject,
     advice:
       'The object is in an archive storage class. ' +
       'Restore it there, and exclude the repository from the lifecycle rule that archived it',
@@ -96,8 +98,8 @@ export function toPortError(
   const text = `${found.name === 'Error' ? 'no answer' : found.name}${status}: ${found.message}`;
   const known = KNOWN_CAUSES.find(({ pattern }) => pattern.test(`${found.name} ${found.message}`));
   if (known === undefined) return new PortError(byStatus(found, writes), { subject, message: text });
-  const { failure, isTransient, advice } = known;
-  return new PortError(failure, {
+  const { failure, isTransient, advice, type: ErrorType = PortError } = known;
+  return new ErrorType(failure, {
     subject,
     message: advice === undefined ? text : `${text.replace(/\.$/, '')}. ${advice}`,
     ...(isTransient !== undefined && { isTransient }),

@@ -21,6 +21,7 @@ import {
   type Repository,
   type RepositoryGuarantees,
 } from '../repository.ts';
+import { explainMissingMount, recordMount } from './mounts.ts';
 
 /**
  * The directory in which files are written before they get their names. It is on the same file system, and is
@@ -35,10 +36,12 @@ const TEMPORARY = '.tmp';
 class FileRepository implements Repository {
   readonly url: string;
   readonly #dir: string;
+  readonly #whyAbsent: string;
 
   /** Use `openFileRepository`. */
-  constructor(dir: string) {
+  constructor(dir: string, whyAbsent = `${dir} does not exist`) {
     this.#dir = dir;
+    this.#whyAbsent = whyAbsent;
     this.url = `file://${dir}`;
   }
 
@@ -159,19 +162,23 @@ class FileRepository implements Repository {
    */
   async #assertExists(subject: string): Promise<void> {
     if (await holdsSomething(this.#dir)) return;
-    throw new PortError('unavailable', { subject, message: `${this.#dir} does not exist` });
+    throw new PortError('unavailable', { subject, message: this.#whyAbsent });
   }
 }
 
 /**
  * Opens `file:///dir`, and creates it unless `create` is false. In that case a missing directory is not an
  * error yet. Each call fails with `unavailable` instead, so that a lost repository does not block a recovery.
+ * The same applies if `stateDir` shows that the directory's file system is not mounted.
  */
 export async function openFileRepository(
   url: string,
-  options: { readonly create?: boolean } = {},
+  options: { readonly create?: boolean; readonly stateDir?: string } = {},
 ): Promise<FileRepository> {
   const dir = directoryOf(url);
+  const { stateDir } = options;
+  const missingMount = stateDir === undefined ? undefined : await explainMissingMount(stateDir, dir);
+  if (missingMount !== undefined) return new FileRepository(dir, missingMount);
   try {
     const isThere = options.create !== false || (await readdir(dir).catch(() => undefined)) !== undefined;
     if (isThere) await makeDirectory(join(dir, TEMPORARY));
@@ -180,6 +187,13 @@ export async function openFileRepository(
     if (!(await holdsSomething(dir))) throw fileFailure(`open ${url}`, error);
   }
   return new FileRepository(dir);
+}
+
+/** Records a file repository that exists, so that its empty mount point is never taken for a new one. */
+export async function rememberRepository(url: string, stateDir: string): Promise<void> {
+  if (!/^file:/i.test(url)) return;
+  const dir = directoryOf(url);
+  if (await holdsSomething(dir)) await recordMount(stateDir, dir);
 }
 
 function unlessMissing(subject: string): (error: unknown) => undefined {

@@ -9,6 +9,8 @@ export interface BackendOptions extends S3Options {
   readonly url: string;
   /** Whether to create the directory of a `file://` repository. Buckets are never created. */
   readonly create?: boolean;
+  /** The directory in which this machine records the `file://` repositories that it has used. */
+  readonly stateDir?: string;
 }
 
 interface Backend {

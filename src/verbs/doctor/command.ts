@@ -74,10 +74,13 @@ async function stateCheck(app: App, config: AnyConfig): Promise<DoctorCheck> {
   const { stateDir } = config;
   const check = `State directory ${stateDir}`;
   try {
-    await app.proveWritable(stateDir);
+    const room = await app.proveWritable(stateDir);
+    const advice = 'Free some space, because no plan can be applied without a journal.';
+    if (room === 'none') return failed(check, `its disk is full. ${advice}`);
     const runs = await app.runs(config).list();
     const open = listUnfinished(runs);
     const newest = open.at(-1);
+    if (newest === undefined && room === 'little') return warned(check, `its disk is nearly full. ${advice}`);
     if (newest === undefined) return passed(check, plural(runs.length, 'run'));
     const detail =
       `${open.length} ${inflect(open.length, 'run was', 'runs were')} not finished; ` +

@@ -103,7 +103,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'Restate: no base precedes the newest archived records, so they cannot be restored yet.',
   PARTITION_SNAPSHOT_MISSING:
     'Restate: the newest snapshot of a partition is absent, incomplete, ' +
-    'or older than the trim point of its log. Run `vlog-dr repair`.',
+    'or older than the trim point of its log. Run `vlog-dr repair`. ' +
+    'If it belongs to another cluster, the finding is critical: use another snapshot destination.',
   REPLICATION_TOO_LOW:
     'New entries get fewer copies than configured. On a native cluster, run `vlog-dr reconfigure LOG`. ' +
     "On Restate, the measure is the nodes' `default-replication`; " +

@@ -65,7 +65,12 @@ export interface CopyInfo {
   /** Only partitions whose log accepts records, because the replicas of the others cannot advance. */
   readonly partitionCopies: readonly PartitionCopies[];
   readonly snapshots:
-    | { readonly state: 'checked'; readonly url: string; readonly defects: readonly SnapshotDefect[] }
+    | {
+        readonly state: 'checked';
+        readonly url: string;
+        readonly defects: readonly SnapshotDefect[];
+        readonly foreign?: readonly ForeignSnapshot[];
+      }
     | { readonly state: 'failed'; readonly url: string; readonly reason: string }
     | { readonly state: 'not examined' };
   readonly replication: {
@@ -98,4 +103,10 @@ export interface SnapshotDefect {
   readonly partitionId: number;
   /** A clause, such as "the repository has no snapshot of it". */
   readonly reason: string;
+}
+
+/** A partition whose newest snapshot was written by the cluster with the fingerprint `owner`. */
+export interface ForeignSnapshot {
+  readonly partitionId: number;
+  readonly owner: bigint;
 }

@@ -8,8 +8,9 @@ import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, nodeName, PARTITIONS } from '../../../core/restate/values.ts';
 import { lastTrimmedLsn, listRunning } from '../../../core/restate/workingCopies.ts';
 import type { RestateContext } from '../../restate/context.ts';
+import { cachedNodes } from '../../restate/observe/identity.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
-import { findSnapshotDefects } from '../../restate/observe/partitionSnapshots.ts';
+import { findForeignSnapshots, findSnapshotDefects } from '../../restate/observe/partitionSnapshots.ts';
 import { watchReplicas } from '../../restate/observe/replicaProgress.ts';
 
 interface ObservedCluster {
@@ -27,7 +28,7 @@ export async function assessCopies(context: RestateContext, observed: ObservedCl
   const trimmed = new Map(rebuilt.logs.map((log) => [log.logId, lastTrimmedLsn(log)]));
   const [partitionCopies, snapshots] = await Promise.all([
     countReplicas(context, observed, running, trimmed),
-    checkSnapshots(context, trimmed),
+    checkSnapshots(context, trimmed, observation.nodes.map(cachedNodes).find(Boolean)?.fingerprint),
   ]);
   const ofLogs = newestCopy(CHAINS, sets)?.set.chains?.defaultReplication;
   const ofPartitions = newestCopy(PARTITIONS, sets)?.set.table?.replication;
@@ -74,11 +75,18 @@ async function countReplicas(
 async function checkSnapshots(
   { partitionSnapshots: repository }: RestateContext,
   trimmed: ReadonlyMap<number, bigint>,
+  fingerprint: bigint | undefined,
 ): Promise<CopyInfo['snapshots']> {
   if (repository === undefined) return { state: 'not examined' };
   const { url } = repository;
-  const defects = await attempt(() => findSnapshotDefects(repository, trimmed));
-  return isPortError(defects)
-    ? { state: 'failed', url, reason: defects.message }
-    : { state: 'checked', url, defects };
+  const found = await attempt(async () => {
+    const [defects, foreign] = await Promise.all([
+      findSnapshotDefects(repository, trimmed),
+      fingerprint ? findForeignSnapshots(repository, [...trimmed.keys()], fingerprint) : [],
+    ]);
+    return { defects, foreign };
+  });
+  return isPortError(found)
+    ? { state: 'failed', url, reason: found.message }
+    : { state: 'checked', url, ...found };
 }

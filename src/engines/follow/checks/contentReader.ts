@@ -1,4 +1,10 @@
-import { UnknownVersion } from '../../../core/errors.ts';
+import {
+  ArchivedObject,
+  attempt,
+  isPortError,
+  type PortError,
+  UnknownVersion,
+} from '../../../core/errors.ts';
 import { findDamage } from '../../../repository/checks/content.ts';
 import type { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { Repository } from '../../../repository/repository.ts';
@@ -23,6 +29,8 @@ export class ContentReader {
   readonly #metered: Repository;
   /** When each object was last read or first listed, in the order in which the objects are due. */
   readonly #queue = new Map<string, number>();
+  /** The objects that the store refuses to return, for example because their encryption key is disabled. */
+  readonly #refused = new Map<string, PortError>();
   /** It is negative after an object that was larger than the rest of the budget. */
   #budget = 0;
 
@@ -44,22 +52,46 @@ export class ContentReader {
     return this.#queue.values().next().value;
   }
 
+  /** The reason why an object could not be read. It stays set until that object is read or deleted. */
+  get refusal(): PortError | undefined {
+    return this.#refused.values().next().value;
+  }
+
   /** Reads each object at most once, until the budget is used up. */
   async read(keys: Iterable<string>, budget: number, signal: AbortSignal): Promise<void> {
     const { clock, damage } = this.#deps;
     // Damaged objects stay in the queue, because an operator may put back a copy with the same timestamp.
     this.#enqueue(new Set([...keys, ...damage.problems.map(({ key }) => key)]));
     this.#budget = Math.min(0, this.#budget) + budget;
+    await this.#retryRefused(signal);
     for (const key of [...this.#queue.keys()]) {
       if (this.#budget <= 0 || signal.aborted) return;
       // The object moves to the end first, so that one unreadable object does not block the others.
       this.#queue.delete(key);
       this.#queue.set(key, clock.now());
-      // A second read rules out damage in transit.
-      const problem = (await this.#findDamage(key)) && (await this.#findDamage(key));
-      if (problem === undefined) damage.forget(key);
-      else await damage.add(key, problem);
+      await this.#examine(key);
     }
+  }
+
+  /** Stops at the first object that is still refused, so that the alarm clears soon after the cause has gone. */
+  async #retryRefused(signal: AbortSignal): Promise<void> {
+    for (const key of [...this.#refused.keys()]) {
+      if (signal.aborted) return;
+      if (this.#queue.has(key)) await this.#examine(key);
+      else this.#refused.delete(key);
+      if (this.#refused.has(key)) return;
+    }
+  }
+
+  async #examine(key: string): Promise<void> {
+    const { damage } = this.#deps;
+    // A second read rules out damage in transit.
+    const read = async () => (await this.#findDamage(key)) && (await this.#findDamage(key));
+    const problem = await attempt(read, 'denied');
+    if (isPortError(problem)) return void this.#refused.set(key, problem);
+    this.#refused.delete(key);
+    if (problem === undefined) damage.forget(key);
+    else await damage.add(key, problem);
   }
 
   async #findDamage(key: string): Promise<string | undefined> {
@@ -68,6 +100,8 @@ export class ContentReader {
     } catch (error) {
       // A later release wrote the object.
       if (error instanceof UnknownVersion) return undefined;
+      if (error instanceof ArchivedObject)
+        return 'It is in an archive storage class, so a restore cannot read it. Check the lifecycle rules of the bucket.';
       throw error;
     }
   }

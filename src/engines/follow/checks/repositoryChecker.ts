@@ -108,6 +108,9 @@ export class RepositoryChecker {
     this.#checks += 1;
     const isSettled = !(await this.#repairIfDue(found, this.#problemsTotal > before, signal));
     await this.#damage.save(cluster, this.#deps.clock.now());
+    // The other objects have been checked and repaired, but the check as a whole has not succeeded.
+    const { refusal } = this.#reader;
+    if (refusal !== undefined) throw refusal;
     return isSettled;
   }
 

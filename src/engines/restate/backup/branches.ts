@@ -4,7 +4,7 @@ import { findOnlyTip, listFamily } from '../../../repository/restate/bases/branc
 import type { ArchiveProblem } from '../../../repository/restate/records/format.ts';
 import { listRetainedBranches } from '../../../repository/restate/records/pruneBranches.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import { verifyArchive } from '../../../repository/restate/records/verify.ts';
+import { requireRestorable, verifyArchive } from '../../../repository/restate/records/verify.ts';
 import { idOf, type SetBackups } from '../../../repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { readRetention } from '../../../repository/retentionPolicy.ts';
@@ -85,12 +85,15 @@ export async function verifyBranch(
   });
   const { damage } = await readRetention(backups.repository, [String(fingerprint)]);
   const ofRetention: ArchiveProblem[] = damage ? [{ ...damage, state: 'damaged' }] : [];
-  const verdict = await verifyArchive(new RecordArchive(backups.repository, fingerprint), isDeep);
+  const archive = new RecordArchive(backups.repository, fingerprint);
+  const verdict = await verifyArchive(archive, isDeep);
+  // The retention may leave an earlier branch without any restorable moment.
+  const ofArchive = report.state === 'current' ? await requireRestorable(archive, verdict) : verdict.problems;
   return {
     ...report,
     registerSets: refs.length,
     restorable: [...verdict.restorable],
-    problems: [...ofOrigin, ...ofRetention, ...sets.flat(), ...verdict.problems].map(toProblemReport),
+    problems: [...ofOrigin, ...ofRetention, ...sets.flat(), ...ofArchive].map(toProblemReport),
   };
 }
 

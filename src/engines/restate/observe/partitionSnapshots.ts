@@ -1,10 +1,15 @@
 import { z } from 'zod';
 import { tryDecodeJson } from '../../../core/codec/chain.ts';
 import { DrError } from '../../../core/errors.ts';
-import type { SnapshotDefect } from '../../../core/findings/restate/clusterState.ts';
+import type { ForeignSnapshot, SnapshotDefect } from '../../../core/findings/restate/clusterState.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
-import { decodeNewest, encodeAsNewest, type PartitionSnapshot } from '../format/partitionSnapshots.ts';
+import {
+  decodeNewest,
+  decodeOwner,
+  encodeAsNewest,
+  type PartitionSnapshot,
+} from '../format/partitionSnapshots.ts';
 
 const latestOf = (partitionId: number) => `${partitionId}/latest.json`;
 
@@ -84,6 +89,20 @@ export async function findSnapshotDefects(
     // Restate deletes a snapshot when it has written the next one, which may happen during the first check.
     const reason = (await check()) && (await check());
     return reason === undefined ? [] : [{ partitionId, reason }];
+  });
+  return found.flat();
+}
+
+/** Restate refuses to start a partition from the snapshot of another cluster. Throws `PortError`. */
+export async function findForeignSnapshots(
+  repository: Repository,
+  partitionIds: readonly number[],
+  fingerprint: bigint,
+): Promise<ForeignSnapshot[]> {
+  const found = await TaskPool.each(partitionIds, PARTITIONS_AT_A_TIME, async (partitionId) => {
+    const bytes = await repository.get(latestOf(partitionId));
+    const owner = bytes && decodeOwner(bytes);
+    return owner === undefined || owner === fingerprint ? [] : [{ partitionId, owner }];
   });
   return found.flat();
 }

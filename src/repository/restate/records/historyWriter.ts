@@ -1,4 +1,5 @@
 import { sumBy } from '../../../core/compare.ts';
+import { HOUR_MS } from '../../../core/quantities.ts';
 import { findExtent, type History, mergeProgress, type Progress } from '../../../core/restate/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withRoomFor } from '../../../system/garbage.ts';
@@ -22,6 +23,13 @@ interface Compaction {
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
 const PARALLEL_WRITES = 4;
+/**
+ * Compacted batches and replaced checkpoints stay this long. A sync tool lists first and copies later, so it
+ * needs the objects that it has listed, and does not know the chunks that have replaced them.
+ */
+const KEEP_REPLACED_MS = HOUR_MS;
+/** Every reader lists the checkpoints, so they must fit one page even if that shortens the time above. */
+const MOST_CHECKPOINTS = 500;
 
 /**
  * Adds records to one history. `append` makes them durable at once, in one small batch for all logs.
@@ -209,22 +217,44 @@ function packAll(recent: LoadedHistory['recent']): PendingRuns {
 }
 
 /**
- * Yields the batches under the checkpoints before the two newest ones, and then those checkpoints, oldest
- * first.
+ * Yields the batches that no reader and no running sync needs any more, and then their checkpoints, oldest
+ * first. Without `now`, ages are measured from the newest checkpoint, and so by the store's own clock.
  */
 export async function* listCompacted(
   repository: Repository,
   keys: HistoryKeys,
-  locks?: ObjectLocks,
+  { locks, now }: { readonly locks?: ObjectLocks; readonly now?: number } = {},
 ): AsyncIterable<string> {
   const checkpoints = await listed(repository, keys.checkpoints, parseNumberedKey);
   // The batches under a checkpoint were stored before the next one.
   const unlocked = (await locks?.takeUnlocked(checkpoints, (one) => keys.checkpoint(one))) ?? checkpoints;
-  const oldestKept = Math.min((checkpoints.at(-1) ?? 0) - 1, unlocked.at(-1) ?? 0);
+  const settled = await findSettledCheckpoint(repository, keys, checkpoints, now);
+  const oldestKept = Math.min(settled - 1, unlocked.at(-1) ?? 0);
   for await (const key of repository.list(keys.batches)) {
     const batch = parseBatchKey(key);
     if (batch !== undefined && batch.checkpoint >= oldestKept) break;
     if (batch !== undefined) yield key;
   }
   yield* checkpoints.filter((number) => number < oldestKept).map((number) => keys.checkpoint(number));
+}
+
+/** Returns the checkpoint that was the newest one `KEEP_REPLACED_MS` ago, or 0 if there was none. */
+async function findSettledCheckpoint(
+  repository: Repository,
+  keys: HistoryKeys,
+  checkpoints: readonly number[],
+  now: number | undefined,
+): Promise<number> {
+  const newest = checkpoints.at(-1) ?? 0;
+  if (newest < 2) return 0;
+  const newestAt = await repository.storedAt?.(keys.checkpoint(newest));
+  if (newestAt === undefined) return newest;
+  const limit = (now ?? newestAt) - KEEP_REPLACED_MS;
+  if (newestAt <= limit) return newest;
+  let settled = checkpoints.at(-MOST_CHECKPOINTS - 1) ?? 0;
+  for (const number of checkpoints.slice(-MOST_CHECKPOINTS, -1)) {
+    if (((await repository.storedAt?.(keys.checkpoint(number))) ?? 0) > limit) break;
+    settled = number;
+  }
+  return settled;
 }

@@ -74,7 +74,7 @@ export async function planArchivePrune(archive: RecordArchive, policy: PrunePoli
     plans.push(
       retention.expiredHistories.includes(history)
         ? await planExpiredHistory(archive, locks, history)
-        : await planHistory(archive, locks, history, retention.floors.get(history.number) ?? []),
+        : await planHistory(archive, { locks, now }, history, retention.floors.get(history.number) ?? []),
     );
   const unlockedSets = sets && { ...sets, keepFrom: Math.min(sets.keepFrom, locks.lockedFrom) };
   const expiredSets = unlockedSets ? await findExpiredSets(unlockedSets, fingerprint, retention.ranges) : [];
@@ -129,7 +129,7 @@ async function planExpiredHistory(
 
 async function planHistory(
   archive: RecordArchive,
-  locks: ObjectLocks,
+  { locks, now }: { readonly locks: ObjectLocks; readonly now: number },
   history: History,
   needed: Floor,
 ): Promise<HistoryPrune> {
@@ -147,7 +147,7 @@ async function planHistory(
   });
   const unused = byLog.flat();
   const hasChunks = unused.length > 0;
-  for await (const key of listCompacted(repository, keys, locks)) unused.push(key);
+  for await (const key of listCompacted(repository, keys, { locks, now })) unused.push(key);
   const isRaised = needed.some(({ logId, from }) => from > (findExtent(history, logId)?.from ?? from));
   if (!isRaised || !hasChunks) return { number, isExpired: false, keys: unused };
   const floors = await listed(repository, keys.floors, parseNumberedKey);

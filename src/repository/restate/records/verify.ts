@@ -44,6 +44,23 @@ export async function verifyArchive(archive: RecordArchive, isDeep: boolean): Pr
 }
 
 /**
+ * Returns the verdict's problems, or a problem of its own if records were archived and yet no moment can be
+ * restored. An incomplete copy of a repository can be in that state although each of its objects is intact.
+ */
+export async function requireRestorable(
+  archive: RecordArchive,
+  { restorable, problems }: ArchiveVerdict,
+): Promise<readonly ArchiveProblem[]> {
+  if (restorable.length > 0 || problems.length > 0) return problems;
+  const newest = (await archive.listNumbers()).at(-1);
+  if (newest === undefined) return [];
+  const problem =
+    'No base is continued by the archived records, so no moment can be restored. If this repository is a ' +
+    'copy, synchronize it again. Otherwise run `vlog-dr backup --data`.';
+  return [toMissing(archive.keys(newest).prefix, problem)];
+}
+
+/**
  * Readers do not need a history's start once it has another checkpoint, so they do not notice damage to it.
  */
 async function verifyStart(archive: RecordArchive, { history }: HistoryReader): Promise<ArchiveProblem[]> {

@@ -8,6 +8,8 @@ import {
   RepositoryChecker,
 } from '../../../../src/engines/follow/checks/repositoryChecker.ts';
 import { NativeInspector } from '../../../../src/engines/native/follow/nativeInspector.ts';
+import { toPortError } from '../../../../src/repository/backends/bucketFailures.ts';
+import { KnownDamage } from '../../../../src/repository/checks/knownDamage.ts';
 import type { SnapshotDocument } from '../../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
@@ -137,4 +139,39 @@ test('a check that keeps failing raises an alarm, and does not count as a check'
   await runFor(60_000, () => Promise.reject(new PortError('denied', { subject: 'list', message: 'no' })));
   expect(events).toEqual(['alarm verifyFailing']);
   expect(checker.status.checks).toBe(0);
+});
+
+/** A repository that lists `cold.records`, but refuses to return it while `state.isRefused` is set. */
+function refusingOne(name: string) {
+  const [state, memory] = [{ isRefused: true }, new MemoryRepository()];
+  const refusal = toPortError('get', { name, message: 'no', status: 403, codes: [] }, { writes: false });
+  const get = (key: string) =>
+    state.isRefused && key === 'cold.records' ? Promise.reject(refusal) : memory.get(key);
+  return { state, repository: withMethods<Repository>(memory, { get }) };
+}
+
+test.each(['InvalidObjectState', 'BlobArchived'])(
+  'an object in an archive storage class (%s) counts as damaged',
+  async (name) => {
+    const { repository } = refusingOne(name);
+    const { events, runFor } = createChecker(repository);
+    const repair = vi.fn(async () => {});
+    await runFor(60_000, async () => ({ keys: ['cold.records'], repair }));
+    expect(events).toEqual(['alarm olderBackupDamaged']);
+    expect(repair).toHaveBeenCalled();
+    expect((await KnownDamage.read(repository, 7n)).problems).toMatchObject([
+      { key: 'cold.records', problem: expect.stringContaining('archive storage class') },
+    ]);
+  },
+);
+
+test('one refused object keeps an alarm active, although most checks read only other objects', async () => {
+  const { state, repository } = refusingOne('AccessDenied');
+  const { events, runFor } = createChecker(repository, 16 * MIB);
+  const keys = ['cold.records', ...Array.from({ length: 20 }, (_, index) => `${index}.records`)];
+  await runFor(HOUR_MS / 4, async () => ({ keys }));
+  expect(events).toEqual(['alarm verifyFailing']);
+  state.isRefused = false;
+  await runFor(60_000, async () => ({ keys }));
+  expect(events).toEqual(['alarm verifyFailing', 'cleared verifyFailing']);
 });

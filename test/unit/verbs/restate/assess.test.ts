@@ -81,6 +81,13 @@ describe('assess on a Restate cluster', () => {
     expect(short.map(({ next }) => next)).toEqual(advice);
   });
 
+  test('does not say that the metadata store is lost if no node answers', async () => {
+    const { findings } = await assess({ store: 'lost', held: {} });
+    const messages = findings.map(({ message }) => message).join(' ');
+    expect(messages).toContain('No node answers, so the metadata store cannot be read');
+    expect(messages).not.toContain('store is lost');
+  });
+
   test('reports a lost metadata store first, and lists the registers that each node has cached', async () => {
     const { codes, logServers } = await assess({ store: 'lost' });
     expect(codes[0]).toBe('METASTORE_LOST');

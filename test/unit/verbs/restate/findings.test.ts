@@ -189,6 +189,17 @@ describe('partition snapshots', () => {
     expect(finding('PARTITION_SNAPSHOT_MISSING')?.message).toEqual(reason && expect.stringContaining(reason));
   });
 
+  test.each([
+    [FINGERPRINT, undefined],
+    [42n, { severity: 'critical', message: expect.stringContaining('another cluster (fingerprint 42)') }],
+  ])('are reported only if they belong to another cluster: fingerprint %s', async (owner, expected) => {
+    const partitionSnapshots = await repositoryWith(50);
+    const latest = `{"snapshot_id":"snap_1","min_applied_lsn":50,"path":"snap","cluster_fingerprint":${owner}}`;
+    await partitionSnapshots.put('0/latest.json', Buffer.from(latest));
+    const { finding } = await assess({ registers: TRIMMED_TO_50, partitionSnapshots });
+    expect(finding('PARTITION_SNAPSHOT_MISSING')).toEqual(expected && expect.objectContaining(expected));
+  });
+
   test('are reported as not examined if the configuration does not name them', async () => {
     const override = () => ({ snapshotRepository: async () => 'configured' as const });
     const { finding } = await assess({ registers: TRIMMED_TO_50, override });

@@ -90,8 +90,26 @@ const partitionUnderReplicated: Check<RestateState> = (state) =>
       };
     });
 
+const partitionSnapshotsForeign: Check<RestateState> = ({ snapshots }) => {
+  if (snapshots.state !== 'checked') return [];
+  const { url, foreign = [] } = snapshots;
+  if (foreign.length === 0) return [];
+  const owners = listed([...new Set(foreign.map(({ owner }) => String(owner)))]);
+  return {
+    code: 'PARTITION_SNAPSHOT_MISSING',
+    severity: 'critical',
+    message:
+      `The newest snapshots of ${plural(foreign.length, 'partition')} in ${url} belong to another cluster ` +
+      `(fingerprint ${owners}). Restate refuses them, so these partitions cannot start on a node that lacks ` +
+      'their data. Set `worker.snapshots.destination` and `partitionSnapshots` to an empty location, and ' +
+      'restart the nodes. Do not delete the snapshots, because the other cluster may need them.',
+    next: nextCommand('assess'),
+  };
+};
+
+/** New snapshots do not help while the destination belongs to another cluster. */
 const partitionSnapshotMissing: Check<RestateState> = ({ snapshots }) =>
-  snapshots.state !== 'checked'
+  snapshots.state !== 'checked' || (snapshots.foreign ?? []).length > 0
     ? []
     : snapshots.defects.map(({ partitionId, reason }) => ({
         code: 'PARTITION_SNAPSHOT_MISSING',
@@ -274,6 +292,7 @@ export const copyChecks: readonly Check<RestateState>[] = [
   partitionBroken,
   partitionUnusable,
   partitionUnderReplicated,
+  partitionSnapshotsForeign,
   partitionSnapshotMissing,
   partitionSnapshotsUnchecked,
   replicationTooLow,

@@ -24,6 +24,16 @@ const metaStoreLost: Check<RestateState> = (state) => {
         'Never run `restatectl provision`, because it creates a new cluster that overwrites your logs.',
       next: REBUILD,
     };
+  if (metaStore.kind !== 'etcd' && logServers.every((server) => server.state === 'unreachable'))
+    return {
+      code: 'METASTORE_LOST',
+      ...playbookFor(metaStore.kind, false),
+      message:
+        'No node answers, so the metadata store cannot be read. It may be intact. Check the network, start ' +
+        'the nodes, and if the cluster has other nodes, add one of them to `addresses`. Never run ' +
+        '`restatectl provision`, because it creates a new cluster that overwrites your logs.',
+      next: REBUILD,
+    };
   const from =
     remembering.length === 0
       ? 'No node has its registers in cache. They can be rebuilt from the log-servers and a backup.'
