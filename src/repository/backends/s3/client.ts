@@ -30,6 +30,8 @@ export function createS3Client(url: string, options: S3ClientOptions): S3Client 
     // Callers check everything that they read against its own digest, so hashing it here as well would add
     // nothing.
     responseChecksumValidation: 'WHEN_REQUIRED',
+    // `HttpProxyAgent` sends the headers twice if the request asks for `100 Continue`.
+    ...(hasProxyVariable() && { expectContinueHeader: false }),
     requestHandler: { connectionTimeout: Math.min(requestTimeoutMs, 5_000), ...selectAgents() },
   });
   // This middleware copies every request and response for a log that we do not use.
