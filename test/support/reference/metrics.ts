@@ -1,7 +1,7 @@
 import { logId } from '../../../src/core/ids.ts';
 import { Alarms } from '../../../src/engines/follow/alarms.ts';
 import type { FollowStatus } from '../../../src/engines/follow/follow.ts';
-import { listMetrics } from '../../../src/engines/follow/metrics.ts';
+import { listCertificateMetrics, listMetrics } from '../../../src/engines/follow/metrics.ts';
 import { newLogStatus } from '../../../src/engines/follow/status.ts';
 import type { FollowerStatus } from '../../../src/engines/restate/standby/follower.ts';
 import { listStandbyMetrics } from '../../../src/engines/restate/standby/metrics.ts';
@@ -69,6 +69,8 @@ export async function metricsPage(): Promise<string> {
     list(restate.filter((line) => !native.includes(line))),
     '## The standby',
     list(describeMetrics(listStandbyMetrics(REPLICATOR as unknown as FollowerStatus, 0))),
+    '## The follower and the standby',
+    list(describeMetrics(listCertificateMetrics([{ source: 'ca.pem', from: 0, until: 1 }], 0))),
     '## The LogServer',
     'A LogServer serves `/metrics` on its own port. The role `monitor` may read it.',
     list(describeMetrics(await scrapeLogServer())),
