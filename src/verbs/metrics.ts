@@ -32,8 +32,8 @@ async function watchCertificates(app: App): Promise<() => readonly CertificateVa
   let certificates: readonly CertificateValidity[] = [];
   let readAt = -Infinity;
   const current = () => {
-    if (app.clock.monotonic() - readAt >= CERTIFICATES_EVERY_MS) {
-      readAt = app.clock.monotonic();
+    if (Math.abs(app.clock.now() - readAt) >= CERTIFICATES_EVERY_MS) {
+      readAt = app.clock.now();
       app.certificates(config).then(
         (read) => {
           certificates = read;

@@ -5,7 +5,7 @@ import { ignoreDrError } from '../../core/errors.ts';
 import { replaceFileAt } from '../../system/files.ts';
 
 /**
- * An empty mount point looks like a directory that is ready for a new repository. To tell them apart, each
+ * An empty mount point looks like a directory that is ready for a new repository. To distinguish them, each
  * machine records in its state directory which repositories it has written to, and where they were mounted.
  */
 function toRecordFile(stateDir: string, dir: string): string {

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { isPortError, messageOf, PortError } from '../../core/errors.ts';
 import { systemClock } from '../../system/machine.ts';
-import type { Clock } from '../../system/ports.ts';
+import { type Clock, steadyClock } from '../../system/ports.ts';
 import { rest, retry } from '../../system/retry.ts';
 import { type StoreFailure, toPortError } from './bucketFailures.ts';
 import { type Attempt, TimedOut, withTimeout } from './progress.ts';
@@ -60,7 +60,7 @@ export class Requester {
   #renewals = 0;
   #reload: { readonly at: number; readonly done: Promise<void> } | undefined;
 
-  constructor(service: Service, options: RequestOptions, clock: Clock = systemClock) {
+  constructor(service: Service, options: RequestOptions, clock: Clock = steadyClock(systemClock)) {
     const { requestTimeoutMs = 30_000, firstAnswerMs = 5_000, warn = () => {} } = options;
     this.#clock = clock;
     this.#throttling = new Throttling(clock, warn);
@@ -91,7 +91,7 @@ export class Requester {
     request: (attempt: Attempt) => Promise<T>,
   ): Promise<T> {
     const { everyMs, busyForMs, busyEveryMs } = this.#service.retries ?? RETRIES;
-    const startedAt = this.#clock.monotonic();
+    const startedAt = this.#clock.now();
     /** The throttled attempts, which do not count towards the limit. */
     let pauses = 0;
     let pauseMs = everyMs;
@@ -129,7 +129,7 @@ export class Requester {
         const isBusy = found.status === 503;
         pauseMs = isBusy ? busyEveryMs : everyMs;
         const hasAttemptsLeft =
-          earlier - pauses + 1 < ATTEMPTS || (isBusy && this.#clock.monotonic() - startedAt < busyForMs);
+          earlier - pauses + 1 < ATTEMPTS || (isBusy && this.#clock.now() - startedAt < busyForMs);
         if (failure.failure === 'denied') await this.#reloadCredentials();
         const isCorrected = found.isCorrected === true || this.#renewals !== renewals;
         mayRetry = hasAttemptsLeft && (failure.isTransient || isCorrected);

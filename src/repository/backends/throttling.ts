@@ -36,13 +36,13 @@ export class Throttling {
 
   /**
    * Returns the pause before the next attempt. Returns `undefined` if the failure is not throttling, or if
-   * waiting no longer helps. `startedAt` is the monotonic time of the request's first attempt.
+   * waiting no longer helps. `startedAt` is the time of the request's first attempt.
    */
   pauseAfter(
     { name, status }: StoreFailure,
     { startedAt, pauses }: { readonly startedAt: number; readonly pauses: number },
   ): number | undefined {
-    const now = this.#clock.monotonic();
+    const now = this.#clock.now();
     const isRecent = now - this.#throttledAt < STALLED_MS;
     // A 503 alone may be an outage, but the response to a HEAD request has no body that could say more.
     if (status !== 429 && !SLOW_DOWN.test(name) && !(status === 503 && isRecent)) return undefined;

@@ -7,7 +7,6 @@ function openStore(refusal: { name: string; status: number }, serves: (now: numb
   const seen = { now: 0, attempts: 0, warnings: [] as string[] };
   const clock: Clock = {
     now: () => seen.now,
-    monotonic: () => seen.now,
     sleep: async (ms) => {
       seen.now += ms;
     },

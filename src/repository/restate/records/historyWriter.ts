@@ -217,7 +217,7 @@ function packAll(recent: LoadedHistory['recent']): PendingRuns {
 }
 
 /**
- * Yields the batches that no reader and no running sync needs any more, and then their checkpoints, oldest
+ * Yields the batches that readers and running syncs no longer need, and then their checkpoints, oldest
  * first. Without `now`, ages are measured from the newest checkpoint, and so by the store's own clock.
  */
 export async function* listCompacted(
