@@ -71,6 +71,8 @@ export class S3Bucket implements BucketClient {
 
   async reloadCredentials(): Promise<boolean> {
     const before = await this.sdk.config.credentials();
+    // Nothing can renew the environment of a running process.
+    if ((before as SourcedCredentials).$source?.CREDENTIALS_ENV_VARS !== undefined) return false;
     const after = await this.sdk.config.credentials({ forceRefresh: true });
     const parts = ['accessKeyId', 'secretAccessKey', 'sessionToken'] as const;
     return parts.some((part) => before[part] !== after[part]);
@@ -296,6 +298,12 @@ interface Content {
   readonly bytes: Buffer;
   /** The SHA-256 of the bytes, if the caller already has it. */
   readonly digest?: string | undefined;
+}
+
+/** The SDK marks credentials with the provider that has supplied them. */
+interface SourcedCredentials {
+  readonly accessKeyId: string;
+  readonly $source?: { readonly CREDENTIALS_ENV_VARS?: string };
 }
 
 interface SdkError {
