@@ -112,7 +112,7 @@ export class Requester {
       } catch (error) {
         if (isPortError(error)) throw error;
         if (error instanceof TimedOut && !this.#hasAnswered)
-          this.#silentUntil = this.#clock.now() + SILENCE_MS;
+          this.#silentUntil = systemClock.now() + SILENCE_MS;
         // The SDK's error is not kept as the cause, because it holds the request with its credentials.
         const found = this.#service.describe(error);
         const failure = toPortError(subject, found, { writes });
@@ -161,7 +161,7 @@ export class Requester {
    * responds would otherwise cost one timeout for each of the many requests of a command.
    */
   async #prepare(subject: string): Promise<void> {
-    if (this.#clock.now() < this.#silentUntil) {
+    if (systemClock.now() < this.#silentUntil) {
       const message = `no answer: no response within ${this.#firstAnswerMs} ms`;
       throw new PortError('unavailable', { subject, message });
     }
