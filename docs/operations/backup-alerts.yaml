@@ -37,6 +37,13 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The follower cannot extend the Object Lock of older objects that new backups need, so those backups are protected for less than the configured period.
+      - alert: VlogDrCertificateExpiring
+        expr: vlog_dr_certificate_expires_soon > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The certificate of {{ $labels.source }} expires soon."
+          action: Renew it. `vlog-dr doctor` shows the date.
       - alert: VlogDrNoRestorePoint
         expr: vlog_dr_alarms{kind="restorePointFailing"} > 0
         for: 15m
