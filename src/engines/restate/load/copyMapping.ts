@@ -10,8 +10,15 @@ export interface CopyRequest {
   readonly kafkaClusters: readonly Pair[];
 }
 
-/** Applies the operator's mappings to the deployments and subscriptions of the restored moment. */
-export function resolveMapping(old: FoundSet, request: CopyRequest): CopyMapping {
+/**
+ * Applies the operator's mappings to the deployments and subscriptions of the restored moment. `used` lists the
+ * addresses that the original had at other times.
+ */
+export function resolveMapping(
+  old: FoundSet,
+  request: CopyRequest,
+  used: readonly string[] = [],
+): CopyMapping {
   const endpoints = listEndpoints(old);
   if (endpoints === undefined) {
     if (request.deployments.length + request.kafkaClusters.length === 0)
@@ -24,10 +31,10 @@ export function resolveMapping(old: FoundSet, request: CopyRequest): CopyMapping
         'and register its deployments afterwards.',
     });
   }
-  const deployments = applyPairs('--map-deployment', endpoints.deployments, request.deployments);
+  const deployments = applyPairs('--map-deployment', endpoints.deployments, request.deployments, used);
   return {
     deployments: deployments.map(checkKind),
-    kafkaClusters: applyPairs('--map-kafka', endpoints.kafkaClusters, request.kafkaClusters),
+    kafkaClusters: applyPairs('--map-kafka', endpoints.kafkaClusters, request.kafkaClusters, used),
   };
 }
 
@@ -37,10 +44,15 @@ function normalize(address: string): string {
     : address.replace(/^\w+:\/\//, '').toLowerCase();
 }
 
-function applyPairs(flag: string, endpoints: readonly Mapped[], pairs: readonly Pair[]): Mapped[] {
+function applyPairs(
+  flag: string,
+  endpoints: readonly Mapped[],
+  pairs: readonly Pair[],
+  used: readonly string[],
+): Mapped[] {
   const matches = ({ id, from }: Mapped, wanted: string): boolean =>
     id === wanted || (from !== undefined && normalize(from) === normalize(withoutPassword(wanted)));
-  const taken = new Set(endpoints.flatMap(({ from }) => from?.split(',') ?? []).map(normalize));
+  const taken = new Set([...used, ...endpoints.flatMap(({ from }) => from?.split(',') ?? [])].map(normalize));
   for (const [from, to] of pairs) {
     if (!endpoints.some((endpoint) => matches(endpoint, from))) {
       const known = endpoints.map((one) => (one.from === undefined ? one.id : `${one.id} (${one.from})`));
@@ -50,7 +62,9 @@ function applyPairs(flag: string, endpoints: readonly Mapped[], pairs: readonly 
       );
     }
     if (to.split(',').some((address) => taken.has(normalize(address))))
-      throw usageError(`${flag}: the original cluster uses ${to}. A copy needs another address.`);
+      throw usageError(
+        `${flag}: the original cluster uses ${to}, or has used it. A copy needs another address.`,
+      );
   }
   return endpoints.map((endpoint) => {
     const [to, other] = new Set(pairs.flatMap(([from, to]) => (matches(endpoint, from) ? [to] : [])));

@@ -12,7 +12,7 @@ import { decodeValue, encodeFlexbuffers, type Fields, listOf, recordIn } from '.
 const BROKERS = 'bootstrap.servers';
 
 /** Returns `undefined` if the register is in an encoding that this tool cannot read. */
-function decodeSchema({ registers }: FoundSet): Fields | undefined {
+function decodeSchema({ registers }: Pick<FoundSet, 'registers'>): Fields | undefined {
   const register = registers.get(SCHEMA);
   if (register === undefined) return {};
   const decoded = decodeValue(register.bytes);
@@ -20,7 +20,7 @@ function decodeSchema({ registers }: FoundSet): Fields | undefined {
 }
 
 /** Lists the original's deployments, and the Kafka clusters to which it subscribes. Nothing is mapped yet. */
-export function listEndpoints(old: FoundSet): CopyMapping | undefined {
+export function listEndpoints(old: Pick<FoundSet, 'registers'>): CopyMapping | undefined {
   const schema = decodeSchema(old);
   if (schema === undefined) return undefined;
   const deployments = listOf(schema.deployments_v2).map((entry) => {

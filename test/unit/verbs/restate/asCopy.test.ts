@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
 import { Options } from '../../../../src/cli/options.ts';
 import type { FoundSet } from '../../../../src/core/restate/sets.ts';
@@ -11,7 +12,9 @@ import {
 import { resolveMapping } from '../../../../src/engines/restate/load/copyMapping.ts';
 import { isolateRegisters } from '../../../../src/engines/restate/load/copySchema.ts';
 import { assertOwnDestination } from '../../../../src/engines/restate/load/destination.ts';
+import { listUsedAddresses } from '../../../../src/engines/restate/load/usedAddresses.ts';
 import { parseCopyRequest } from '../../../../src/verbs/restore/job.ts';
+import { SampleArchive } from '../../../support/restate/sampleArchive.ts';
 
 const http = (id: string, address: string) => ({
   id,
@@ -92,6 +95,20 @@ test.each([
   [{ asCopy: false, mapKafka: ['k=test:1'] }, /only with --as-copy/],
 ])('rejects %j', (options, message) => {
   expect(() => copy(options)).toThrow(message);
+});
+
+test('rejects an address that only another backup of the original has', async () => {
+  const backups = (await SampleArchive.filled()).sets();
+  const owner = { name: 'shop', fingerprint: 99n };
+  for (const address of ['http://newer:9080/', 'http://newest:9080/']) {
+    const schema = encodeFlexbuffers({ version: 5n, deployments_v2: [http('dp_4', address)] });
+    await backups.write(owner, withSchema(schema).registers, 'store');
+  }
+  const { addresses } = await listUsedAddresses(backups, Readable.from([owner]));
+  const map = (to: string) =>
+    resolveMapping(ORIGINAL, { deployments: [['dp_1', to]], kafkaClusters: [] }, [...addresses]);
+  expect(() => map('http://newer:9080')).toThrow('or has used it');
+  expect(map('http://test:9080').deployments[0]?.to).toBe('http://test:9080/');
 });
 
 test('deployments in the compact encoding are left out, and cannot be mapped', () => {

@@ -1,8 +1,9 @@
 import type { Options } from '../../../../cli/options.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
 import { requireBackups } from '../../../../engines/backups.ts';
+import type { RestateConnection } from '../../../../engines/connection.ts';
 import { findReplayedEdits } from '../../../../engines/restate/history/replayedEdits.ts';
-import { resolveMapping } from '../../../../engines/restate/load/copyMapping.ts';
+import { type CopyRequest, resolveMapping } from '../../../../engines/restate/load/copyMapping.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
 import { withDestination } from '../../../../engines/restate/load/destination.ts';
 import { planSubscriptions } from '../../../../engines/restate/load/kafkaOffsets.ts';
@@ -10,6 +11,8 @@ import { findClusterSigns, findQuietArchives } from '../../../../engines/restate
 import { readRequirements } from '../../../../engines/restate/load/requirements.ts';
 import { readRequiredSettings } from '../../../../engines/restate/load/settings.ts';
 import { digestContent, observeTarget } from '../../../../engines/restate/load/target.ts';
+import { listUsedAddresses } from '../../../../engines/restate/load/usedAddresses.ts';
+import { listOwnLineage } from '../../../../engines/restate/moments/lineage.ts';
 import { type Selected, selectMoment, useMoment } from '../../../../engines/restate/moments/select.ts';
 import { openSource } from '../../../../engines/restate/moments/source.ts';
 import { finishPlan } from '../../../../plans/flow.ts';
@@ -35,7 +38,8 @@ export async function restoreFromRepository(
       id: connection.fingerprint?.toString() ?? selection.source.fingerprint,
       name: connection.name,
     };
-    const copy = copyRequest && resolveMapping(old, copyRequest);
+    const copy =
+      copyRequest && resolveMapping(old, copyRequest, await findUsedAddresses(current, copyRequest));
     const plannedAt = Math.floor(app.clock.now() / 1_000);
     const content = digestContent({ ...selection, plannedAt, copy });
     const observed = await observeTarget(connection, old, content);
@@ -79,4 +83,18 @@ export async function restoreFromRepository(
     watching.abort();
     await since;
   }
+}
+
+async function findUsedAddresses(
+  connection: RestateConnection,
+  { deployments, kafkaClusters }: CopyRequest,
+): Promise<string[]> {
+  if (deployments.length + kafkaClusters.length === 0) return [];
+  const { backups } = requireBackups(connection);
+  const { addresses, unreadable } = await listUsedAddresses(backups, listOwnLineage(connection));
+  for (const key of unreadable)
+    connection.reporter.warn(
+      `${key} is damaged, so the copy's addresses were not compared with those in it.`,
+    );
+  return [...addresses];
 }
