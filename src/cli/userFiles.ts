@@ -26,7 +26,15 @@ export async function readAtMost(file: string, limit: number): Promise<string | 
     if (bytes > limit) return undefined;
     chunks.push(chunk);
   }
-  return Buffer.concat(chunks).toString();
+  return decodeText(Buffer.concat(chunks));
+}
+
+/** Windows PowerShell writes UTF-16 with a byte order mark. Neither mark is valid UTF-8. */
+function decodeText(bytes: Buffer): string {
+  const mark = bytes.length % 2 === 0 ? bytes.subarray(0, 2).toString('hex') : '';
+  if (mark === 'fffe') return bytes.subarray(2).toString('utf16le');
+  if (mark === 'feff') return bytes.subarray(2).swap16().toString('utf16le');
+  return bytes.toString();
 }
 
 /**
