@@ -48,8 +48,9 @@ steps:
     phase: activation
     title: Choose a moment before the damage
     why: >-
-      Choose it as late as possible, because an object that was used between the moment and the damage is skipped. `history
-      show` lists the calls of a damaged object with their times. See docs/restate/repair-objects.md.
+      If you name a handler or a deployment next, a time just before the bad release will do: each object returns to its
+      state before its own damage. For a list of keys, choose the latest moment before the damage. `history show` lists the
+      calls of a damaged object with their times. See docs/restate/repair-objects.md.
     question: Which moment (a restore point, 2026-03-01T14:05:00Z, or 10 minutes ago)?
     of: moment
   - do: decide

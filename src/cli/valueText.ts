@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { z } from 'zod';
 import type { objectValuesSchema } from '../core/restate/objectSchemas.ts';
-import { diffValues, type ObjectDifference, type ObjectId } from '../core/restate/objectState.ts';
+import { diffValues, type ObjectDifference, type ObjectId, toObjectId } from '../core/restate/objectState.ts';
 import type { Output } from './app.ts';
 
 /**
@@ -18,6 +18,11 @@ export function escapeText(text: string): string {
     UNPRINTABLE,
     (one) => ESCAPES[one] ?? `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
+}
+
+/** The inverse of `escapeText`. */
+function unescapeText(text: string): string {
+  return text.replace(/\\(?:[nrt]|u[0-9a-f]{4})/g, (escaped) => JSON.parse(`"${escaped}"`));
 }
 
 /** A value in JSON output. Binary values are hexadecimal, as in the results of Restate's SQL. */
@@ -56,6 +61,15 @@ export function formatValues(
   });
 }
 
+const CELL_WIDTH = 200;
+
+/** Formats one cell of a query's result. A long one is cut without `--verbose`. */
+export function formatCell(text: string, { isVerbose }: Pick<Output, 'isVerbose'>): string {
+  if (isVerbose || text.length <= CELL_WIDTH) return escapeText(text);
+  const start = text.slice(0, CELL_WIDTH).replace(/\p{Surrogate}/gu, '');
+  return `${escapeText(start)}… (${text.length} characters; --verbose shows all)`;
+}
+
 /** The time to lay out a table grows with the square of its length, so a long one is printed in pages. */
 const ROWS_PER_PAGE = 100;
 
@@ -88,6 +102,12 @@ export function formatCsvLine(cells: readonly (string | number | bigint | boolea
 /** The name of an object in a table. Unlike its label, it keeps letters of any script readable. */
 export function formatObject({ key, scope }: ObjectId): string {
   return `${escapeText(key) || '""'}${scope === undefined ? '' : ` (scope ${escapeText(scope)})`}`;
+}
+
+/** The inverse of `formatObject`. */
+export function parseObject(text: string): ObjectId {
+  const [, key = text, scope] = /^(.*) \(scope (.*)\)$/.exec(text) ?? [];
+  return toObjectId(key === '""' ? '' : unescapeText(key), scope && unescapeText(scope));
 }
 
 /** A table with one row for each value that differs. */

@@ -32,6 +32,13 @@ export function parseResourceId(id: string): Uint8Array {
   return Buffer.from(fromBase62(id.slice(-22)).toString(16).padStart(32, '0'), 'hex');
 }
 
+/** Returns the time at which a deployment was first registered, or `undefined` if the id is malformed. */
+export function parseDeploymentTime(id: string): number | undefined {
+  if (!/^dp_1[0-7][0-9a-zA-Z]{21}$/.test(id)) return undefined;
+  // The highest six bytes of a ULID are its time in milliseconds.
+  return Buffer.from(parseResourceId(id)).readUIntLE(10, 6);
+}
+
 export function parsePartitionKey(invocationId: string): bigint {
   return reverseBytes(fromBase62(invocationId.slice(PREFIX.length, PREFIX.length + KEY_DIGITS)));
 }

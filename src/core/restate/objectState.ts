@@ -30,12 +30,31 @@ export const ALL_OBJECTS = 'all';
 /**
  * Returns a unique name for an object: `KEY` or `SCOPE/KEY`, percent-encoded as in an ingress URL. Callers
  * choose the keys, so a raw key may contain spaces, line breaks or a terminal's escape sequences. A label
- * contains none.
+ * contains none, and can be pasted into a shell.
  */
 export function labelObject({ key, scope }: ObjectId): string {
-  if (scope !== undefined) return `${encodeURIComponent(scope)}/${encodeURIComponent(key)}`;
+  if (scope !== undefined) return `${encodeName(scope)}/${encodeName(key)}`;
   if (key === ALL_OBJECTS) return '%61ll';
-  return key === '' ? '""' : encodeURIComponent(key);
+  return key === '' ? '""' : encodeName(key);
+}
+
+/** Also encodes the characters that a shell interprets, and the dash with which a flag would begin. */
+function encodeName(name: string): string {
+  return encodeURIComponent(name).replace(
+    /^-|[!'()*~]/g,
+    (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
+}
+
+/** The inverse of `labelObject`. Returns `undefined` if the text cannot be a label. */
+export function parseLabel(label: string): ObjectId | undefined {
+  if (label === '""') return { key: '' };
+  try {
+    const [key = '', scope, ...more] = label.split('/').map(decodeURIComponent).reverse();
+    return more.length === 0 ? toObjectId(key, scope) : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /**

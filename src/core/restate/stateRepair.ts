@@ -1,4 +1,5 @@
 import type { Change, ReplayResult } from './objectHistory.ts';
+import { hashState } from './objectState.ts';
 
 /**
  * The operator's description of the changes that did the damage. A change must meet every criterion that is
@@ -14,6 +15,17 @@ export function hasCriteria({ handlers, deployments, until }: DamageCriteria): b
   return handlers.length > 0 || deployments.length > 0 || until !== undefined;
 }
 
+/** Whether the criteria say who did the damage, so that each object has its own moment of damage. */
+export function namesWriter({ handlers, deployments }: DamageCriteria): boolean {
+  return handlers.length > 0 || deployments.length > 0;
+}
+
+/** Whether a change is damage, or would be if the deployment that made it were known. */
+export function mayBeDamage(change: Change, criteria: DamageCriteria): boolean {
+  const isUnattributed = change.call !== undefined && change.call.deployment === undefined;
+  return matchesCriteria(change, isUnattributed ? { ...criteria, deployments: [] } : criteria);
+}
+
 export function matchesCriteria({ at, call }: Change, criteria: DamageCriteria): boolean {
   const isAmong = (names: readonly string[], name: string | undefined): boolean =>
     names.length === 0 || (name !== undefined && names.includes(name));
@@ -26,9 +38,9 @@ export function matchesCriteria({ at, call }: Change, criteria: DamageCriteria):
 
 export interface Diagnosis {
   /**
-   * - `damaged`: the damage is the only change since the moment, so restoring the object loses nothing else.
+   * - `damaged`: restoring the object undoes the damage and nothing else.
    * - `changed again`: restoring the object would also undo another change.
-   * - `unexplained`: the readable records do not lead to the current state, so it may contain other changes.
+   * - `unexplained`: the records do not lead to the current state, or do not show who made a change.
    */
   readonly status: 'damaged' | 'changed again' | 'unexplained';
   readonly damage: readonly Change[];
@@ -37,14 +49,54 @@ export interface Diagnosis {
 
 /**
  * Decides what restoring an object would undo. `current` is the version of its state in the running cluster.
+ * If the criteria name the writer, the object returns to `damage[0].before`, so earlier changes are retained.
  */
 export function diagnoseObject(replayed: ReplayResult, current: string, criteria: DamageCriteria): Diagnosis {
+  const start = namesWriter(criteria) ? findUnrepairedDamage(replayed, current, criteria) : undefined;
+  const undone = replayed.changes.slice(start);
+  const isRepaired = start === replayed.changes.length;
   const isDamage = (change: Change, index: number): boolean =>
-    hasCriteria(criteria) ? matchesCriteria(change, criteria) : index === 0;
-  const damage = replayed.changes.filter(isDamage);
-  const others = replayed.changes.filter((change, index) => !isDamage(change, index));
-  if (replayed.version !== current) return { status: 'unexplained', damage, others };
+    hasCriteria(criteria) ? mayBeDamage(change, criteria) : index === 0;
+  const damage = undone.filter(isDamage);
+  const others = isRepaired ? replayed.changes : undone.filter((change, index) => !isDamage(change, index));
+  const isAttributed = damage.every((change) => matchesCriteria(change, criteria));
+  if (!isAttributed || !explainsVersion(replayed, current)) return { status: 'unexplained', damage, others };
   return { status: others.length > 0 ? 'changed again' : 'damaged', damage, others };
+}
+
+/** The records are read after the state, so those of an object in use lead past the version that was read. */
+export function explainsVersion(
+  { version, recentVersions, isIncomplete }: ReplayResult,
+  found: string,
+): boolean {
+  return !isIncomplete && (version === found || recentVersions.includes(found));
+}
+
+/**
+ * Returns the index of the first damage that no earlier repair has removed, or the number of changes. A repair
+ * is an edit that leads to the state before the damage, and its undo brings the damage back.
+ */
+function findUnrepairedDamage(
+  { changes, version }: ReplayResult,
+  current: string,
+  criteria: DamageCriteria,
+): number {
+  let first: number | undefined;
+  const repairs: { readonly first: number; readonly edit: Change }[] = [];
+  for (const [index, change] of changes.entries()) {
+    if (change.call !== undefined) {
+      if (mayBeDamage(change, criteria)) first ??= index;
+      continue;
+    }
+    const before = first === undefined ? undefined : changes[first]?.before;
+    const mayBePending = index === changes.length - 1 && version !== current;
+    if (first !== undefined && before !== undefined && hashState(before) === change.version) {
+      if (mayBePending) continue;
+      repairs.push({ first, edit: change });
+      first = undefined;
+    } else if (repairs.at(-1)?.edit.replaced === change.version) first = repairs.pop()?.first;
+  }
+  return first ?? changes.length;
 }
 
 /**
@@ -61,15 +113,18 @@ export type Outcome = (typeof OUTCOMES)[number];
  * such a write as soon as it is in the log, and later ignores it if the object no longer has the version
  * `before`.
  *
- * A third version does not show whether the write was ignored, or was applied and followed by a call. The
- * write counts as applied only if the records since `before` was read show that nothing came ahead of it.
+ * Only the records since `before` was read distinguish an ignored or waiting write from one that was
+ * applied and followed by a call.
  */
 export function judgeWrite(
   { before, after, found }: Readonly<Record<'before' | 'after' | 'found', string>>,
   replayed?: ReplayResult,
 ): Exclude<Outcome, 'rejected'> {
   if (found === after) return 'restored';
-  const [first, ...later] = replayed?.hasUnknownWriter === false ? replayed.changes : [];
-  if (first?.version === after && later.length > 0) return 'restored';
-  return found === before ? 'pending' : 'changed';
+  const changes = replayed?.hasUnknownWriter === false ? replayed.changes : [];
+  const own = changes.findIndex(({ version, replaced }) => version === after && replaced === before);
+  const later = changes.slice(own + 1);
+  if (later.length === 0) return found === before ? 'pending' : 'changed';
+  const isUndone = later.some(({ version }) => version === before);
+  return own >= 0 && !isUndone ? 'restored' : 'changed';
 }

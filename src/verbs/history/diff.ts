@@ -4,19 +4,21 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { ignorePortError, usageError } from '../../core/errors.ts';
 import { formatTime } from '../../core/moment.ts';
 import { describeChange } from '../../core/restate/objectSchemas.ts';
-import { diffObjects, labelObject } from '../../core/restate/objectState.ts';
-import { hasCriteria, matchesCriteria } from '../../core/restate/stateRepair.ts';
-import { listOf, logsText, plural } from '../../core/text.ts';
+import { diffObjects, labelObject, listObjects } from '../../core/restate/objectState.ts';
+import { hasCriteria, matchesCriteria, mayBeDamage } from '../../core/restate/stateRepair.ts';
+import { listOf, plural } from '../../core/text.ts';
 import type { ClusterView } from '../../engines/restate/archive/clusterWatch.ts';
 import { AdminClient } from '../../engines/restate/history/adminClient.ts';
+import { findChanges } from '../../engines/restate/history/changes.ts';
 import { viewCluster } from '../../engines/restate/history/laterRecords.ts';
-import { findChanges, openMoment } from '../../engines/restate/history/pastMoment.ts';
-import { readServiceState } from '../../engines/restate/history/serviceState.ts';
+import { openMoment } from '../../engines/restate/history/pastMoment.ts';
+import { matchSelection } from '../../engines/restate/history/serviceState.ts';
 import { requireRestate } from '../../engines/restate/moments/lineage.ts';
 import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import type { App } from '../app.ts';
-import { assertServiceExists, selectObjects } from '../objectOptions.ts';
+import { compareObjects } from '../objectComparison.ts';
+import { selectObjects } from '../objectOptions.ts';
 
 export const diffCommand: Command<App, 'history diff'> = async (app, _, options) => {
   const selected = await selectObjects(app, options);
@@ -37,22 +39,42 @@ export const diffCommand: Command<App, 'history diff'> = async (app, _, options)
   const [fromAt, toAt] = [earlier.selection.at, later?.selection.at];
   if (toAt !== undefined && toAt < fromAt) throw usageError('--to must not be earlier than --from.');
   const admin = later?.admin ?? (await AdminClient.open(connection.cluster));
-  await assertServiceExists(service, [admin, earlier.admin]);
-  const before = await readServiceState(earlier.admin, selected);
-  const after = await readServiceState(admin, selected);
-  const differences = diffObjects(before, after);
-  const changes = hasCriteria(criteria)
-    ? await findChanges(connection, earlier, { service, differences, view, until: toAt })
-    : undefined;
-  const listed = differences.flatMap((difference) => {
-    const own = changes?.replayed.get(labelObject(difference.id))?.changes;
-    const change = own?.find((one) => matchesCriteria(one, criteria));
-    return changes === undefined || change !== undefined ? [{ ...difference, change }] : [];
+  const fingerprint =
+    view && !later ? view.nodes.fingerprint : BigInt((later ?? earlier).selection.source.fingerprint);
+  const isFiltered = hasCriteria(criteria);
+  const { before, after, replayed, ...comparison } = await compareObjects({
+    selected,
+    criteria,
+    earlier: earlier.admin,
+    later: admin,
+    findChanges: isFiltered
+      ? (selection, states) =>
+          findChanges(connection, earlier, {
+            service,
+            states,
+            isTracked: matchSelection(selection),
+            fingerprint,
+            view,
+            until: toAt,
+          })
+      : undefined,
   });
-  const incomplete = changes?.incompleteLogs.map(String) ?? [];
+  const differences = diffObjects(before, after);
+  const listed = differences.flatMap((difference) => {
+    const change = replayed
+      .get(labelObject(difference.id))
+      ?.changes.find((one) => matchesCriteria(one, criteria));
+    return !isFiltered || change !== undefined ? [{ ...difference, change }] : [];
+  });
+  const unattributed = [...replayed.values()]
+    .filter(({ changes }) =>
+      changes.some((one) => mayBeDamage(one, criteria) && !matchesCriteria(one, criteria)),
+    )
+    .map(({ id }) => id);
   const problems = listOf(
-    incomplete.length > 0 &&
-      `Some records of ${logsText(incomplete)} could not be read, so objects may be missing from this list.`,
+    ...comparison.problems,
+    unattributed.length > 0 &&
+      `The records do not show which deployment made some changes of these objects: ${listObjects(unattributed)}.`,
   );
   const compared = new Set([...before.keys(), ...after.keys()]).size;
   const objects = listed.map(({ change, ...difference }) => ({
@@ -65,7 +87,7 @@ export const diffCommand: Command<App, 'history diff'> = async (app, _, options)
     listOf(
       listed.length > 0 && `${formatDifferences(listed, ['FROM', 'TO'], app.out)}\n`,
       `${differences.length} of ${plural(compared, 'object')} of ${service} changed between ${range}.`,
-      changes && `The given handlers and deployments wrote to ${listed.length} of them.`,
+      isFiltered && `The given handlers and deployments wrote to ${listed.length} of them.`,
       firstAt < Infinity && `The first of these writes was at ${formatTime(firstAt)}.`,
       ...problems.map((problem) => `ATTENTION: ${problem}`),
     ).join('\n'),

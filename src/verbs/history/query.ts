@@ -1,5 +1,5 @@
 import type { Command } from '../../cli/app.ts';
-import { escapeText, formatCsvLine, formatLongTable } from '../../cli/valueText.ts';
+import { escapeText, formatCell, formatCsvLine, formatLongTable } from '../../cli/valueText.ts';
 import { toJson } from '../../core/codec/common.ts';
 import { chunked } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
@@ -94,7 +94,9 @@ async function writeCsv({ out }: App, { columns, rows }: QueryResult): Promise<v
 }
 
 function formatResult({ out }: App, at: number, { columns, rows }: QueryResult): string {
-  const cells = rows.map((row) => columns.map((name) => escapeText(String(toCell(row[name]) ?? 'NULL'))));
+  const cells = rows.map((row) =>
+    columns.map((name) => formatCell(String(toCell(row[name]) ?? 'NULL'), out)),
+  );
   const summary = `${plural(rows.length, 'row')} at ${formatTime(at)}.`;
   return columns.length === 0
     ? summary

@@ -52,6 +52,8 @@ export const historyShowSchema = z.object({
         'call',
         'restart',
         'start',
+        'pause',
+        'resume',
         'set',
         'clear',
         'clear all',

@@ -1,21 +1,31 @@
 import type { Command, Output } from '../../cli/app.ts';
-import { encodeValue, escapeText, formatLongTable, formatObject, formatValues } from '../../cli/valueText.ts';
+import { encodeValue, escapeText, formatLongTable, formatValues } from '../../cli/valueText.ts';
+import { findCloseNames } from '../../core/closeNames.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
 import { formatTime } from '../../core/moment.ts';
 import type { History } from '../../core/restate/history.ts';
-import type { Activity } from '../../core/restate/objectHistory.ts';
-import { toObjectId } from '../../core/restate/objectState.ts';
+import { type ObjectId, toObjectId } from '../../core/restate/objectState.ts';
 import { listOf } from '../../core/text.ts';
 import { requireBackups } from '../../engines/backups.ts';
-import { readTimeline, type Timeline, type TimelineEvent } from '../../engines/restate/history/timeline.ts';
+import type { RestateConnection } from '../../engines/connection.ts';
+import {
+  listArchivedObjects,
+  readTimeline,
+  type Timeline,
+  type TimelineEvent,
+  type TimelineRequest,
+  type TimelineSource,
+} from '../../engines/restate/history/timeline.ts';
+import { listStretches } from '../../engines/restate/moments/currentBranch.ts';
 import { findClusterAt, requireRestate } from '../../engines/restate/moments/lineage.ts';
 import { resolveTimeFlag } from '../../engines/restate/moments/relativeTime.ts';
 import { describeDamage } from '../../engines/restate/moments/source.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
 import type { App } from '../app.ts';
+import { describeUnmatchedKeys, listReadings, suggest } from '../objectNames.ts';
 
 const DEFAULT_LIMIT = 1_000;
 
@@ -27,42 +37,86 @@ export const showCommand: Command<App, 'history show'> = async (app, [service = 
   const to = await resolveTimeFlag(connection, '--to', toText);
   if (from === Infinity) throw usageError('--from takes a time or a restore point.');
   if (to < from) throw usageError('--to must not be earlier than --from.');
-  const fingerprint = await findClusterAt(connection, to);
-  const { repository } = requireBackups(connection).backups;
-  const archive = fingerprint === undefined ? undefined : new RecordArchive(repository, fingerprint);
-  const { histories = [], problems: damage = [] } = (await archive?.summarize()) ?? {};
-  if (archive === undefined || histories.length === 0)
+  const { sources, archivedUntil, problems: gaps } = await openSources(connection, { from, to });
+  if (sources.length === 0)
     throw new DrError('E_NOT_RESTORABLE', {
       message: 'The repository has no record archive of that time, so it has no history of single objects.',
       hint:
         '`vlog-dr backup --follow --data` archives the records. ' +
         '`history diff` also works with restore points.',
     });
-  const object = toObjectId(key, options.text('scope'));
+  const typed = toObjectId(key, options.text('scope'));
   const stage = app.reporter.stage('reading the archive');
-  const timeline = await readTimeline(archive, histories, { service, object, from, to, limit });
-  stage.done();
-  const problems = [
-    ...damage.map((one) => describeDamage(one).message),
-    ...describeBreaks(histories, { from, to }),
+  const { object, timeline } = await readFirstMatch(sources, { service, object: typed, limit });
+  const problems = listOf(
+    ...gaps,
     ...timeline.problems,
-  ];
-  const archivedUntil = histories.at(-1)?.completeUntil ?? null;
+    timeline.events.length === 0 && describeUnmatched(service, typed, await listArchivedObjects(sources)),
+  );
+  stage.done();
   const events = timeline.events.map(encodeEvent);
   app.out.result({ service, ...object, archivedUntil, events, omitted: timeline.omitted, problems }, () =>
     listOf(
-      ...(events.length > 0
-        ? formatTimeline(timeline, app.out)
-        : [
-            `The archive has no call or edit of ${escapeText(service)} ${formatObject(object)} ` +
-              'in this range.',
-          ]),
+      ...(events.length > 0 ? formatTimeline(timeline, app.out) : []),
       archivedUntil !== null && `The archive is complete up to ${formatTime(archivedUntil)}.`,
       ...problems.map((problem) => `ATTENTION: ${problem}`),
     ).join('\n'),
   );
   return problems.length > 0 ? EXIT.attention : EXIT.done;
 };
+
+/** Opens the histories that have led to the end of the range, without the records that restores discarded. */
+async function openSources(
+  connection: RestateConnection,
+  range: { readonly from: number; readonly to: number },
+) {
+  const { repository } = requireBackups(connection).backups;
+  const newest = await findClusterAt(connection, range.to);
+  const sources: TimelineSource[] = [];
+  const problems: string[] = [];
+  let archivedUntil: number | null = null;
+  let { from } = range;
+  for (const { fingerprint, until } of newest === undefined ? [] : await listStretches(connection, newest)) {
+    const to = Math.min(range.to, until);
+    if (to < from) continue;
+    const archive = new RecordArchive(repository, fingerprint);
+    const { histories, problems: damage } = await archive.summarize();
+    for (const { number } of histories) sources.push({ reader: await archive.open(number), from, to });
+    problems.push(
+      ...damage.map((one) => describeDamage(one).message),
+      ...describeBreaks(histories, { from, to }),
+    );
+    if (histories.length === 0) continue;
+    const completeUntil = histories.at(-1)?.completeUntil;
+    archivedUntil = completeUntil === undefined ? archivedUntil : Math.min(completeUntil, until);
+    // The next cluster's archive begins with copies of the restored records.
+    from = to + 1;
+  }
+  return { sources, archivedUntil, problems };
+}
+
+/** A key may be given in the form in which a message or a table prints it. */
+async function readFirstMatch(sources: readonly TimelineSource[], request: TimelineRequest) {
+  const literal = { object: request.object, timeline: await readTimeline(sources, request) };
+  if (literal.timeline.events.length > 0) return literal;
+  for (const object of listReadings(request.object).slice(1)) {
+    const timeline = await readTimeline(sources, { ...request, object });
+    if (timeline.events.length > 0) return { object, timeline };
+  }
+  return literal;
+}
+
+function describeUnmatched(
+  service: string,
+  object: ObjectId,
+  known: ReadonlyMap<string, readonly ObjectId[]>,
+): string {
+  const own = known.get(service);
+  if (own !== undefined)
+    return `The archive has no call or edit of this object in this range. ${describeUnmatchedKeys([object], own)}`;
+  const close = findCloseNames(service, known.keys()).map(escapeText);
+  return `The archive has no call or edit of the service ${escapeText(service)} in this range.${suggest(close)}`;
+}
 
 /** Describes where one history of the archive ends and the next begins. */
 function describeBreaks(
@@ -97,10 +151,10 @@ function encodeEvent({ at, logId, lsn, activity, call }: TimelineEvent): object 
 function formatTimeline({ events, omitted }: Timeline, out: Output): string[] {
   // The normal end of each call would only lengthen the table.
   const shown = events.filter(({ activity }) => out.isVerbose || activity.kind !== 'end');
-  const rows = shown.map(({ at, activity, call }) => [
-    formatTime(at),
-    activity.kind === 'edit' ? '(admin API)' : (call?.handler ?? '?'),
-    describeActivity(activity, out),
+  const rows = shown.map((event) => [
+    formatTime(event.at),
+    event.activity.kind === 'edit' ? '(admin API)' : (event.call?.handler ?? '?'),
+    describeActivity(event, out),
   ]);
   return listOf(
     omitted > 0 && `${omitted} earlier events are not listed. Raise --limit, or pass --to.`,
@@ -113,7 +167,7 @@ function formatTimeline({ events, omitted }: Timeline, out: Output): string[] {
   );
 }
 
-function describeActivity(activity: Activity, out: Output): string {
+function describeActivity({ activity, call }: TimelineEvent, out: Output): string {
   const format = (value: Uint8Array): string => formatValues([value], out).join('');
   switch (activity.kind) {
     case 'call':
@@ -123,7 +177,9 @@ function describeActivity(activity: Activity, out: Output): string {
         activity.argument.length > 0 && `with ${format(activity.argument)}`,
       ).join(' ');
     case 'restart':
-      return `restarted as ${activity.invocation}`;
+      return `restarted as ${activity.invocation} on ${call?.deployment ?? 'an unknown deployment'}`;
+    case 'resume':
+      return `resumed on ${call?.deployment ?? 'an unknown deployment'}`;
     case 'start':
       return `started on ${activity.deployment}`;
     case 'set':
@@ -143,4 +199,10 @@ function describeActivity(activity: Activity, out: Output): string {
   }
 }
 
-const ENDINGS = { end: 'finished', fail: 'failed', kill: 'killed', cancel: 'asked to cancel' } as const;
+const ENDINGS = {
+  pause: 'paused',
+  end: 'finished',
+  fail: 'failed',
+  kill: 'killed',
+  cancel: 'asked to cancel',
+} as const;

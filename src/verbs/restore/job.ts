@@ -132,8 +132,10 @@ async function chooseStateJob(
   const subject = runId === undefined ? '--service' : '--undo';
   if (log !== undefined) throw usageError(`${subject} cannot be combined with a log.`);
   options.refuse([...OF_RESTATE, 'lost', 'acceptLoss'], `cannot be combined with ${subject}`);
-  if (runId === undefined) options.required('to');
-  else options.refuse([...SELECTING, 'to', 'nearestProven'], 'cannot be combined with --undo');
+  if (runId !== undefined)
+    options.refuse([...SELECTING, 'to', 'nearestProven'], 'cannot be combined with --undo');
+  // A deployment cannot have done damage before it was registered, so its id supplies the moment.
+  else if (options.texts('deployment').length === 0) options.required('to');
   const waitMs = options.duration('wait') ?? WAIT_MS;
   const connection = requireRestate(await app.connectAny(), subject);
   if (runId === undefined) await assertNotReplaced(connection);

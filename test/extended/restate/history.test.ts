@@ -7,7 +7,7 @@ import { AFTER_ONE_STEP, SECRET, Shop } from '../../support/restate/shop.ts';
 
 const PAGE = await readFile(new URL('../../../docs/restate/repair-objects.md', import.meta.url), 'utf8');
 /** The values in the page's worked example. */
-const EXAMPLE = { key: 'alice', from: '2026-03-01T14:00:00Z', moment: '2026-03-01T14:05:02.117Z' };
+const EXAMPLE = { key: 'alice', from: '2026-03-01T14:00:00Z' };
 
 /**
  * Returns the page's command that begins with these words, with the values of this run in place of the
@@ -73,9 +73,7 @@ test('following the manual repairs 100 of 10,000 objects under load', async () =
   expect(shown.stdout).toMatch(/ tidy +cleared all state/);
   const diff = await shop.must(0, ...fromPage('history diff', { from }));
   expect(diff.stdout).toContain('wrote to 100 of them');
-  const firstWrite = Date.parse(/The first of these writes was at (\S+Z)/.exec(diff.stdout)?.[1] ?? '');
-  const moment = new Date(firstWrite - 1).toISOString();
-  const restore = fromPage('restore --to', { moment });
+  const restore = fromPage('restore --to', { from });
   expect((await shop.must(0, ...restore)).stdout).toContain('restore 100 objects of cart');
 
   // The run is killed after it has saved the values.

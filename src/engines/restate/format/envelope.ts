@@ -36,6 +36,10 @@ const IN_DEDUP = {
   sender: toPath('producer_id', 'Partition'),
   sequenceNumber: toPath('sequence_number', 'Sn'),
 };
+const IN_PROPOSAL = {
+  epoch: toPath('sequence_number', 'Esn', 'leader_epoch'),
+  sequenceNumber: toPath('sequence_number', 'Esn', 'sequence_number'),
+};
 const IN_COMMAND = {
   calls: [toPath('Invoke'), toPath('ProxyThrough')],
   effect: toPath('InvokerEffect'),
@@ -78,6 +82,32 @@ export function readOldCommandName(body: Uint8Array): (typeof OLD_COMMANDS)[numb
   return readEnvelope(body, () => {
     const envelope = findRoot(unframeFlexbuffer(body, 1));
     return OLD_COMMANDS.find(({ path }) => findMember(envelope, path) !== undefined)?.name;
+  });
+}
+
+/** The number that a leader gives to each record that it proposes to its own partition. */
+export interface Proposal {
+  readonly epoch: bigint;
+  readonly sequenceNumber: bigint;
+}
+
+/** The variant of a header's deduplication field that marks a proposal. */
+const FROM_LEADER = 1;
+
+/** Returns `undefined` for a record from another source, and for a damaged one. */
+export function decodeProposal(body: Uint8Array): Proposal | undefined {
+  return readEnvelope(body, () => {
+    if (body[0] === CODEC.headerAndCommand) {
+      const dedup = new Message(new ByteReader(body.subarray(1)).lengthPrefixed()).message(1);
+      const from = dedup.has(FROM_LEADER) ? dedup.message(FROM_LEADER) : undefined;
+      return from && { epoch: from.number(0), sequenceNumber: from.number(1) };
+    }
+    const dedup = findMember(findRoot(unframeFlexbuffer(body, 1)), IN_ENVELOPE.dedup);
+    const epoch = readMember(dedup, IN_PROPOSAL.epoch);
+    const sequenceNumber = readMember(dedup, IN_PROPOSAL.sequenceNumber);
+    return typeof epoch === 'bigint' && typeof sequenceNumber === 'bigint'
+      ? { epoch, sequenceNumber }
+      : undefined;
   });
 }
 

@@ -1,4 +1,5 @@
-import type { Activity, Edit } from '../../../core/restate/objectHistory.ts';
+import { isInvocationId } from '../../../core/restate/invocationId.ts';
+import type { Activity, Edit } from '../../../core/restate/objectCalls.ts';
 import { toObjectId } from '../../../core/restate/objectState.ts';
 import type { Value } from '../../../core/restate/values.ts';
 import { ByteReader, Message, readMap, toText } from '../format/bilrost.ts';
@@ -13,9 +14,18 @@ const COMMAND_NAMES: Readonly<Record<number, string>> = {
   4: 'PatchState',
   [COMMAND.terminate]: 'TerminateInvocation',
   [COMMAND.invoke]: 'Invoke',
+  12: 'ResumeInvocation',
   13: 'RestartAsNewInvocation',
   [COMMAND.invokerEffect]: 'InvokerEffect',
+  15: 'Timer',
+  25: 'PauseInvocation',
 };
+/** The highest number whose command is known. */
+const LAST_COMMAND = 25;
+
+/** The other commands that name an invocation. None of them changes its deployment or writes its state. */
+const HARMLESS_COMMANDS = new Set(['PurgeInvocation', 'PurgeJournal', 'ProxyThrough', 'NotifySignal']);
+const HARMLESS_EFFECTS = new Set(['JournalEvent', 'Suspended', 'SuspendedV2', 'SuspendedV3', 'Yield']);
 
 /**
  * Decodes what a record says about an object. Returns `undefined` for a record about something else, and
@@ -25,6 +35,7 @@ export function decodeActivity(body: Uint8Array): Activity | 'unreadable' | unde
   try {
     if (body[0] === CODEC.headerAndCommand) return decodeAfterHeader(body);
     const [[name, command] = []] = Object.entries(recordIn(decodeFields(body).command));
+    if (name === 'PauseInvocation') return decodePause(requireBytes(command));
     return name === undefined ? 'unreadable' : decodeCommand(name, recordIn(command));
   } catch (error) {
     if (error instanceof RangeError) return 'unreadable';
@@ -35,9 +46,12 @@ export function decodeActivity(body: Uint8Array): Activity | 'unreadable' | unde
 function decodeAfterHeader(body: Uint8Array): Activity | undefined {
   const reader = new ByteReader(body.subarray(1));
   const header = new Message(reader.lengthPrefixed());
-  const [name, codec] = [COMMAND_NAMES[Number(header.number(2))], Number(header.number(3))];
+  const [number, codec] = [Number(header.number(2)), Number(header.number(3))];
+  const isNew = number > LAST_COMMAND && codec === CODEC.flexbuffers;
+  const name = isNew ? `command ${number}` : COMMAND_NAMES[number];
   if (name === undefined) return undefined;
   const payload = reader.take(reader.remaining);
+  if (name === 'PauseInvocation') return decodePause(payload);
   if (name === 'PatchState' && codec === CODEC.bilrost)
     return decodeBilrostEdit(new Message(payload).message(0));
   return decodeCommand(name, decodeFields(Buffer.concat([Uint8Array.of(codec), payload])));
@@ -60,15 +74,42 @@ function decodeCommand(name: string, command: Fields): Activity | undefined {
       return decodeEdit(command);
     case 'TerminateInvocation':
       return { kind: command.flavor === 'Kill' ? 'kill' : 'cancel', invocation: invocation() };
-    case 'RestartAsNewInvocation':
-      return { kind: 'restart', invocation: requireText(command.new_invocation_id), original: invocation() };
+    case 'RestartAsNewInvocation': {
+      const { new_invocation_id: id, patch_deployment_id: deployment } = command;
+      const restart = { kind: 'restart', invocation: requireText(id), original: invocation() } as const;
+      return typeof deployment === 'string' ? { ...restart, deployment } : restart;
+    }
+    case 'ResumeInvocation':
+      return decodeResume(invocation(), command);
+    case 'Timer': {
+      const { NeoInvoke: id } = recordIn(command.value);
+      return isInvocationId(id) ? { kind: 'due', invocation: id } : undefined;
+    }
     default:
-      return undefined;
+      if (HARMLESS_COMMANDS.has(name) || !isInvocationId(command.invocation_id)) return undefined;
+      return { kind: 'opaque', invocation: invocation() };
   }
 }
 
+function decodePause(command: Uint8Array): Activity {
+  const invocation = toText(new Message(command).bytes(1));
+  if (isInvocationId(invocation)) return { kind: 'pause', invocation };
+  throw new RangeError('a pause names no invocation');
+}
+
+/** With vqueues, the record has the operator's request. Otherwise, the leader has resolved it to an id. */
+function decodeResume(invocation: string, command: Fields): Activity {
+  const request = command.update_deployment_id ?? 'KeepPinned';
+  const deployment = command.update_pinned_deployment_id ?? recordIn(recordIn(request).PinTo).id;
+  if (typeof deployment === 'string') return { kind: 'resume', invocation, deployment };
+  if (request === 'KeepPinned') return { kind: 'resume', invocation };
+  if (request === 'PinToLatest') return { kind: 'resume', invocation, latest: new Map() };
+  return { kind: 'opaque', invocation };
+}
+
 function decodeCall(invocation: string, command: Fields): Activity | undefined {
-  const { name, key, handler, scope } = recordIn(Object.values(recordIn(command.invocation_target))[0]);
+  const [[type, target] = []] = Object.entries(recordIn(command.invocation_target));
+  const { name, key, handler, scope } = recordIn(target);
   // A plain service has no key and no state.
   if (key === undefined) return undefined;
   const { argument, execution_time: runAt } = command;
@@ -80,17 +121,21 @@ function decodeCall(invocation: string, command: Fields): Activity | undefined {
     handler: requireText(handler),
     argument: requireBytes(argument),
     ...(typeof runAt === 'bigint' && { runAt: Number(runAt) }),
+    ...(type === 'Workflow' && { isWorkflow: true }),
   };
 }
 
 function decodeEffect(invocation: string, effect: Value | undefined): Activity | undefined {
   if (effect === 'End') return { kind: 'end', invocation };
-  const { Failed, PinnedDeployment, JournalEntry, JournalEntryV2, JournalEntryV2RawEntry } = recordIn(effect);
+  const { Failed, Paused, PinnedDeployment, JournalEntryV2, JournalEntryV2RawEntry } = recordIn(effect);
   if (Failed !== undefined) return { kind: 'fail', invocation };
   if (PinnedDeployment !== undefined)
     return { kind: 'start', invocation, deployment: requireText(recordIn(PinnedDeployment).deployment_id) };
-  if (JournalEntry !== undefined) throw new RangeError('service protocols before version 4 are not decoded');
+  if (Paused !== undefined) return { kind: 'pause', invocation };
+  if (Object.keys(recordIn(effect)).some((name) => HARMLESS_EFFECTS.has(name))) return undefined;
   const entry = recordIn(JournalEntryV2RawEntry).raw_entry ?? recordIn(recordIn(JournalEntryV2).entry).inner;
+  // This includes the journal entries of service protocols before version 4.
+  if (entry === undefined) return { kind: 'opaque', invocation };
   const { ty: type, serialized_content: content } = recordIn(recordIn(entry).Command);
   if (type === 'ClearAllState') return { kind: 'clear all', invocation };
   if (type !== 'SetState' && type !== 'ClearState') return undefined;

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { messageOf, PortError, refusal } from '../../../core/errors.ts';
-import type { ObjectId, ObjectState } from '../../../core/restate/objectState.ts';
+import { hashState, NO_STATE, type ObjectId, type ObjectState } from '../../../core/restate/objectState.ts';
 import { describeUnusable, usableAdmins } from '../client/adminApi.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { parseJson } from '../format/flexbuffers.ts';
@@ -21,6 +21,8 @@ const WRITE_MS = 30_000;
 export class AdminClient {
   readonly #cluster: Pick<RestateCluster, 'requestAdmin'>;
   readonly #addresses: readonly string[];
+  /** The index of the address that receives the writes. */
+  #writer = 0;
 
   constructor(cluster: Pick<RestateCluster, 'requestAdmin'>, addresses: readonly string[]) {
     this.#cluster = cluster;
@@ -40,7 +42,12 @@ export class AdminClient {
    * `bigint`.
    */
   async query(sql: string): Promise<readonly Row[]> {
-    const { status, text } = await this.#post('/query', { query: sql }, QUERY_MS);
+    const { status, text } = await this.#post(
+      this.#addresses,
+      '/query',
+      JSON.stringify({ query: sql }),
+      QUERY_MS,
+    );
     if (status !== 200) {
       const reason = readMessage(text);
       throw refusal('E_USAGE', {
@@ -60,28 +67,39 @@ export class AdminClient {
 
   /**
    * Asks Restate to replace an object's state if it still has this version. `accepted` means only that the
-   * request is in the partition's log. Sending it again is harmless.
+   * request is in the partition's log. A request that fails may be there too, so it is never repeated here.
    */
   async writeState(
     service: string,
-    { key, scope }: ObjectId,
-    { version, state }: { readonly version: string; readonly state: ObjectState },
+    id: ObjectId,
+    write: StateWrite,
   ): Promise<'accepted' | { readonly rejectedWith: number }> {
     // URLs resolve these two as paths, even if they are percent-encoded. No service can have such a name.
     if (service === '.' || service === '..') return { rejectedWith: 404 };
-    const values = Object.fromEntries([...state].map(([name, value]) => [name, encodeBytes(value)]));
-    const request = { object_key: key, scope, version, new_state: values };
-    const { status } = await this.#post(`/services/${encodeURIComponent(service)}/state`, request, WRITE_MS);
-    if (status >= 500) throw adminUnavailable(`a write was answered with status ${status}`);
-    return status < 300 ? 'accepted' : { rejectedWith: status };
+    const path = `/services/${encodeURIComponent(service)}/state`;
+    const body = encodeWrite(id, write);
+    const writer = this.#writer;
+    try {
+      const { status } = await this.#post(this.#addresses.slice(writer, writer + 1), path, body, WRITE_MS);
+      if (status >= 500) throw adminUnavailable(`a write was answered with status ${status}`);
+      return status < 300 ? 'accepted' : { rejectedWith: status };
+    } catch (error) {
+      this.#writer = (writer + 1) % this.#addresses.length;
+      throw error;
+    }
   }
 
   /** Tries the next admin API if one is unreachable or overloaded. */
-  async #post(path: string, request: object, timeoutMs: number): ReturnType<RestateCluster['requestAdmin']> {
+  async #post(
+    addresses: readonly string[],
+    path: string,
+    body: string,
+    timeoutMs: number,
+  ): ReturnType<RestateCluster['requestAdmin']> {
     const headers = { 'content-type': 'application/json', accept: 'application/json' };
-    const call = { method: 'POST', path, headers, body: JSON.stringify(request), timeoutMs } as const;
+    const call = { method: 'POST', path, headers, body, timeoutMs } as const;
     let failure = '';
-    for (const address of this.#addresses) {
+    for (const address of addresses) {
       try {
         const reply = await this.#cluster.requestAdmin(address, call);
         if (reply.status !== 429 && reply.status <= 500) return reply;
@@ -92,6 +110,24 @@ export class AdminClient {
     }
     throw adminUnavailable(failure);
   }
+}
+
+interface StateWrite {
+  readonly version: string;
+  readonly state: ObjectState;
+}
+
+function encodeWrite({ key, scope }: ObjectId, { version, state }: StateWrite): string {
+  const values = Object.fromEntries([...state].map(([name, value]) => [name, encodeBytes(value)]));
+  return JSON.stringify({ object_key: key, scope, version, new_state: values });
+}
+
+const MOST_REQUEST_BYTES = 2 * 1024 * 1024;
+
+/** Whether the request that writes this state is within the size limit of the admin API. */
+export function isWritable(id: ObjectId, state: ObjectState): boolean {
+  // All versions have the same length.
+  return Buffer.byteLength(encodeWrite(id, { version: hashState(NO_STATE), state })) <= MOST_REQUEST_BYTES;
 }
 
 /**

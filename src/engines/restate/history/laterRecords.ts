@@ -1,13 +1,24 @@
-import { attempt, ignoreDrError, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
+import { largest, least } from '../../../core/compare.ts';
+import {
+  attempt,
+  ignoreDrError,
+  ignorePortError,
+  isPortError,
+  type PortError,
+  refusal,
+} from '../../../core/errors.ts';
 import { type ArchivedRecord, findExtent } from '../../../core/restate/history.ts';
+import type { LogPosition } from '../../../core/restate/objectCalls.ts';
 import type { StateReplay } from '../../../core/restate/objectHistory.ts';
 import { ArchiveDamage, type HistoryReader } from '../../../repository/restate/records/historyReader.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import { pollUntil } from '../../../system/retry.ts';
 import type { RestateConnection } from '../../connection.ts';
 import { type ClusterView, ClusterWatch } from '../archive/clusterWatch.ts';
-import { emptyExtent, LogTailer } from '../archive/logTailer.ts';
+import { emptyExtent, type LogStep, LogTailer } from '../archive/logTailer.ts';
 import { toMilliseconds } from '../moments/scan.ts';
-import { decodeActivity } from './activity.ts';
+import { ActivityReader } from './activityReader.ts';
 
 /** Reads the chains of the running cluster. Throws `E_WRONG_CLUSTER` if the addresses lead to another one. */
 export async function viewCluster({ cluster, clock, config }: RestateConnection): Promise<ClusterView> {
@@ -18,12 +29,6 @@ export async function viewCluster({ cluster, clock, config }: RestateConnection)
     message: `The nodes do not belong to the cluster that ${config.file} describes.`,
     hint: '`vlog-dr assess` shows which cluster they belong to.',
   });
-}
-
-/** The next record to read in one log. */
-export interface LogPosition {
-  readonly logId: number;
-  readonly next: bigint;
 }
 
 /**
@@ -40,8 +45,23 @@ export async function readAppliedPositions({ cluster }: RestateConnection): Prom
   return [...positions].map(([logId, applied]) => ({ logId, next: applied + 1n }));
 }
 
+/** Opens the newest history of a cluster. Returns `undefined` if there is none, or if it cannot be read. */
+export async function openNewestHistory(
+  { backups }: RestateConnection,
+  fingerprint: bigint,
+): Promise<HistoryReader | undefined> {
+  try {
+    return backups && (await new RecordArchive(backups.repository, fingerprint).openNewest());
+  } catch (error) {
+    if (error instanceof ArchiveDamage || isPortError(error)) return undefined;
+    throw error;
+  }
+}
+
 export interface LaterRecords {
   readonly from: readonly LogPosition[];
+  /** The archives of the clusters that restores have replaced, oldest first, each with its restored moment. */
+  readonly replaced?: readonly { readonly archive: HistoryReader | undefined; readonly until: number }[];
   readonly archive?: HistoryReader | undefined;
   /** If given, the records that follow the archive are read from the log-servers. */
   readonly view?: ClusterView | undefined;
@@ -50,38 +70,84 @@ export interface LaterRecords {
 }
 
 const LOGS_AT_A_TIME = 4;
+/** A busy node misses a timeout now and then, and an unread record would make its objects need a consent. */
+const REREADING = { attempts: 6, everyMs: 500 };
 const READ_BYTES = 4 * 1024 * 1024;
 
-/**
- * Adds the records after these positions to a replay. Returns the logs that could not be read or decoded to
- * their ends.
- */
+export interface RecordsRead {
+  /** The logs that could not be read or decoded to their ends. */
+  readonly incompleteLogs: readonly number[];
+  /** The first record of each log that was not read. */
+  readonly ends: readonly LogPosition[];
+}
+
+/** Adds the records after these positions to a replay. */
 export async function replayRecords(
   connection: RestateConnection,
   replay: StateReplay,
   later: LaterRecords,
-): Promise<number[]> {
+  progress: (count: number) => void = () => {},
+): Promise<RecordsRead> {
   const { from, until = Infinity } = later;
-  const stage = connection.reporter.stage('reading the later changes');
+  const incompleteLogs = new Set<number>();
   let count = 0;
-  const incomplete = await TaskPool.each(from, LOGS_AT_A_TIME, async (position) => {
-    let isComplete = true;
-    for await (const records of readLog(connection, later, position)) {
-      if (records === 'unreadable') return [position.logId];
+  const ends = await TaskPool.each(from, LOGS_AT_A_TIME, async (position) => {
+    const { logId } = position;
+    const reader = new ActivityReader();
+    let { next } = position;
+    for await (const records of readBranch(connection, later, position)) {
+      if (records === 'unreadable') {
+        incompleteLogs.add(logId);
+        break;
+      }
       for (const record of records) {
         const at = toMilliseconds(record);
-        if (at > until) return isComplete ? [] : [position.logId];
-        const activity = decodeActivity(record.body);
-        if (activity === 'unreadable') isComplete = false;
-        else if (activity !== undefined) replay.add(activity, { lsn: record.lsn, at });
-        count += 1;
+        if (at > until) return { logId, next };
+        const activity = reader.read(record.body);
+        if (activity === 'unreadable') incompleteLogs.add(logId);
+        else if (activity !== undefined) replay.add(activity, { logId, lsn: record.lsn, at });
+        next = record.lsn + 1n;
       }
-      stage.update(`${count} records`);
+      count += records.length;
+      progress(count);
     }
-    return isComplete ? [] : [position.logId];
+    return { logId, next };
   });
-  stage.done(`${count} records`);
-  return incomplete.flat();
+  return { incompleteLogs: [...incompleteLogs].sort((a, b) => a - b), ends };
+}
+
+/**
+ * A restore retains the LSNs of the restored records, and gives the following LSNs to new ones. So the archive
+ * of a replaced cluster is used only up to the restored moment, and only for records that no successor has.
+ */
+async function* readBranch(
+  connection: RestateConnection,
+  later: LaterRecords,
+  { logId, next: start }: LogPosition,
+): AsyncIterable<readonly ArchivedRecord[] | 'unreadable'> {
+  const { replaced = [], archive: newest, view } = later;
+  const findFirst = (archive: HistoryReader | undefined) =>
+    archive && findExtent(archive.history, logId)?.from;
+  let next = start;
+  try {
+    for (const [index, { archive, until }] of replaced.entries()) {
+      const successors = replaced.slice(index + 1).map((one) => findFirst(one.archive));
+      const first = findFirst(newest) ?? view?.logs.get(logId)?.[0]?.base;
+      const end = archive && findExtent(archive.history, logId)?.next;
+      if (archive === undefined || end === undefined) continue;
+      const to = [...successors, first].reduce<bigint>((low, one) => least(low, one) ?? low, end);
+      for await (const records of next < to ? archive.read(logId, { from: next, to }) : []) {
+        const discarded = records.findIndex((record) => toMilliseconds(record) > until);
+        const restored = discarded < 0 ? records : records.slice(0, discarded);
+        yield restored;
+        next += BigInt(restored.length);
+        if (discarded >= 0) break;
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof ArchiveDamage)) throw error;
+  }
+  yield* readLog(connection, later, { logId, next });
 }
 
 /**
@@ -96,7 +162,10 @@ async function* readLog(
   let next = start;
   const archived = archive && findExtent(archive.history, logId);
   try {
-    for await (const records of archive?.read(logId, { from: next, to: archived?.next ?? next }) ?? []) {
+    for await (const records of archive?.read(logId, {
+      from: next,
+      to: largest(next, archived?.next ?? next),
+    }) ?? []) {
       yield records;
       next += BigInt(records.length);
     }
@@ -110,11 +179,17 @@ async function* readLog(
   let extent = archived?.next === next ? archived : emptyExtent(logId, view.logs.get(logId) ?? [], next);
   // A busy log never stops growing, so reading ends at the first tail that was seen.
   for (let tail: bigint | undefined; tail === undefined || extent.next < tail; ) {
-    const step = await attempt(() => tailer.readOn(view, extent, READ_BYTES));
+    const readOn = () => attempt(() => tailer.readOn(view, extent, READ_BYTES));
+    const step = await pollUntil(connection.clock, REREADING, readOn, (one) => !isStalled(one));
     if (isPortError(step) || step.kind !== 'read') return yield 'unreadable';
     yield step.records;
     tail ??= step.tail;
     extent = step.extent;
-    if (step.obstacle !== undefined && !step.hasMore) return yield 'unreadable';
+    const isAtTail = tail !== undefined && extent.next >= tail;
+    if (isStalled(step) && !isAtTail) return yield 'unreadable';
   }
+}
+
+function isStalled(step: LogStep | PortError): boolean {
+  return isPortError(step) || (step.kind === 'read' && step.obstacle !== undefined && !step.hasMore);
 }

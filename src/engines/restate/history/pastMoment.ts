@@ -2,18 +2,15 @@ import { inlineCommand } from '../../../core/commandLine.ts';
 import { grouped } from '../../../core/compare.ts';
 import { DrError, refusal } from '../../../core/errors.ts';
 import { formatTime } from '../../../core/moment.ts';
-import { type ReplayResult, StateReplay } from '../../../core/restate/objectHistory.ts';
-import type { ObjectDifference, ObjectId } from '../../../core/restate/objectState.ts';
-import { labelObject, listObjects } from '../../../core/restate/objectState.ts';
+import type { ObjectId } from '../../../core/restate/objectState.ts';
+import { listObjects } from '../../../core/restate/objectState.ts';
 import type { Selection } from '../../../core/restate/selection.ts';
 import type { RestateConnection } from '../../connection.ts';
-import type { ClusterView } from '../archive/clusterWatch.ts';
 import { IncompatibleProgram } from '../load/loader.ts';
 import { type NodeOpener, type PastNode, preparePastNode } from '../load/pastNode.ts';
 import { useMoment } from '../moments/select.ts';
 import { AdminClient } from './adminClient.ts';
-import { replayRecords } from './laterRecords.ts';
-import { listOpenCalls, listQueuedEdits } from './serviceState.ts';
+import { listQueuedEdits } from './serviceState.ts';
 
 /** A past moment that can be queried. */
 export interface OpenMoment {
@@ -72,35 +69,4 @@ function withOwnHint(error: unknown): unknown {
   const hint =
     typeof latest === 'number' ? `Repeat the command with ${formatTime(latest)}. ${ranges}` : ranges;
   return refusal('E_NOT_RESTORABLE', { message, hint, context, cause: error });
-}
-
-interface ChangeRequest {
-  readonly service: string;
-  /** `from` is the state at the moment. */
-  readonly differences: readonly ObjectDifference[];
-  /** The running cluster, which supplies the records that are not archived. */
-  readonly view?: ClusterView | undefined;
-  readonly until?: number | undefined;
-}
-
-/** Finds the calls and edits that have changed these objects since a moment, by label. */
-export async function findChanges(
-  connection: RestateConnection,
-  { selection, node, admin }: OpenMoment,
-  { service, differences, view, until }: ChangeRequest,
-): Promise<{
-  readonly replayed: ReadonlyMap<string, ReplayResult>;
-  readonly incompleteLogs: readonly number[];
-}> {
-  if (differences.length === 0) return { replayed: new Map(), incompleteLogs: [] };
-  const states = new Map(differences.map(({ id, from }) => [labelObject(id), from]));
-  const replay = new StateReplay(service, states, await listOpenCalls(admin, service));
-  const incompleteLogs = await replayRecords(connection, replay, {
-    from: selection.logs.map(({ logId, end }) => ({ logId: Number(logId), next: end })),
-    archive: node.source.archive,
-    // A restored cluster reuses the LSNs of the cluster that it replaced.
-    view: String(view?.nodes.fingerprint) === selection.source.fingerprint ? view : undefined,
-    until,
-  });
-  return { replayed: replay.finish(), incompleteLogs };
 }

@@ -1,54 +1,105 @@
-import { ignorePortError } from '../../../core/errors.ts';
-import { type ReplayResult, StateReplay } from '../../../core/restate/objectHistory.ts';
+import { ignorePortError, PortError } from '../../../core/errors.ts';
+import type { LogPosition } from '../../../core/restate/objectCalls.ts';
 import { findState, hashState, labelObject, type ObjectId } from '../../../core/restate/objectState.ts';
 import { judgeWrite, type Outcome } from '../../../core/restate/stateRepair.ts';
+import { logsText } from '../../../core/text.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type { RestateConnection } from '../../connection.ts';
 import type { AdminClient } from './adminClient.ts';
-import { type LogPosition, replayRecords, viewCluster } from './laterRecords.ts';
+import { type Changes, findRecentChanges } from './changes.ts';
+import { viewCluster } from './laterRecords.ts';
 import type { Replacement } from './savedState.ts';
 import { readServiceState } from './serviceState.ts';
 
 type AdminConnection = RestateConnection & { readonly admin: AdminClient };
 
+export interface Writes {
+  readonly service: string;
+  readonly replacements: readonly Replacement[];
+  /** The positions of the logs at which the objects had the replaced states. */
+  readonly positions: readonly LogPosition[];
+}
+
 const WRITES_AT_A_TIME = 8;
 /** Longer than the election of a new leader. */
 const RETRYING = { forMs: 30_000, everyMs: 500 };
 
-/** Sends each write, conditional on the state before it. Returns the objects whose write Restate rejected. */
+/**
+ * Sends each write, conditional on the state before it. Returns the objects whose write Restate rejected.
+ *
+ * The condition alone does not make a repeated write harmless. If a repair refills an emptied cart and its
+ * owner checks out, the cart is empty again, and the same write would refill it a second time. So a write is
+ * sent only if the log has neither that write nor another change of its object.
+ */
 export async function sendWrites(
-  { admin, clock, reporter }: AdminConnection,
-  service: string,
-  replacements: readonly Replacement[],
+  connection: AdminConnection,
+  writes: Writes,
+  { mayHaveSent }: { readonly mayHaveSent: boolean },
 ): Promise<{ readonly id: ObjectId; readonly status: number }[]> {
+  const { admin, clock, reporter } = connection;
+  const { service, replacements } = writes;
   const stage = reporter.stage('writing the state');
-  const send = async ({ id, before, after }: Replacement) => {
-    const write = { version: hashState(before), state: after };
-    const reply = await retry(clock, RETRYING, () => admin.writeState(service, id, write));
-    return reply === 'accepted' ? [] : [{ id, status: reply.rejectedWith }];
+  const rejected: { readonly id: ObjectId; readonly status: number }[] = [];
+  const unanswered = new Set(replacements);
+  let needsLog = mayHaveSent;
+  const send = async (write: Replacement): Promise<void> => {
+    const { id, before, after } = write;
+    needsLog = true;
+    const reply = await admin.writeState(service, id, { version: hashState(before), state: after });
+    if (reply !== 'accepted') rejected.push({ id, status: reply.rejectedWith });
+    unanswered.delete(write);
+    stage.update(`${replacements.length - unanswered.size} of ${replacements.length}`);
+  };
+  const sendMissing = async (): Promise<void> => {
+    const { replayed, incompleteLogs } = await findChangesSince(connection, writes);
+    if (needsLog && incompleteLogs.length > 0) throw logsUnreadable(incompleteLogs);
+    const missing = [...unanswered].filter(({ id, after }) => {
+      const { changes = [], requestedVersions = [] } = replayed.get(labelObject(id)) ?? {};
+      return changes.length === 0 && !requestedVersions.includes(hashState(after));
+    });
+    // Every request must have ended before the next attempt reads the log.
+    const failures: unknown[] = [];
+    await TaskPool.each(missing, WRITES_AT_A_TIME, async (write) => {
+      if (failures.length === 0) await send(write).catch((error: unknown) => failures.push(error));
+    });
+    if (failures.length > 0) throw failures[0];
   };
   try {
-    const rejected = await TaskPool.each(replacements, WRITES_AT_A_TIME, send, (count) =>
-      stage.update(`${count} of ${replacements.length}`),
-    );
-    stage.done(`${replacements.length} sent`);
-    return rejected.flat();
+    await retry(clock, RETRYING, sendMissing);
+    stage.done(`${replacements.length - unanswered.size} sent`);
+    return rejected;
   } catch (error) {
     stage.failed('not all were sent');
     throw error;
   }
 }
 
-interface ReadBack {
-  readonly service: string;
+function logsUnreadable(logs: readonly number[]): PortError {
+  return new PortError('unavailable', {
+    subject: `read ${logsText(logs.map(String))}`,
+    message: 'the records that show which objects were already written are unreachable or trimmed',
+  });
+}
+
+/** Replays the records since the positions on top of the replaced states. */
+export async function findChangesSince(
+  connection: RestateConnection,
+  { service, replacements, positions }: Writes,
+): Promise<Changes> {
+  const states = new Map(replacements.map(({ id, before }) => [labelObject(id), { id, state: before }]));
+  const view = await viewCluster(connection);
+  return await findRecentChanges(connection, { service, states }, { from: positions, view });
+}
+
+interface ReadBack extends Writes {
   /** Every object of the run, including those that had changed too early to be written. */
   readonly objects: readonly (ObjectId & { readonly pastVersion: string })[];
-  readonly sent: readonly Replacement[];
-  /** The positions of the logs before the replaced states were read. */
-  readonly positions: readonly LogPosition[];
   readonly waitMs: number;
 }
+
+/** Reading the logs costs much more than reading the objects, so it is done only in some rounds. */
+const ROUNDS_PER_REPLAY = 8;
 
 /**
  * Reads the objects until no write is pending or the time is up. Returns the outcome for each object, by
@@ -59,39 +110,34 @@ export async function readBack(
   request: ReadBack,
 ): Promise<Map<string, Outcome>> {
   const { service, waitMs } = request;
-  const sent = new Map(request.sent.map((one) => [labelObject(one.id), one]));
-  const objects = request.objects.map(({ pastVersion: after, ...id }) => {
-    const write = sent.get(labelObject(id));
-    return { id, write, before: write === undefined ? '' : hashState(write.before), after, found: '' };
+  const sent = new Map(request.replacements.map((one) => [labelObject(one.id), hashState(one.before)]));
+  const outcomes = new Map<string, Outcome>();
+  let pending = request.objects.map(({ pastVersion: after, ...id }) => {
+    const label = labelObject(id);
+    return { id, label, before: sent.get(label) ?? '', after, found: '' };
   });
-  let pending = objects;
-  const readPending = async (): Promise<boolean> => {
+  const judgePending = async (readsLogs: boolean): Promise<boolean> => {
     const selection = { service, objects: pending.map(({ id }) => id) };
     const states = await retry(connection.clock, RETRYING, () =>
       readServiceState(connection.admin, selection),
     );
-    for (const one of pending) one.found = hashState(findState(states, labelObject(one.id)));
-    pending = pending.filter((one) => judgeWrite(one) === 'pending');
+    for (const one of pending) one.found = hashState(findState(states, one.label));
+    const needsLogs = readsLogs && pending.some((one) => one.found !== one.after);
+    // If a log cannot be read, its objects have no changes, and so are never taken to be restored.
+    const changes = needsLogs
+      ? await ignorePortError(() => findChangesSince(connection, request))
+      : undefined;
+    for (const one of pending) {
+      const outcome = judgeWrite(one, changes?.replayed.get(one.label));
+      outcomes.set(one.label, readsLogs || outcome === 'restored' ? outcome : 'pending');
+    }
+    pending = pending.filter(({ label }) => outcomes.get(label) === 'pending');
     return pending.length === 0;
   };
-  await pollUntil(connection.clock, { forMs: waitMs, everyMs: 250 }, readPending);
-  const doubtful = objects.flatMap((one) => (one.write && judgeWrite(one) !== 'restored' ? [one.write] : []));
-  const replayed = doubtful.length === 0 ? undefined : await replaySince(connection, request, doubtful);
-  return new Map(
-    objects.map((one) => [labelObject(one.id), judgeWrite(one, replayed?.get(labelObject(one.id)))]),
+  const schedule = { forMs: waitMs, everyMs: 250 };
+  const isSettled = await pollUntil(connection.clock, schedule, (round) =>
+    judgePending(round % ROUNDS_PER_REPLAY === 1),
   );
-}
-
-/**
- * If a log cannot be read, its objects have no changes in the result, and so are never taken to be restored.
- */
-async function replaySince(
-  connection: AdminConnection,
-  { service, positions }: ReadBack,
-  writes: readonly Replacement[],
-): Promise<Map<string, ReplayResult>> {
-  const replay = new StateReplay(service, new Map(writes.map(({ id, before }) => [labelObject(id), before])));
-  const view = await ignorePortError(() => viewCluster(connection));
-  await replayRecords(connection, replay, { from: positions, view });
-  return replay.finish();
+  if (!isSettled) await judgePending(true);
+  return outcomes;
 }

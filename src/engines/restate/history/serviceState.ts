@@ -1,5 +1,6 @@
+import { chunked } from '../../../core/compare.ts';
 import { DrError, refusal } from '../../../core/errors.ts';
-import type { Call } from '../../../core/restate/objectHistory.ts';
+import type { Call } from '../../../core/restate/objectCalls.ts';
 import {
   labelObject,
   type ObjectId,
@@ -15,8 +16,13 @@ export interface ObjectSelection {
   readonly scope?: string | undefined;
 }
 
-/** With more keys than this, one scan of the service is faster than a lookup for each. */
+/** Keeps each query far below the size limit of a request. */
 const MOST_KEYS_IN_QUERY = 500;
+
+export function matchSelection({ objects, scope }: ObjectSelection): (id: ObjectId) => boolean {
+  const labels = objects && new Set(objects.map(labelObject));
+  return (id) => labels?.has(labelObject(id)) ?? (scope === undefined || id.scope === scope);
+}
 
 /**
  * Reads the state of the selected objects. Each object is read at one instant, but different partitions are
@@ -30,12 +36,18 @@ export async function readServiceState(
   const conditions = [`service_name = ${quoteSql(service)}`];
   if (scope !== undefined) conditions.push(`scope = ${quoteSql(scope)}`);
   if (objects?.every((one) => one.scope === undefined)) conditions.push('scope IS NULL');
-  if (objects !== undefined && objects.length <= MOST_KEYS_IN_QUERY)
-    conditions.push(`service_key IN (${objects.map(({ key }) => quoteSql(key)).join(', ')})`);
   const sql = `SELECT scope, service_key, key, value FROM state WHERE ${conditions.join(' AND ')}`;
+  const rows =
+    objects === undefined
+      ? await queryTables(admin, sql)
+      : await queryEach(
+          admin,
+          `${sql} AND service_key`,
+          objects.map(({ key }) => key),
+        );
   const wanted = objects && new Set(objects.map(labelObject));
   const found = new Map<string, { id: ObjectId; state: Map<string, Uint8Array> }>();
-  for (const row of await queryTables(admin, sql)) {
+  for (const row of rows) {
     const id = toObjectId(String(row.service_key), row.scope);
     const label = labelObject(id);
     if (wanted?.has(label) === false) continue;
@@ -53,19 +65,53 @@ export async function readServiceState(
   return found;
 }
 
+/** Lists the objects that have state, without reading their values. */
+export async function listObjectIds(admin: AdminClient, service: string): Promise<ObjectId[]> {
+  const sql = `SELECT DISTINCT scope, service_key FROM state WHERE service_name = ${quoteSql(service)}`;
+  return (await queryTables(admin, sql)).map((row) => toObjectId(String(row.service_key), row.scope));
+}
+
 /** Lists the unfinished invocations of a service, including those that are queued or scheduled. */
 export async function listOpenCalls(admin: AdminClient, service: string): Promise<Call[]> {
-  const rows = await queryTables(
-    admin,
-    'SELECT id, scope, target_service_key, target_handler_name, pinned_deployment_id FROM ' +
-      `sys_invocation_status WHERE target_service_name = ${quoteSql(service)} AND status != 'completed'`,
+  return (await queryTables(admin, `${selectCalls(service)} AND status != 'completed'`)).map(toCall);
+}
+
+/** Looks up invocations of a service, whether or not they have finished. */
+export async function findCalls(
+  admin: AdminClient,
+  service: string,
+  ids: readonly string[],
+): Promise<Call[]> {
+  return (await queryEach(admin, `${selectCalls(service)} AND id`, ids)).map(toCall);
+}
+
+function selectCalls(service: string): string {
+  return (
+    'SELECT id, status, scope, target_service_key, target_service_ty, target_handler_name, ' +
+    `pinned_deployment_id FROM sys_invocation_status WHERE target_service_name = ${quoteSql(service)}`
   );
-  return rows.map(({ id, scope, target_service_key: key, target_handler_name, pinned_deployment_id }) => ({
-    invocation: String(id),
-    object: toObjectId(String(key), scope),
-    handler: String(target_handler_name),
-    ...(typeof pinned_deployment_id === 'string' && { deployment: pinned_deployment_id, wasRunning: true }),
-  }));
+}
+
+function toCall(row: Row): Call {
+  const { status, pinned_deployment_id: deployment } = row;
+  return {
+    invocation: String(row.id),
+    object: toObjectId(String(row.target_service_key), row.scope),
+    handler: String(row.target_handler_name),
+    queuedAt: status === 'scheduled' ? undefined : 0n,
+    isWorkflow: row.target_service_ty === 'workflow',
+    isPaused: status === 'paused',
+    isFinished: status === 'completed',
+    ...(typeof deployment === 'string' && { deployment, wasRunning: true }),
+  };
+}
+
+/** Completes a query that ends with a column, so that it selects the rows with these values. */
+async function queryEach(admin: AdminClient, sql: string, values: readonly string[]): Promise<Row[]> {
+  const results: (readonly Row[])[] = [];
+  for (const batch of chunked([...new Set(values)], MOST_KEYS_IN_QUERY))
+    results.push(await queryTables(admin, `${sql} IN (${batch.map(quoteSql).join(', ')})`));
+  return results.flat();
 }
 
 /**

@@ -1,7 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { formatInvocationId } from '../../../../src/core/restate/invocationId.ts';
-import { type Activity, type Call, StateReplay } from '../../../../src/core/restate/objectHistory.ts';
-import { hashState, labelObject, toObjectId } from '../../../../src/core/restate/objectState.ts';
+import {
+  formatDeploymentId,
+  formatInvocationId,
+  parseDeploymentTime,
+} from '../../../../src/core/restate/invocationId.ts';
+import type { Activity, Call } from '../../../../src/core/restate/objectCalls.ts';
+import { StateReplay, withoutChanges } from '../../../../src/core/restate/objectHistory.ts';
+import { hashState, labelObject, parseLabel, toObjectId } from '../../../../src/core/restate/objectState.ts';
 import { diagnoseObject, judgeWrite } from '../../../../src/core/restate/stateRepair.ts';
 
 const object = { key: 'alice' };
@@ -31,11 +36,33 @@ const edit = (from: string, to: string): Activity => ({
   state: state(to),
 });
 
-/** Each record's time is its position in the list. */
-function replay(start: string, activities: readonly Activity[], open: readonly Call[] = []) {
-  const replaying = new StateReplay('cart', new Map([['alice', state(start)]]), open);
-  for (const [at, activity] of activities.entries()) replaying.add(activity, { lsn: BigInt(at + 1), at });
-  return replaying.finish().get('alice') ?? expect.unreachable();
+const start = (number: number, deployment: string): Activity => ({
+  kind: 'start',
+  invocation: id(number),
+  deployment,
+});
+const event = (kind: 'pause' | 'kill' | 'end' | 'due' | 'opaque', number: number): Activity => ({
+  kind,
+  invocation: id(number),
+});
+
+/** Each record's time is its position in the list. The state was read after `applied` records. */
+function replay(
+  first: string,
+  activities: readonly Activity[],
+  earlierCalls: readonly Call[] = [],
+  applied = activities.length,
+) {
+  const replaying = new StateReplay({
+    service: 'cart',
+    states: new Map([['alice', { id: object, state: state(first) }]]),
+    earlierCalls,
+    readAt: [{ logId: 0, next: BigInt(applied + 1) }],
+    retainsStateBefore: () => true,
+  });
+  for (const [at, activity] of activities.entries())
+    replaying.add(activity, { logId: 0, lsn: BigInt(at + 1), at });
+  return replaying.finish().get('alice') ?? withoutChanges(object, state(first));
 }
 
 test('the version of a state is the one that Restate computes', () => {
@@ -51,6 +78,65 @@ test('different objects have different labels, which are single printable words 
   );
   expect(new Set(labels).size).toBe(labels.length);
   expect(labels.filter((label) => !/^(?!all$)[!-~]+$/.test(label))).toEqual([]);
+});
+
+test('a label needs no quotes in a shell, is never a flag, and can be parsed', () => {
+  for (const id of [
+    { key: "-o'brien (*)!~" },
+    { key: 'all' },
+    { key: 'a/b', scope: '-s' },
+    { key: '', scope: 's' },
+  ]) {
+    expect(labelObject(id)).toMatch(/^(?!-)[\w%/.-]+$/);
+    expect(parseLabel(labelObject(id))).toEqual(id);
+  }
+  expect(['100%', 'a/b/c'].map(parseLabel)).toEqual([undefined, undefined]);
+});
+
+test('the id of a deployment contains the time of its registration', () => {
+  expect(parseDeploymentTime(formatDeploymentId((1_700_000_000_000n << 16n) | 9n, 255n))).toBe(
+    1_700_000_000_000,
+  );
+  expect(parseDeploymentTime('bad')).toBeUndefined();
+});
+
+describe('the deployment of a write', () => {
+  const begun = [call(1, 'pay'), start(1, 'bad')];
+  const resume = (fields: object): Activity => ({ kind: 'resume', invocation: id(1), ...fields });
+  const [paused, toFixed] = [event('pause', 1), resume({ deployment: 'fixed' })];
+  const restart = { kind: 'restart', invocation: id(2), original: id(1) } as const;
+
+  test.each([
+    [['fixed'], 'the call was resumed on another one', [paused, toFixed, set(1, 'x')]],
+    [['bad', 'fixed'], 'the call wrote on both', [set(1, 'x'), paused, toFixed, set(1, 'y')]],
+    [['bad'], 'the call was resumed on the same one', [paused, resume({}), set(1, 'x')]],
+    [
+      ['new'],
+      'the log shows the latest one',
+      [paused, resume({ latest: new Map([['cart', 'new']]) }), set(1, 'x')],
+    ],
+    [
+      [undefined],
+      'the log does not show the latest one',
+      [paused, resume({ latest: new Map() }), set(1, 'x')],
+    ],
+    [[undefined], 'Restate may have refused the move', [toFixed, set(1, 'x')]],
+    [['bad'], 'a client retried the call', [call(1, 'pay'), set(1, 'x')]],
+    [['fixed'], 'a purged call ran again', [event('end', 1), call(1, 'pay'), start(1, 'fixed'), set(1, 'x')]],
+    [[], 'the call had been killed', [event('kill', 1), call(1, 'pay'), set(1, 'x')]],
+    [['bad'], 'the call was restarted', [event('end', 1), restart, set(2, 'x')]],
+    [['fixed'], 'the restart names one', [event('end', 1), { ...restart, deployment: 'fixed' }, set(2, 'x')]],
+  ])('is %j if %s', (deployments, _, activities) => {
+    const { changes } = replay('good', [...begun, ...activities]);
+    expect(changes.map((change) => change.call?.deployment)).toEqual(deployments);
+  });
+
+  test('needs a consent if it is unknown', () => {
+    const replayed = replay('good', [...begun, toFixed, set(1, 'x')]);
+    expect(diagnoseObject(replayed, version('x'), { handlers: [], deployments: ['bad'] }).status).toBe(
+      'unexplained',
+    );
+  });
 });
 
 describe('an object that differs from its past state', () => {
@@ -74,7 +160,7 @@ describe('an object that differs from its past state', () => {
     ['changed again', 'two calls wrote to it and the damage is not described', twice, 'worse', none],
     ['changed again', 'a write is later than the damage', twice, 'worse', { ...tidy, until: 2 }],
     [
-      'changed again',
+      'damaged',
       'another handler wrote before the damage',
       [call(2, 'add'), set(2, 'y'), ...damage],
       'bad',
@@ -89,9 +175,31 @@ describe('an object that differs from its past state', () => {
     ],
     ['changed again', 'it was edited later', [...damage, edit('bad', 'z')], 'z', tidy],
     ['unexplained', 'the records end before its last change', damage, 'later', tidy],
+    ['unexplained', 'a record is not understood', [...damage, event('opaque', 1)], 'bad', tidy],
+    ['changed again', 'its repair is still queued', [...damage, edit('bad', 'good')], 'bad', tidy],
     ['unexplained', 'no record is readable', [], 'bad', none],
   ])('is %s if %s', (status, _, activities, current, criteria) => {
     expect(diagnoseObject(replay('good', activities), version(current), criteria).status).toBe(status);
+  });
+
+  test('returns to its state just before its own damage', () => {
+    const replayed = replay('good', [call(2, 'add'), set(2, 'better'), ...damage]);
+    expect(diagnoseObject(replayed, version('bad'), tidy).damage[0]?.before).toEqual(state('better'));
+  });
+
+  test('has no damage after a repair, and has it again after the undo', () => {
+    const repaired = [...damage, edit('bad', 'good')];
+    expect(diagnoseObject(replay('good', repaired), version('good'), tidy).damage).toEqual([]);
+    const undone = replay('good', [...repaired, edit('good', 'bad')]);
+    expect(diagnoseObject(undone, version('bad'), tidy).damage).toHaveLength(1);
+  });
+
+  test('is explained by an earlier version only if a query can have seen that version', () => {
+    const busy = [call(1, 'add'), set(1, 'a'), call(2, 'add'), set(2, 'b')];
+    const statuses = [2, 4].map(
+      (applied) => diagnoseObject(replay('good', busy, [], applied), version('a'), tidy).status,
+    );
+    expect(statuses).toEqual(['changed again', 'unexplained']);
   });
 
   test('has the changes of a call that was made before the moment', () => {
@@ -120,6 +228,20 @@ describe('a conditional write', () => {
       'changed',
       'an unknown call may have come first',
       [write, set(1, 'x'), call(2, 'add'), set(2, 'y')],
+      'y',
+    ],
+    ['changed', 'calls have led back to the old state', [call(1, 'add'), set(1, 'y'), set(1, 'bad')], 'bad'],
+    ['changed', 'it was undone', [write, edit('good', 'bad')], 'bad'],
+    [
+      'restored',
+      'a delayed call became due after it',
+      [{ ...call(1, 'add'), runAt: 9 }, write, event('due', 1), set(1, 'y')],
+      'y',
+    ],
+    [
+      'restored',
+      'a running workflow wrote after it',
+      [{ ...call(1, 'run'), isWorkflow: true }, write, set(1, 'y')],
       'y',
     ],
     ['changed', 'the log is unreadable', [], 'y'],

@@ -1,13 +1,15 @@
 import { describe, expect, test } from 'vitest';
-import { escapeText, formatCsvLine, formatValues } from '../../../../src/cli/valueText.ts';
-import { hashState, NO_STATE } from '../../../../src/core/restate/objectState.ts';
+import { escapeText, formatCell, formatCsvLine, formatValues } from '../../../../src/cli/valueText.ts';
+import { withoutChanges } from '../../../../src/core/restate/objectHistory.ts';
+import { NO_STATE } from '../../../../src/core/restate/objectState.ts';
 import { parseKeyFile } from '../../../../src/verbs/objectOptions.ts';
 import {
   type Candidate,
   chooseCandidates,
-  draftRestoreState,
-  type StateRequest,
-} from '../../../../src/verbs/restore/restate/state/plan.ts';
+  describeStates,
+  describeUnfinishedDamage,
+} from '../../../../src/verbs/restore/restate/state/candidates.ts';
+import { draftRestoreState, type StateRequest } from '../../../../src/verbs/restore/restate/state/plan.ts';
 import { runMain } from '../../../support/inProcess.ts';
 
 describe('the objects of a restore', () => {
@@ -15,20 +17,17 @@ describe('the objects of a restore', () => {
   /** The handler that wrote to each object. The changes of `unknown` are not readable. */
   const writers = { tidied: 'tidy', used: 'add', created: 'add', spawned: 'tidy', unknown: undefined };
   const choose = (handlers: string[], areNamed: boolean, doubtful: string[] = []) => {
-    const differences = Object.keys(writers).map((key) => ({
-      id: { key },
-      from: (key === 'created' || key === 'spawned' ? undefined : good) ?? NO_STATE,
-      to: bad ?? NO_STATE,
-    }));
+    const keys = Object.keys(writers);
+    const isNew = (key: string) => key === 'created' || key === 'spawned';
+    const before = new Map(keys.map((key) => [key, { id: { key }, state: isNew(key) ? NO_STATE : good }]));
+    const after = new Map(keys.map((key) => [key, { id: { key }, state: bad }]));
     const replayed = new Map(
       Object.entries(writers).flatMap(([key, handler]) => {
         const changes = [{ at: 1, call: { invocation: 'inv', object: { key }, handler: handler ?? '' } }];
-        return handler
-          ? [[key, { changes, version: hashState(bad ?? NO_STATE), hasUnknownWriter: false }]]
-          : [];
+        return handler ? [[key, { ...withoutChanges({ key }, bad), changes }]] : [];
       }),
     );
-    const comparison = { differences, replayed, unchanged: 0, doubtful: new Set(doubtful) };
+    const comparison = { before, after, replayed, openCalls: [], doubtful: new Set(doubtful) };
     const { candidates } = chooseCandidates(comparison, {
       criteria: { handlers, deployments: [] },
       areNamed,
@@ -55,6 +54,19 @@ describe('the objects of a restore', () => {
   test('need a consent if their past state may lack an edit', () => {
     expect(choose([], false, ['tidied']).tidied).toBe('unexplained');
   });
+});
+
+test('a call that is still pinned to the bad deployment is reported, unlike one on the fixed release', () => {
+  const openCalls = ['bad', 'fixed'].map((deployment) => ({
+    invocation: deployment,
+    object: { key: `on-${deployment}` },
+    handler: 'tidy',
+    deployment,
+  }));
+  const criteria = { handlers: ['tidy'], deployments: ['bad'] };
+  expect(describeUnfinishedDamage({ replayed: new Map(), openCalls }, criteria)).toContain(
+    'objects: on-bad. ',
+  );
 });
 
 describe('the plan', () => {
@@ -122,6 +134,24 @@ describe('the plan', () => {
     expect(plan(many, { acceptOverwrite: ['all'] }).decision).toBe('apply');
   });
 
+  test('accepts a key as a table or an earlier release prints it', () => {
+    const objects = [candidate("o'b c"), candidate('x\ny', 'changed again', 'acme')];
+    expect(plan(objects, { acceptOverwrite: ["o'b%20c", 'x\\ny (scope acme)'] }).decision).toBe('apply');
+  });
+
+  test('needs a consent for a workflow that is still running', () => {
+    expect(plan([{ ...candidate('w', 'damaged'), isRunning: true }]).needs).toEqual(['--accept-overwrite w']);
+  });
+
+  test('says if an object is too large for the undo', () => {
+    const to = new Map([['items', Buffer.alloc(3_000_000, 'x')]]);
+    const large = {
+      ...candidate('a', 'damaged'),
+      ...describeStates({ id: { key: 'a' }, from: NO_STATE, to }, new Set()),
+    };
+    expect(plan([large]).problems).toEqual([expect.stringContaining('cannot be undone: a.')]);
+  });
+
   test('is refused if the service is not registered', () => {
     expect(plan([candidate('a', 'damaged')], { isRegistered: false }).decision).toBe('refuse');
   });
@@ -159,6 +189,12 @@ describe('the data of an application', () => {
 
   test('cannot control a terminal', () => {
     expect(escapeText('a\r\u001b[2J\u009b\u202eé')).toBe('a\\r\\u001b[2J\\u009b\\u202eé');
+  });
+
+  test('is cut in the table of a query, except with --verbose', () => {
+    const value = 'x'.repeat(3_000);
+    expect(formatCell(value, { isVerbose: false })).toMatch(/^x{200}… \(3000 characters/);
+    expect(formatCell(value, { isVerbose: true })).toBe(value);
   });
 
   test('is cut around the difference if it is long', () => {

@@ -1,10 +1,9 @@
-import { z } from 'zod';
 import { sameCommand } from '../../../../cli/typed.ts';
-import { positionSchema } from '../../../../core/codec/common.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { missingFlags } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
+import type { LogPosition } from '../../../../core/restate/objectCalls.ts';
 import {
   findState,
   hashState,
@@ -16,23 +15,26 @@ import { plural } from '../../../../core/text.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import type { RestateApplying, RestatePlanKind } from '../../../../engines/planTarget.ts';
 import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
-import {
-  type LogPosition,
-  readAppliedPositions,
-  viewCluster,
-} from '../../../../engines/restate/history/laterRecords.ts';
+import { findChanges } from '../../../../engines/restate/history/changes.ts';
+import { readAppliedPositions, viewCluster } from '../../../../engines/restate/history/laterRecords.ts';
 import { connectToPast } from '../../../../engines/restate/history/pastMoment.ts';
 import { readBack, sendWrites } from '../../../../engines/restate/history/replaceState.ts';
 import { loadState, savedStatePath, saveState } from '../../../../engines/restate/history/savedState.ts';
-import { readServiceState } from '../../../../engines/restate/history/serviceState.ts';
+import { matchSelection, readServiceState } from '../../../../engines/restate/history/serviceState.ts';
 import { type NodeOpener, preparePastNode } from '../../../../engines/restate/load/pastNode.ts';
 import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
-import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
+import { exitByDecision, nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
 import { draftRestoreState } from './plan.ts';
-import { type ObjectOutcome, outcomesSchema, type PlannedObject, type RestoreStatePlan } from './schema.ts';
-import { restoredStateText, restoreStateText } from './text.ts';
+import {
+  type ObjectOutcome,
+  outcomesSchema,
+  type PlannedObject,
+  positionsSchema,
+  type RestoreStatePlan,
+} from './schema.ts';
+import { describeIrreversible, restoredStateText, restoreStateText } from './text.ts';
 
 export const STEPS = { save: 'save the values', write: 'write the state', readBack: 'read back' } as const;
 
@@ -43,34 +45,37 @@ interface Repairing extends RestateConnection, RestateApplying<RestoreStatePlan>
   readonly readPast: () => Promise<ServiceState>;
 }
 
-const positionsSchema = z.array(z.object({ logId: z.number(), next: positionSchema }));
-
 function listRestored({ objects }: Draft<RestoreStatePlan>): PlannedObject[] {
   return objects.filter(({ action }) => action === 'restore');
 }
 
 /**
  * The values are durable before the first write, so an interrupted run can be resumed or undone without the
- * repository. Every write is conditional on the version that the operator reviewed, so repeating it is
- * harmless.
+ * repository. Every write is conditional on the version that the operator reviewed, and a resumed run
+ * sends only the writes that the log does not have.
  */
 function restoreStateSteps(plan: Draft<RestoreStatePlan>): Procedure<Repairing, readonly ObjectOutcome[]> {
   const [positions, rejected] = [stepResult(positionsSchema), stepResult(outcomesSchema)];
   const outcomes = stepResult(outcomesSchema);
+  // Only the process that saves the values knows that no write has been sent.
+  let mayHaveSent = true;
   return {
     steps: [
       positions.from({
         name: STEPS.save,
         describe: 'Save the current values in the directory of the run, so that the run can be undone.',
         isReadOnly: true,
-        run: saveValues,
+        run: (input: Repairing) => {
+          mayHaveSent = false;
+          return saveValues(input);
+        },
       }),
       rejected.from({
         name: STEPS.write,
         describe:
           `Replace the state of ${plural(listRestored(plan).length, 'object')}, ` +
           'except for any that changes after this plan was made.',
-        run: writeValues,
+        run: (input: Repairing) => writeValues(input, positions.value, mayHaveSent),
       }),
       outcomes.from({
         name: STEPS.readBack,
@@ -84,7 +89,7 @@ function restoreStateSteps(plan: Draft<RestoreStatePlan>): Procedure<Repairing, 
 }
 
 /** Saves the objects that still have the reviewed version. The run writes no others. */
-async function saveValues(input: Repairing): Promise<LogPosition[]> {
+async function saveValues(input: Repairing): Promise<readonly LogPosition[]> {
   const { plan, admin, file } = input;
   const objects = listRestored(plan);
   const past = await input.readPast();
@@ -93,7 +98,7 @@ async function saveValues(input: Repairing): Promise<LogPosition[]> {
       message: 'The past values are not the ones that the plan was made with.',
       hint: 'Plan again.',
     });
-  const positions = await readAppliedPositions(input);
+  const positions = plan.positions ?? (await readAppliedPositions(input));
   const current = await readServiceState(admin, { service: plan.service, objects });
   const replacements = objects.flatMap((one) => {
     const [before, after] = [findState(current, labelObject(one)), findState(past, labelObject(one))];
@@ -105,8 +110,13 @@ async function saveValues(input: Repairing): Promise<LogPosition[]> {
   return positions;
 }
 
-async function writeValues(input: Repairing): Promise<ObjectOutcome[]> {
-  const rejected = await sendWrites(input, input.plan.service, await loadState(input.file));
+async function writeValues(
+  input: Repairing,
+  positions: readonly LogPosition[],
+  mayHaveSent: boolean,
+): Promise<ObjectOutcome[]> {
+  const writes = { service: input.plan.service, replacements: await loadState(input.file), positions };
+  const rejected = await sendWrites(input, writes, { mayHaveSent });
   return rejected.map(({ id, status }) => ({ ...id, outcome: 'rejected', status }));
 }
 
@@ -120,7 +130,7 @@ async function checkValues(
   const sent = (await loadState(file)).filter(({ id }) => !refusals.has(labelObject(id)));
   const { service, waitMs } = plan;
   const objects = listRestored(plan);
-  const found = await readBack(input, { service, objects, sent, positions, waitMs });
+  const found = await readBack(input, { service, objects, replacements: sent, positions, waitMs });
   return objects.map((one) => {
     const label = labelObject(one);
     return (
@@ -140,8 +150,39 @@ async function readOrigin(
     const saved = await loadState(savedStatePath(connection.config.stateDir, origin.runId));
     return new Map(saved.map(({ id, before }) => [labelObject(id), { id, state: before }]));
   }
-  const node = await preparePastNode(opener, withUnlistedClusters(connection))(origin);
-  return await readServiceState(connectToPast(node), { service, objects: listRestored(plan) });
+  const past = withUnlistedClusters(connection);
+  const node = await preparePastNode(opener, past)(origin);
+  const selection = { service, objects: listRestored(plan) };
+  const states = new Map(await readServiceState(connectToPast(node), selection));
+  const damaged = selection.objects.filter(({ isBeforeDamage }) => isBeforeDamage);
+  if (damaged.length === 0) return states;
+  const times = new Set(damaged.map(({ damage }) => damage?.at));
+  const view = await viewCluster(connection);
+  const { replayed } = await findChanges(
+    past,
+    { selection: origin, node },
+    {
+      service,
+      states,
+      isTracked: matchSelection(selection),
+      retainsStateBefore: ({ at }) => times.has(at),
+      fingerprint: view.nodes.fingerprint,
+      view,
+    },
+  );
+  for (const one of damaged) {
+    const label = labelObject(one);
+    const state = replayed
+      .get(label)
+      ?.changes.find(({ before }) => before && hashState(before) === one.pastVersion)?.before;
+    if (state !== undefined) states.set(label, { id: toObjectId(one.key, one.scope), state });
+  }
+  return states;
+}
+
+/** Whether work remains for the operator, even if every write of the plan succeeds. */
+function isPartial({ objects, unresolved = [] }: RestoreStatePlan): boolean {
+  return unresolved.length > 0 || objects.some(({ action, isRunning }) => action === 'skip' || isRunning);
 }
 
 export const planRestoreState = planner(draftRestoreState, restoreStateSteps);
@@ -154,7 +195,12 @@ export function createRestoreStateKind(past?: ServiceState): RestatePlanKind<Res
     recap: (plan) => [
       `Loss: the current state of ${plural(listRestored(plan).length, 'object')} of ` +
         `${plan.service} is replaced. The run saves it first.`,
+      ...describeIrreversible(plan.objects),
     ],
+    exitCode: (plan) => {
+      const isOpen = plan.decision === 'apply' ? plan.unresolved !== undefined : isPartial(plan);
+      return isOpen ? EXIT.attention : exitByDecision(plan);
+    },
     next: (plan, typed) =>
       missingFlags(plan).length > 0 ? sameCommand(typed, '--skip-changed') : nextByDecision(plan, typed),
     refuseUnlessApplicable: (plan) => {
@@ -181,18 +227,14 @@ export function createRestoreStateKind(past?: ServiceState): RestatePlanKind<Res
       const input = { ...connection, plan, journal, admin, file, readPast };
       const outcomes = await runProcedure(restoreStateSteps(plan), input);
       const undo = nextCommand('restore', '--undo', journal.runId, '--apply');
-      const open = [
-        ...outcomes.filter(({ outcome }) => outcome !== 'restored'),
-        ...plan.objects.filter(({ action }) => action === 'skip'),
-      ];
+      const isOpen = isPartial(plan) || outcomes.some(({ outcome }) => outcome !== 'restored');
       return {
         results: { outcomes, savedTo: file, undo },
         text: restoredStateText(plan, outcomes, undo),
-        next:
-          open.length > 0
-            ? 'Review each remaining object with `history show`, and repair it through your application.'
-            : 'Check the restored objects through your application.',
-        exit: open.length > 0 ? EXIT.attention : EXIT.done,
+        next: isOpen
+          ? 'Review each remaining object with `history show`, and repair it through your application.'
+          : 'Check the restored objects through your application.',
+        exit: isOpen ? EXIT.attention : EXIT.done,
       };
     },
   };

@@ -11,7 +11,11 @@ export const OBJECT_OPTIONS = [
   ],
   ['--scope <SCOPE>', 'with --service: the scope of the objects (default: all scopes, or none for --key)'],
   ['--handler <NAME>', 'with --service: the damage was done by this handler', 'repeat'],
-  ['--deployment <ID>', 'with --service: the damage was done by this deployment', 'repeat'],
+  [
+    '--deployment <ID>',
+    'with --service: the damage was done by this deployment; --to is then optional',
+    'repeat',
+  ],
   ['--damaged-until <MOMENT>', 'with --service: the damage was done up to this time'],
   ['--undo <RUN_ID>', 'Restate: put back the values that an earlier restore of objects replaced'],
   ['--skip-changed', 'leave the objects that have other changes than the damage as they are'],

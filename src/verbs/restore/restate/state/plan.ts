@@ -1,88 +1,25 @@
 import { omitUndefined } from '../../../../core/compare.ts';
 import { planConsents } from '../../../../core/consent.ts';
-import type { ReplayResult } from '../../../../core/restate/objectHistory.ts';
-import { describeChange } from '../../../../core/restate/objectSchemas.ts';
 import {
   ALL_OBJECTS,
-  hashState,
   labelObject,
   listObjects,
-  type ObjectDifference,
   type ObjectId,
 } from '../../../../core/restate/objectState.ts';
-import { type DamageCriteria, diagnoseObject, hasCriteria } from '../../../../core/restate/stateRepair.ts';
 import { listOf } from '../../../../core/text.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
-import type { PlannedObject, RestoreStatePlan } from './schema.ts';
+import { listReadings } from '../../../objectNames.ts';
+import type { Candidate, Candidates } from './candidates.ts';
+import type { RestoreStatePlan } from './schema.ts';
 
-/** An object that a plan would restore, before the operator's consents are considered. */
-export interface Candidate extends Omit<PlannedObject, 'action'> {
-  /** A handler that wrote to the object after the moment was already running at the moment. */
-  readonly wasBusy: boolean;
-  readonly isCleared: boolean;
-}
-
-export interface Candidates {
-  readonly candidates: readonly Candidate[];
-  readonly leftOut: RestoreStatePlan['leftOut'];
-}
-
-interface Comparison {
-  /** `from` is the state at the moment, and `to` the current one. */
-  readonly differences: readonly ObjectDifference[];
-  readonly replayed: ReadonlyMap<string, ReplayResult>;
-  readonly unchanged: number;
-  /** The labels of the objects whose past state may lack an edit. */
-  readonly doubtful: ReadonlySet<string>;
-}
-
-/** Chooses the objects to restore. An object that the operator named is never left out. Pure. */
-export function chooseCandidates(
-  { differences, replayed, unchanged, doubtful }: Comparison,
-  { criteria, areNamed }: { readonly criteria: DamageCriteria; readonly areNamed: boolean },
-): Candidates {
-  const leftOut = { unchanged, undamaged: 0, created: 0 };
-  const candidates: Candidate[] = [];
-  const namesWriter = criteria.handlers.length > 0 || criteria.deployments.length > 0;
-  for (const { id, from, to } of differences) {
-    const [pastVersion, currentVersion] = [hashState(from), hashState(to)];
-    const history = replayed.get(labelObject(id)) ?? {
-      changes: [],
-      version: pastVersion,
-      hasUnknownWriter: false,
-    };
-    const { status, damage, others } = diagnoseObject(history, currentVersion, criteria);
-    // If the records do not explain an object, the damage may be in those that are missing.
-    if (!areNamed && hasCriteria(criteria) && damage.length === 0 && status !== 'unexplained')
-      leftOut.undamaged += 1;
-    else if (!areNamed && from.size === 0 && !(namesWriter && damage.length > 0)) leftOut.created += 1;
-    else
-      candidates.push({
-        ...id,
-        status: doubtful.has(labelObject(id)) ? 'unexplained' : status,
-        pastVersion,
-        currentVersion,
-        ...omitUndefined({
-          damage: damage[0] && describeChange(damage[0]),
-          other: others[0] && describeChange(others[0]),
-        }),
-        otherChanges: others.length,
-        wasBusy: history.changes.some(({ call }) => call?.wasRunning),
-        isCleared: from.size === 0,
-      });
-  }
-  return { candidates, leftOut };
-}
-
-export interface StateRequest extends Pick<RestoreStatePlan, 'cluster' | 'service' | 'origin' | 'waitMs'> {
+export interface StateRequest
+  extends Pick<RestoreStatePlan, 'cluster' | 'service' | 'origin' | 'waitMs' | 'unresolved' | 'positions'> {
   /** The values of `--accept-overwrite`. */
   readonly acceptOverwrite: readonly string[];
   readonly skipChanged: boolean;
   readonly isRegistered: boolean;
   readonly isSigned: boolean;
-  /** The named objects that have no state, neither at the moment nor now. */
-  readonly missing?: readonly ObjectId[];
 }
 
 /** With more objects than this, the plan asks for one consent that covers all of them. */
@@ -93,12 +30,11 @@ export function draftRestoreState(
   { candidates, leftOut }: Candidates,
   request: StateRequest,
 ): Draft<RestoreStatePlan> {
-  const { cluster, service, origin, waitMs, missing = [] } = request;
+  const { cluster, service, origin, waitMs, positions, unresolved = [] } = request;
   const isAccepted = matchConsents(request.acceptOverwrite, candidates);
-  const isSkipped = (one: Candidate): boolean =>
-    request.skipChanged && one.status !== 'damaged' && !isAccepted(one);
+  const isSkipped = (one: Candidate): boolean => request.skipChanged && isRisky(one) && !isAccepted(one);
   const restored = candidates.filter((one) => !isSkipped(one));
-  const risky = restored.filter(({ status }) => status !== 'damaged');
+  const risky = restored.filter(isRisky);
   const unaccepted = risky.filter((one) => !isAccepted(one));
   const subjects =
     risky.length > MOST_CONSENTS
@@ -119,10 +55,12 @@ export function draftRestoreState(
     service,
     origin,
     objects: candidates.map((one) => {
-      const { wasBusy: _wasBusy, isCleared: _isCleared, ...planned } = one;
+      const { wasBusy: _wasBusy, isCleared: _isCleared, isTooLarge: _isTooLarge, ...planned } = one;
       return { ...planned, action: isSkipped(one) ? 'skip' : 'restore' };
     }),
     leftOut,
+    ...(unresolved.length > 0 && { unresolved }),
+    ...omitUndefined({ positions }),
     waitMs,
     ...consents,
     decision: isRefused ? 'refuse' : restored.length === 0 ? 'nothing to do' : 'apply',
@@ -141,24 +79,42 @@ export function draftRestoreState(
       ),
       attention(
         restored.filter(({ wasBusy }) => wasBusy),
-        'A handler was running on these objects at the moment, ' +
+        'A handler was running on these objects at the restored moment, ' +
           'so their past state may contain a part of its work',
       ),
-      attention(missing, 'These objects have no state, neither at the moment nor now'),
+      attention(
+        risky.filter(({ isRunning }) => isRunning),
+        'These workflows are still running, and may use or store the damaged values again. ' +
+          'Wait for them or kill them before you restore them',
+      ),
+      attention(
+        restored.filter(({ isIrreversible }) => isIrreversible),
+        'The current state of these objects is too large for the admin API, so their restore cannot be undone',
+      ),
+      attention(
+        restored.filter(({ isTooLarge }) => isTooLarge),
+        'The past state of these objects is too large for the admin API, so Restate will reject their writes',
+      ),
+      ...unresolved,
     ),
     assumptions: 'runId' in origin || restored.length === 0 ? [] : unsignedAssumption(request),
   };
 }
 
-/** A consent names an object by its label, or by its plain key if that is unambiguous. */
+function isRisky({ status, isRunning }: Candidate): boolean {
+  return status !== 'damaged' || isRunning === true;
+}
+
+/** A consent names an object by its label, by its plain key if that is unambiguous, or as a table prints it. */
 function matchConsents(values: readonly string[], objects: readonly ObjectId[]): (id: ObjectId) => boolean {
   if (values.includes(ALL_OBJECTS)) return () => true;
   const labels = new Set(objects.map(labelObject));
   const accepted = new Set(
-    values.flatMap((value) => {
-      if (labels.has(value)) return [value];
+    values.map((value) => {
+      if (labels.has(value)) return value;
       const matches = objects.filter(({ key }) => key === value);
-      return matches.length === 1 ? matches.map(labelObject) : [];
+      const readings = matches.length === 1 ? matches : listReadings({ key: value });
+      return readings.map(labelObject).find((label) => labels.has(label));
     }),
   );
   return (id) => accepted.has(labelObject(id));

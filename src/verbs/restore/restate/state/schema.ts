@@ -1,10 +1,12 @@
 import { z } from 'zod';
-import type { Frozen } from '../../../../core/codec/common.ts';
+import { type Frozen, positionSchema } from '../../../../core/codec/common.ts';
 import { changeSchema, objectIdShape, objectValuesSchema } from '../../../../core/restate/objectSchemas.ts';
 import { OUTCOMES } from '../../../../core/restate/stateRepair.ts';
 import { restateHead } from '../../../../engines/restate/format/planHead.ts';
 import { plannedResult } from '../../../../plans/plan.ts';
 import { restoreClusterPlanSchema } from '../repository/plan.ts';
+
+export const positionsSchema = z.array(z.object({ logId: z.number(), next: positionSchema }));
 
 const { at, verdict, point, source, logs } = restoreClusterPlanSchema.shape;
 
@@ -31,9 +33,15 @@ export const restoreStatePlanSchema = z.strictObject({
       action: z.enum(['restore', 'skip']),
       pastVersion: z.string(),
       currentVersion: z.string(),
+      /** The object returns to its state just before `damage`, instead of its state at the moment. */
+      isBeforeDamage: z.literal(true).exactOptional(),
+      /** The workflow is still running, so it may use or store the damaged values again. */
+      isRunning: z.literal(true).exactOptional(),
+      /** The current state is too large for the admin API, so the run cannot be undone for this object. */
+      isIrreversible: z.literal(true).exactOptional(),
       /** The first change that counts as damage. */
       damage: changeSchema.exactOptional(),
-      /** The first of the other changes since the moment, and their number. */
+      /** The first of the other changes that would be undone, and their number. */
       other: changeSchema.exactOptional(),
       otherChanges: z.number().int().min(0),
     }),
@@ -47,6 +55,10 @@ export const restoreStatePlanSchema = z.strictObject({
     /** They had no state at the moment, and the operator did not single them out. */
     created: z.number().int().min(0),
   }),
+  /** The problems that remain even if every write succeeds. With any, the command exits with 3. */
+  unresolved: z.array(z.string()).exactOptional(),
+  /** The plan has seen the records before these positions. An object that changes later is not written. */
+  positions: positionsSchema.exactOptional(),
   /** How long to wait for writes that are queued behind a running handler. */
   waitMs: z.number().int().min(0),
 });

@@ -35,14 +35,17 @@ export function restoreStateText(
   out: Output,
   differences?: readonly ObjectDifference[],
 ): string {
-  const { origin, objects, service } = plan;
+  const { objects, service } = plan;
   const count = plural(objects.filter(({ action }) => action === 'restore').length, 'object');
-  const when = 'runId' in origin ? `before run ${origin.runId}` : `at ${formatTime(origin.at)}`;
   const shown = listShown(plan, out);
-  const rows = shown.map((one) => [formatObject(one), one.action, describeStatus(one)]);
+  const rows = shown.map((one) => [
+    formatObject(one),
+    one.action,
+    describeStatus(one, 'runId' in plan.origin),
+  ]);
   const missing = missingFlags(plan);
   return listOf(
-    titleOf(plan, `restore ${count} of ${service} to the state ${when}`),
+    titleOf(plan, `restore ${count} of ${service} to the state ${describeTarget(plan)}`),
     rows.length > 0 && `\n${formatLongTable(out, ['KEY', 'ACTION', 'CHANGED SINCE THEN BY'], rows)}`,
     rows.length > 0 && differences && `\n${planValuesText(plan, differences, out)}`,
     objects.length > shown.length && `… and ${objects.length - shown.length} more (--verbose lists all)`,
@@ -60,20 +63,42 @@ export function restoreStateText(
   ).join('\n');
 }
 
+function describeTarget({ origin, objects }: RestoreStatePlan): string {
+  if ('runId' in origin) return `before run ${origin.runId}`;
+  const moment = formatTime(origin.at);
+  const early = objects.filter(({ isBeforeDamage }) => isBeforeDamage).length;
+  if (early === 0) return `at ${moment}`;
+  const target = `just before each one's first damage since ${moment}`;
+  return early === objects.length ? target : `${target}, or at that moment if it has none`;
+}
+
+export function describeIrreversible(objects: readonly PlannedObject[]): string[] {
+  const large = objects.filter(({ action, isIrreversible }) => action === 'restore' && isIrreversible);
+  return listOf(
+    large.length > 0 &&
+      `The restore of these objects cannot be undone, because they were too large: ${listObjects(large)}.`,
+  );
+}
+
 function describeWriter({ handler, deployment }: NonNullable<PlannedObject['damage']>): string {
   if (handler === undefined) return 'an edit through the admin API';
   return deployment === undefined ? handler : `${handler} on ${deployment}`;
 }
 
-function describeStatus({ status, damage, other, otherChanges }: PlannedObject): string {
+function describeStatus(
+  { status, damage, other, otherChanges, isRunning }: PlannedObject,
+  isUndo: boolean,
+): string {
   const describe = (change: NonNullable<typeof damage>): string =>
     `${change.handler ?? 'an edit'} at ${formatTime(change.at)}`;
   const parts = listOf(
-    damage && describe(damage),
+    damage ? describe(damage) : isUndo && 'the run',
     other && `ALSO ${describe(other)}${otherChanges > 1 ? ` and ${otherChanges - 1} more` : ''}`,
+    status === 'changed again' && other === undefined && 'ALSO later changes',
     status === 'unexplained' && 'UNKNOWN changes',
+    isRunning && 'STILL RUNNING',
   );
-  return parts.join('; ') || (status === 'damaged' ? 'the run' : 'the run; ALSO later changes');
+  return parts.join('; ');
 }
 
 /** Shows at a glance whether a restore would also undo ordinary work. */
@@ -89,7 +114,7 @@ function summarizeDamage(objects: readonly PlannedObject[]): string[] {
 function describeLeftOut({ leftOut: { unchanged, undamaged, created }, origin }: RestoreStatePlan): string[] {
   const reason = 'runId' in origin ? 'that the run did not restore' : 'with other changes only';
   const parts = listOf(
-    unchanged > 0 && `${plural(unchanged, 'object')} already in that state`,
+    unchanged > 0 && `${plural(unchanged, 'object')} already in that state or repaired`,
     undamaged > 0 && `${plural(undamaged, 'object')} ${reason}`,
     created > 0 &&
       `${plural(created, 'object')} without state at that moment (to clear one, name it with --key)`,
@@ -106,13 +131,14 @@ const EXPLANATIONS: Readonly<Record<Exclude<Outcome, 'restored'>, string>> = {
 };
 
 export function restoredStateText(
-  { service, objects }: RestoreStatePlan,
+  { service, objects, unresolved = [] }: RestoreStatePlan,
   outcomes: readonly ObjectOutcome[],
   undo: NextCommand,
 ): string {
   const byOutcome = grouped(outcomes, ({ outcome }) => outcome);
   const restored = byOutcome.get('restored')?.length ?? 0;
   const skipped = objects.filter(({ action }) => action === 'skip');
+  const running = objects.filter(({ action, isRunning }) => action === 'restore' && isRunning);
   return listOf(
     `Restored and read back ${restored} of ${plural(outcomes.length, 'object')} of ${service}.`,
     ...[...byOutcome].map(([outcome, own]) => {
@@ -122,6 +148,10 @@ export function restoredStateText(
     }),
     skipped.length > 0 &&
       `ATTENTION: These objects were skipped, and are not repaired: ${listObjects(skipped)}.`,
+    running.length > 0 &&
+      `ATTENTION: These workflows were running, and may still use the replaced values: ${listObjects(running)}.`,
+    ...unresolved.map((problem) => `ATTENTION: ${problem}`),
     `To put the replaced values back, run \`${undo}\`.`,
+    ...describeIrreversible(objects),
   ).join('\n');
 }

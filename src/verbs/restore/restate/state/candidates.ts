@@ -1,0 +1,152 @@
+import { ascending, omitUndefined } from '../../../../core/compare.ts';
+import type { Call } from '../../../../core/restate/objectCalls.ts';
+import { type ReplayResult, withoutChanges } from '../../../../core/restate/objectHistory.ts';
+import { describeChange } from '../../../../core/restate/objectSchemas.ts';
+import {
+  findState,
+  hashState,
+  labelObject,
+  listObjects,
+  type ObjectDifference,
+  type ObjectState,
+  type ServiceState,
+} from '../../../../core/restate/objectState.ts';
+import {
+  type DamageCriteria,
+  diagnoseObject,
+  explainsVersion,
+  hasCriteria,
+  matchesCriteria,
+  namesWriter,
+} from '../../../../core/restate/stateRepair.ts';
+import { isWritable } from '../../../../engines/restate/history/adminClient.ts';
+import type { PlannedObject, RestoreStatePlan } from './schema.ts';
+
+/** An object that a plan would restore, before the operator's consents are considered. */
+export interface Candidate extends Omit<PlannedObject, 'action'> {
+  /** The restored state may contain a part of a handler's writes. */
+  readonly wasBusy: boolean;
+  readonly isCleared: boolean;
+  /** The restored state is too large for the admin API. */
+  readonly isTooLarge?: boolean;
+}
+
+export interface Candidates {
+  readonly candidates: readonly Candidate[];
+  readonly leftOut: RestoreStatePlan['leftOut'];
+}
+
+/** The candidates with their values: `from` is the state to restore, and `to` the current one. */
+export interface ValuedCandidates extends Candidates {
+  readonly differences: readonly ObjectDifference[];
+}
+
+interface Comparison {
+  readonly before: ServiceState;
+  readonly after: ServiceState;
+  readonly replayed: ReadonlyMap<string, ReplayResult>;
+  /** The labels of the objects whose past state may lack an edit. */
+  readonly doubtful: ReadonlySet<string>;
+  /** The unfinished calls of the running cluster. */
+  readonly openCalls: readonly Call[];
+}
+
+/** Chooses the objects to restore. An object that the operator named is never left out. Pure. */
+export function chooseCandidates(
+  { before, after, replayed, doubtful, openCalls }: Comparison,
+  { criteria, areNamed }: { readonly criteria: DamageCriteria; readonly areNamed: boolean },
+): ValuedCandidates {
+  const leftOut = { unchanged: 0, undamaged: 0, created: 0 };
+  const candidates: Candidate[] = [];
+  const differences: ObjectDifference[] = [];
+  const running = listRunningWorkflows(openCalls);
+  const all = [...new Map([...before, ...after, ...replayed])].sort(([a], [b]) => ascending(a, b));
+  for (const [label, { id }] of all) {
+    const history = replayed.get(label) ?? withoutChanges(id, findState(before, label));
+    const to = findNewestState(history, findState(after, label));
+    const { status, damage, others } = diagnoseObject(history, hashState(to), criteria);
+    const [first] = damage;
+    const from = first?.before ?? findState(before, label);
+    const isUndamaged = hasCriteria(criteria) && first === undefined && status !== 'unexplained';
+    if (hashState(from) === hashState(to) || (isUndamaged && wasRepaired(history, criteria)))
+      leftOut.unchanged += 1;
+    else if (!areNamed && isUndamaged) leftOut.undamaged += 1;
+    else if (!areNamed && from.size === 0 && !(namesWriter(criteria) && (first || status === 'unexplained')))
+      leftOut.created += 1;
+    else {
+      const earlier = first?.before ? history.changes.slice(0, history.changes.indexOf(first)) : [];
+      differences.push({ id, from, to });
+      candidates.push({
+        ...describeStates({ id, from, to }, running),
+        status: doubtful.has(label) ? 'unexplained' : status,
+        ...omitUndefined({
+          isBeforeDamage: first?.before && (true as const),
+          damage: first && describeChange(first),
+          other: others[0] && describeChange(others[0]),
+        }),
+        otherChanges: others.length,
+        wasBusy:
+          [...damage, ...others].some(({ call }) => call?.wasRunning) ||
+          earlier.some(({ call }) => call?.invocation === first?.call?.invocation),
+      });
+    }
+  }
+  return { candidates, leftOut, differences };
+}
+
+/**
+ * The records are read after the state, so they can show later writes. A final edit does not count, because it
+ * may still wait in the object's queue.
+ */
+function findNewestState(history: ReplayResult, found: ObjectState): ObjectState {
+  const endsWithCall = history.changes.at(-1)?.call !== undefined;
+  return endsWithCall && explainsVersion(history, hashState(found)) ? history.state : found;
+}
+
+/** Call this only for an object without remaining damage. */
+function wasRepaired({ changes }: ReplayResult, criteria: DamageCriteria): boolean {
+  return changes.some((change) => matchesCriteria(change, criteria));
+}
+
+export function listRunningWorkflows(openCalls: readonly Call[]): Set<string> {
+  return new Set(openCalls.filter(({ isWorkflow }) => isWorkflow).map(({ object }) => labelObject(object)));
+}
+
+/** The fields of a candidate that do not depend on its history. */
+export function describeStates({ id, from, to }: ObjectDifference, running: ReadonlySet<string>) {
+  return {
+    ...id,
+    pastVersion: hashState(from),
+    currentVersion: hashState(to),
+    isCleared: from.size === 0,
+    isTooLarge: !isWritable(id, from),
+    ...(!isWritable(id, to) && { isIrreversible: true as const }),
+    ...(running.has(labelObject(id)) && { isRunning: true as const }),
+  };
+}
+
+/** Names the objects that the damaging code can still write to after the repair. */
+export function describeUnfinishedDamage(
+  { replayed, openCalls }: Pick<Comparison, 'replayed' | 'openCalls'>,
+  criteria: DamageCriteria,
+): string | undefined {
+  if (!namesWriter(criteria)) return undefined;
+  const damage = [...replayed.values()].flatMap(({ changes }) =>
+    changes.filter((one) => matchesCriteria(one, criteria)),
+  );
+  // A handler of the same name on a fixed release does no damage.
+  const deployments = [
+    ...new Set([...criteria.deployments, ...damage.flatMap(({ call }) => call?.deployment ?? [])]),
+  ];
+  const unfinished = openCalls.filter(
+    (call) =>
+      deployments.length > 0 &&
+      matchesCriteria({ at: 0, call }, { handlers: criteria.handlers, deployments }),
+  );
+  if (unfinished.length === 0) return undefined;
+  return (
+    'Unfinished invocations on the damaging deployment can still write to these objects: ' +
+    `${listObjects(unfinished.map(({ object }) => object))}. ` +
+    'Kill them or resume them on a fixed release, and plan again.'
+  );
+}
