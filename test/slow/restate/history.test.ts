@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ownTmpdir } from '../../support/cli.ts';
+import { Incident } from '../../support/restate/incident/incident.ts';
 import { AFTER_ONE_STEP, type Carts, post, SECRET, Shop } from '../../support/restate/shop.ts';
 import { eventually } from '../../support/restate.ts';
 
@@ -120,6 +121,25 @@ test('history diff lists what changed, and escapes the keys for the terminal', a
   expect(stdout).not.toContain('idle');
 });
 
+test('a name that matches nothing ends with exit code 3 and a suggestion, and a printed key is accepted', async () => {
+  const names = ['--key', 'a%2Fb%20%252F', '--key', 'alice ', '--handler', 'tidy', '--handler', 'Tidy'];
+  const { objects, unresolved } = await shop.json(
+    3,
+    'restore',
+    '--to',
+    moment,
+    '--service',
+    'cart',
+    ...names,
+  );
+  expect(keysOf(objects)).toEqual(['a/b %2F']);
+  expect(unresolved).toEqual(
+    ['alice', 'tidy'].map((name) => expect.stringContaining(`Did you mean ${name}?`)),
+  );
+  expect((await shop.must(3, 'history', 'show', 'cart', 'Alice')).stdout).toContain('Did you mean alice?');
+  expect(await shop.json(0, 'history', 'show', 'cart', 'a%2Fb%20%252F')).toMatchObject({ key: 'a/b %2F' });
+});
+
 test('an object that changed again needs its own consent, even if the archive lacks that change', async () => {
   const args = ['restore', '--to', moment, '--service', 'cart', '--handler', 'tidy', '--apply', '--yes'];
   const { stdout, stderr } = await shop.must(4, ...args, '--json');
@@ -184,4 +204,9 @@ test('the state of a workflow is restored', async () => {
   expect(await shop.read('order')).toEqual(
     new Map([[' alice', { status: Buffer.from(`"${SECRET}"`).toString('hex') }]]),
   );
+});
+
+test('a seeded incident is repaired as the true history of its application requires', async () => {
+  await shop.follow('started');
+  await new Incident(shop, 2).run({ restoresCluster: false });
 });

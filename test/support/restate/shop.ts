@@ -122,10 +122,10 @@ tmp-dir = "${join(this.dir, 'tmp')}"
     if (!standbyOf) await this.deploy('first');
   }
 
-  /** Starts the follower, and waits for its first base. */
-  async follow(): Promise<void> {
+  /** Starts the follower, and waits for its first base. A follower that is started again makes none. */
+  async follow(awaited: 'base' | 'started' = 'base'): Promise<void> {
     this.#follower = new DataFollowerProcess(this.config);
-    await this.#follower.until('base');
+    await this.#follower.until(awaited);
   }
 
   async stopFollowing(): Promise<void> {
@@ -137,7 +137,8 @@ tmp-dir = "${join(this.dir, 'tmp')}"
     const { dataDir, configFile } = this.#node;
     await this.crash();
     await rm(dataDir, { recursive: true });
-    await writeFile(configFile, `auto-provision = false\n${await readFile(configFile, 'utf8')}`);
+    const settings = (await readFile(configFile, 'utf8')).replace('auto-provision = false\n', '');
+    await writeFile(configFile, `auto-provision = false\n${settings}`);
     await this.#control.start(this.#node);
     await eventually('the empty node', async () => (await this.run('assess')).stdout.includes('restore'));
   }
@@ -150,6 +151,10 @@ tmp-dir = "${join(this.dir, 'tmp')}"
 
   closeDeployments(): void {
     this.#server?.close();
+  }
+
+  get urls(): Readonly<Record<'admin' | 'ingress', string>> {
+    return this.#urls;
   }
 
   get address(): string {
