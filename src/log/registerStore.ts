@@ -16,6 +16,9 @@ export interface RegisterStore {
   /** For display. It never contains secrets. */
   readonly description: { readonly kind: string; readonly endpoints: readonly string[] };
 
+  /** Whether the store still has every earlier version of its registers. Only etcd retains them. */
+  isUncompacted?(): Promise<boolean>;
+
   /** Linearizable. `undefined` when the register was never written. */
   get(key: string): Promise<RegisterValue | undefined>;
 

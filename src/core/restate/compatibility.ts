@@ -108,6 +108,28 @@ export function findOlderNodes(needed: Requirements, nodes: readonly Candidate[]
   );
 }
 
+/** Whether Restate 1.7 or earlier may have written the backup, or may load it. */
+export function involvesRelease17(needed: Requirements, nodes: readonly Candidate[]): boolean {
+  const written = needed.versions.map((version) => parseRelease(version) ?? 0);
+  const loading = nodes.map((node) => findRange(node)?.least ?? findRelease(needed) ?? 0);
+  return written.length === 0 || Math.min(...written, ...loading) < RELEASE_1_8;
+}
+
+/**
+ * A cut is proven by what its records say. A later release may have commands that send messages or change
+ * deployments, and they would be skipped like any other command that does not matter to a cut.
+ */
+export function describeUnknownRelease(versions: readonly string[]): string | undefined {
+  const unknown = [...new Set(versions)].filter(
+    (version) => (parseRelease(version) ?? Infinity) > RELEASE_1_8,
+  );
+  if (unknown.length === 0) return undefined;
+  return (
+    `vlog-dr does not know the records of Restate ${unknown.join(', ')}, so it cannot prove that a cut of ` +
+    'them is consistent.'
+  );
+}
+
 /** Returns the assumptions about the versions that cannot be checked. */
 export function listVersionAssumptions(needed: Requirements, nodes: readonly Candidate[]): string[] {
   const release = findRelease(needed);

@@ -5,7 +5,7 @@ import {
   type NodeApplicationSettings,
   nameWorkers,
 } from './applicationSettings.ts';
-import { findIncompatibilities, findOlderNodes } from './compatibility.ts';
+import { describeUnknownRelease, findIncompatibilities, findOlderNodes } from './compatibility.ts';
 import { copiesIn } from './endLog.ts';
 import { SEED_AGAIN } from './standby.ts';
 import { formatReplication, type NodesConfiguration, type Replication } from './values.ts';
@@ -51,6 +51,7 @@ export function judgeFit(
     ),
     differences: listOf(
       describeReplication(production.replication, standby.replication),
+      describeUnknownRelease(versions),
       ...differing,
       isUncompared &&
         'The settings of the two clusters could not be compared. Check that the standby has production’s ' +

@@ -36,7 +36,7 @@ export async function examineRestate(context: RestateContext): Promise<DoctorChe
         : checkNode(expected, node.address, node.answer)),
       part: 'server' as const,
     })),
-    ...(standby ? [checkStandby(standby)] : []),
+    ...(standby ? [checkStandby(standby), ...(await checkCompaction(context))] : []),
     ...checkVersions(nodes),
     ...clockChecks(await readNodeClocks(context, answering)),
     await checkAdminApi(context),
@@ -65,6 +65,14 @@ function checkStandby(observation: StandbyObservation): DoctorCheck {
   return alarms.length > 0
     ? warned(check, alarms.join(' '))
     : passed(check, `its last proven cut is at ${momentText(cut.at)}`);
+}
+
+async function checkCompaction({ cluster: { registers } }: RestateContext): Promise<DoctorCheck[]> {
+  if ((await ignorePortError(async () => await registers.isUncompacted?.())) !== true) return [];
+  const detail =
+    'etcd has never been compacted. The standby writes to it up to four times a second, which can fill it ' +
+    'within days. Start its members with --auto-compaction-retention=1h, unless they already have that flag';
+  return [warned('Compaction of the metadata store', detail)];
 }
 
 /** Says what the reachable nodes know about an address that does not answer. */

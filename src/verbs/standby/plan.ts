@@ -49,15 +49,15 @@ export function draftFailover(
   const shortfalls = listOf(
     failure !== undefined && `The repository cannot be read: ${failure}`,
     outdated,
-    observation.fit.outgrown,
     ...preview.obstacles,
     archivedUntil - at > BEHIND_MS &&
       `The last proven cut is ${durationText(archivedUntil - at)} before the end of the archive.`,
   );
+  const outgrown = observation.fit.outgrown ?? preview.outgrown;
   const { needs, given } = planConsents<Risk>(
     [
       life?.signs.length !== 0 && { kind: 'production-fenced' },
-      shortfalls.length > 0 && { kind: 'accept-loss', subject: 'cluster' },
+      (shortfalls.length > 0 || outgrown !== undefined) && { kind: 'accept-loss', subject: 'cluster' },
     ],
     ({ kind }) => (kind === 'production-fenced' ? isFenced : acceptsLoss),
   );
@@ -78,6 +78,7 @@ export function draftFailover(
       ...shortfalls,
       shortfalls.length > 0 &&
         'The repository may hold later work than the standby can apply. A restore may recover that work.',
+      outgrown,
       ...observation.fit.problems,
       ...observation.fit.differences,
       life === undefined && !isFenced && 'It is unknown whether production is still running.',
@@ -98,11 +99,12 @@ export function draftSwitchover(
   evidence: Evidence,
   production: { readonly file: string; readonly problems: readonly string[] },
 ): Draft<PromotePlan> {
-  const problems = [
+  const problems = listOf(
     ...production.problems,
     ...findSwitchoverObstacles(evidence.observation),
     ...evidence.preview.obstacles,
-  ];
+    evidence.preview.outgrown,
+  );
   return complete(evidence, problems.length > 0, {
     command: 'standby switchover',
     production: production.file,

@@ -163,6 +163,41 @@ test('a restore needs consent if, and only if, it runs an edit again', async () 
   );
 });
 
+test.for(['has received', 'has yet to receive'])(
+  'a failover needs consent if, and only if, it runs an edit again that the standby %s',
+  async (when) => {
+    const shop = await startShop({ hasScopes: true });
+    await shop.follow();
+    const standby = await startShop({ standbyOf: shop, hasScopes: true });
+    const follower = new StandbyFollowerProcess(standby.config);
+    onTestFinished(async () => void (await follower.stop('SIGKILL')));
+    await follower.until('following');
+    if (when !== 'has received') await follower.stop();
+    await shop.edit('cart', 'alice', { items: '["edited"]' });
+    await shop.call('add', 'alice', 'later');
+    const ask = async (...args: string[]) =>
+      JSON.parse((await standby.run('standby', ...args, '--json')).stdout);
+    const now = Date.now();
+    await shop.awaitArchived();
+    if (when === 'has received') await eventually('the standby', async () => (await ask('status')).at >= now);
+    await shop.crash();
+
+    const { needs, given, problems } = await ask('promote', '--production-fenced');
+    await standby.must(
+      0,
+      'standby',
+      'promote',
+      ...needs.flatMap((need: string) => need.split(' ')),
+      '--production-fenced',
+      ...APPLY,
+    );
+    await standby.call('add', 'alice', 'new');
+    const isIntact = (await readItems(standby)).includes('later');
+    expect(needs.length > given.length).toBe(!isIntact);
+    expect(problems.join().includes('alice')).toBe(!isIntact);
+  },
+);
+
 test('a restore reports the invocations that fail on the new cluster', async () => {
   const shop = await startShop();
   await shop.follow();

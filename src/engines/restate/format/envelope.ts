@@ -21,6 +21,7 @@ export const CODEC = { flexbuffers: 2, bilrost: 6, headerAndCommand: 7 } as cons
 /** The numbers of commands in a header. */
 export const COMMAND = {
   announceLeader: 1,
+  patchState: 4,
   terminate: 5,
   invoke: 8,
   truncateOutbox: 9,
@@ -29,6 +30,7 @@ export const COMMAND = {
   invokerEffect: 14,
   upsertSchema: 20,
   upsertRules: 21,
+  schedulerDecisions: 22,
 } as const;
 
 const IN_ENVELOPE = { command: toPath('command'), dedup: toPath('header', 'dest', 'Processor', 'dedup') };
@@ -72,16 +74,24 @@ export function decodeCall(body: Uint8Array): Value | undefined {
   return readEnvelope(body, ({ isCall, readCommand }) => (isCall() ? readCommand() : undefined));
 }
 
-const OLD_COMMANDS = (['Invoke', 'InvokerEffect', 'PatchState', 'VQSchedulerDecisions'] as const).map(
-  (name) => ({ name, path: toPath('command', name) }),
-);
+const NAMED_COMMANDS = (
+  [
+    ['Invoke', COMMAND.invoke],
+    ['InvokerEffect', COMMAND.invokerEffect],
+    ['PatchState', COMMAND.patchState],
+    ['VQSchedulerDecisions', COMMAND.schedulerDecisions],
+  ] as const
+).map(([name, number]) => ({ name, number, path: toPath('command', name) }));
 
-/** Recognizes the commands that show how Restate 1.7 runs calls and edits. It ignores the format of 1.8. */
-export function readOldCommandName(body: Uint8Array): (typeof OLD_COMMANDS)[number]['name'] | undefined {
-  if (body[0] !== CODEC.flexbuffers) return undefined;
+/** Recognizes the commands that show how Restate runs calls and edits, without decoding them. */
+export function readCommandName(body: Uint8Array): (typeof NAMED_COMMANDS)[number]['name'] | undefined {
   return readEnvelope(body, () => {
-    const envelope = findRoot(unframeFlexbuffer(body, 1));
-    return OLD_COMMANDS.find(({ path }) => findMember(envelope, path) !== undefined)?.name;
+    if (body[0] === CODEC.flexbuffers) {
+      const envelope = findRoot(unframeFlexbuffer(body, 1));
+      return NAMED_COMMANDS.find(({ path }) => findMember(envelope, path) !== undefined)?.name;
+    }
+    const command = Number(new Message(new ByteReader(body.subarray(1)).lengthPrefixed()).number(2));
+    return NAMED_COMMANDS.find(({ number }) => number === command)?.name;
   });
 }
 

@@ -1,10 +1,10 @@
-import { largest } from '../../../core/compare.ts';
-import type { ObjectId } from '../../../core/restate/objectState.ts';
-import { labelObject } from '../../../core/restate/objectState.ts';
+import { grouped, largest } from '../../../core/compare.ts';
+import type { ArchivedRecord } from '../../../core/restate/history.ts';
+import { labelObject, listObjects, type ObjectId } from '../../../core/restate/objectState.ts';
 import type { Selection } from '../../../core/restate/selection.ts';
 import type { BaseLog } from '../../../repository/restate/bases/format.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { readOldCommandName } from '../format/envelope.ts';
+import { CODEC, readCommandName } from '../format/envelope.ts';
 import { readRecords, type Source } from '../moments/source.ts';
 import { decodeActivity } from './activity.ts';
 
@@ -24,24 +24,55 @@ const SCHEDULED = 'VQSchedulerDecisions';
 const EFFECT = 'InvokerEffect';
 const SAMPLE = 1_000n;
 const LOGS_AT_A_TIME = 4;
+const MOST_WATCHED = 1_000;
 
-/**
- * Lists the objects whose edits would run again after a restore of these records. `versions` are those of
- * Restate on the old nodes, if they are known.
- */
-export async function findReplayedEdits(
-  source: Source,
-  logs: Selection['logs'],
-  versions: readonly string[],
-): Promise<ReplayedEdit[]> {
-  if (versions.length > 0 && !versions.some((version) => /^v?1\.[0-7]\./.test(version))) return [];
+/** Lists the objects whose edits would run again if Restate 1.7 wrote these records, or replays them. */
+export async function findReplayedEdits(source: Source, logs: Selection['logs']): Promise<ReplayedEdit[]> {
   const spans = source.base.logs.map((log) => ({
     log,
     end: logs.find(({ logId }) => Number(logId) === log.logId)?.end ?? log.end,
   }));
   if (!(await mayUseQueues(source, spans))) return [];
   const edits = await TaskPool.each(spans, LOGS_AT_A_TIME, (span) => scanLog(source, span));
-  return [...new Map(edits.flat().map((edit) => [`${edit.service}/${labelObject(edit)}`, edit])).values()];
+  return listDistinct(edits.flat());
+}
+
+/**
+ * Looks for such edits in the records that a standby receives. It ignores the format of 1.8, because a standby
+ * that is older than production has to be seeded again anyway.
+ */
+export class EditWatch {
+  readonly #edits: ReplayedEdit[] = [];
+  #usesQueues = false;
+
+  add(records: readonly ArchivedRecord[]): void {
+    for (const { body } of records) {
+      const name = body[0] === CODEC.flexbuffers ? readCommandName(body) : undefined;
+      this.#usesQueues ||= name === SCHEDULED;
+      if (name === 'PatchState' && this.#edits.length < MOST_WATCHED) this.#edits.push(...readEdit(body));
+    }
+  }
+
+  /** Says why the standby's state would differ from production's, if it would. */
+  describe(): string | undefined {
+    if (!this.#usesQueues || this.#edits.length === 0) return undefined;
+    const services = [...grouped(listDistinct(this.#edits), ({ service }) => service)];
+    const objects = services.map(([service, own]) => `${service}: ${listObjects(own)}`).join('; ');
+    return (
+      `Objects were edited through production’s admin API (${objects}). Restate 1.7 with vqueues runs such ` +
+      'edits again after a promotion, which undoes the later changes of those objects. The standby needs a ' +
+      'base that production takes after its last edit.'
+    );
+  }
+}
+
+function listDistinct(edits: readonly ReplayedEdit[]): ReplayedEdit[] {
+  return [...new Map(edits.map((edit) => [`${edit.service}/${labelObject(edit)}`, edit])).values()];
+}
+
+function readEdit(body: Uint8Array): ReplayedEdit[] {
+  const edit = decodeActivity(body);
+  return typeof edit === 'object' && edit.kind === 'edit' ? [{ service: edit.service, ...edit.object }] : [];
 }
 
 interface Span {
@@ -59,7 +90,7 @@ async function mayUseQueues(source: Source, spans: readonly Span[]): Promise<boo
   const { log, end } = longest;
   const names = new Set<string | undefined>();
   for await (const records of readRecords(source, log, end, largest(log.from, end - SAMPLE)))
-    for (const { body } of records) names.add(readOldCommandName(body));
+    for (const { body } of records) names.add(readCommandName(body));
   return names.has(SCHEDULED) || !(names.has('Invoke') && names.has(EFFECT));
 }
 
@@ -69,11 +100,9 @@ async function scanLog(source: Source, { log, end }: Span): Promise<ReplayedEdit
   let scheduled = 0;
   for await (const records of readRecords(source, log, end))
     for (const { body } of records) {
-      const name = readOldCommandName(body);
+      const name = readCommandName(body);
       if (name === SCHEDULED) scheduled = edits.length;
-      const edit = name === 'PatchState' ? decodeActivity(body) : undefined;
-      if (typeof edit === 'object' && edit.kind === 'edit')
-        edits.push({ service: edit.service, ...edit.object });
+      if (name === 'PatchState') edits.push(...readEdit(body));
     }
   return edits.slice(0, scheduled);
 }

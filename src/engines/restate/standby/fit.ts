@@ -56,17 +56,22 @@ export function recordOutgrown(context: RestateContext, reason: string): Promise
   return raise(context, OUTGROWN, { version: 1, bytes: Buffer.from(reason) });
 }
 
+export async function readOutgrown({ registers }: RestateCluster): Promise<string | undefined> {
+  const recorded = await registers.get(OUTGROWN);
+  return recorded && Buffer.from(recorded.bytes).toString();
+}
+
 async function compare(standby: RestateCluster, production: Production | string): Promise<Fit> {
   const [site, settings, recorded] = await Promise.all([
     readSite(standby),
     standby.applicationSettings(),
-    standby.registers.get(OUTGROWN),
+    readOutgrown(standby),
   ]);
   const fit =
     typeof production === 'string'
       ? { problems: [], differences: [`Production’s version and settings are unknown. ${production}`] }
       : judgeFit(production, { ...site, settings });
-  return { ...fit, ...(recorded && { outgrown: Buffer.from(recorded.bytes).toString() }) };
+  return { ...fit, ...(recorded !== undefined && { outgrown: recorded }) };
 }
 
 async function readSite(cluster: RestateCluster): Promise<Site> {

@@ -1,6 +1,7 @@
 import { largest } from '../../../core/compare.ts';
 import { causeOf, isFailure } from '../../../core/errors.ts';
 import { canExtend } from '../../../core/restate/endLog.ts';
+import { listAnswered } from '../../../core/restate/evidence.ts';
 import { findExtent } from '../../../core/restate/history.ts';
 import type { Services } from '../../../core/restate/services.ts';
 import {
@@ -18,6 +19,7 @@ import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { readClusterTime } from '../client/clusterClock.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeChains, decodeNodes } from '../format/decode.ts';
+import { EditWatch } from '../history/replayedEdits.ts';
 import { ServiceLedger } from '../moments/serviceLedger.ts';
 import type { Standby } from './context.ts';
 import { CutFinder } from './cutFinder.ts';
@@ -45,9 +47,7 @@ export async function observeStandby(
     observeFit(context, state),
     readMark(cluster),
   ]);
-  const joined = observed.flatMap(
-    ({ answer }) => (answer.kind === 'answered' && answer.ident.node?.id) || [],
-  );
+  const joined = listAnswered(observed).flatMap(({ ident }) => ident.node?.id ?? []);
   const partitions = state.cut.logs.map(({ logId, end }) => {
     const segments = chains.logs.get(logId) ?? [];
     const { nodeset = joined, replication = chains.defaultReplication ?? {} } =
@@ -135,6 +135,8 @@ export interface Preview {
   readonly services: Services;
   /** Why the cut ends before the archive does, apart from messages in flight. */
   readonly obstacles: readonly string[];
+  /** Why the standby would apply the remaining records differently than production did. */
+  readonly outgrown?: string | undefined;
 }
 
 /** Finds the cut that a promotion would reach now, without storing anything. */
@@ -149,9 +151,15 @@ export async function previewPromotion(
   if (archive.failure !== undefined || !['following', 'promoting'].includes(state.phase)) return unread;
   try {
     const finder = CutFinder.fromCut(await openHistory(context, state.source), cut, saved);
-    for (let hasMore = true; hasMore; ) ({ cut = cut, hasMore } = await finder.advance());
+    const edits = new EditWatch();
+    for (let hasMore = true; hasMore; ) {
+      const advance = await finder.advance();
+      ({ cut = cut, hasMore } = advance);
+      for (const records of advance.records.values()) edits.add(records);
+    }
     return {
       cut,
+      outgrown: edits.describe(),
       loss: finder.describeLoss(),
       services: describe(finder.services),
       obstacles: finder.obstacles,

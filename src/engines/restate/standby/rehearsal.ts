@@ -8,7 +8,7 @@ import { pollUntil } from '../../../system/retry.ts';
 import { usableAdmins } from '../client/adminApi.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { Standby } from './context.ts';
-import { observeLiveFit } from './fit.ts';
+import { observeLiveFit, readOutgrown } from './fit.ts';
 import { Replicator } from './replicator.ts';
 import { requireState } from './state.ts';
 
@@ -138,6 +138,9 @@ export async function awaitApplied(standby: Standby, ends: ReadonlyMap<number, b
     return await listBehind();
   };
   const behind = await pollUntil(clock, APPLYING, round, ({ length }) => length === 0);
+  // The last records may be the first that the standby applies differently.
+  const outgrown = await readOutgrown(cluster);
+  if (outgrown !== undefined) throw new DrError('E_STANDBY', { message: outgrown, hint: SEED_AGAIN });
   if (behind.length === 0) return;
   throw new DrError('E_STANDBY', {
     message: `The standby did not apply every record of these partitions in time: ${behind.join(', ')}.${failure}`,

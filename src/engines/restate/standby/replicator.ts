@@ -7,14 +7,18 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import { TaskPool } from '../../../system/concurrency.ts';
 import { retry } from '../../../system/retry.ts';
 import { type ClusterView, ClusterWatch } from '../archive/clusterWatch.ts';
+import { EditWatch } from '../history/replayedEdits.ts';
 import type { Standby } from './context.ts';
 import { type Advance, CutFinder } from './cutFinder.ts';
+import { recordOutgrown } from './fit.ts';
 import { LogFeeder } from './logFeeder.ts';
 import { loadServices, type StoredState, saveServices, writeState } from './state.ts';
 
 const LOGS_AT_A_TIME = 32;
 /** The records of a cut stay in memory during these attempts, so they do not depend on the repository. */
 const FEEDING = { attempts: 5, everyMs: 250 };
+/** Google Cloud Storage accepts about one write per second to an object, and each cut is such a write. */
+const OBJECT_WRITE_MS = 1_000;
 
 export function openHistory(
   { backups }: Standby,
@@ -40,6 +44,9 @@ export class Replicator {
   readonly #context: Standby;
   readonly #watch: ClusterWatch;
   readonly #feeders = new Map<number, LogFeeder>();
+  readonly #edits = new EditWatch();
+  #hasRecordedEdits = false;
+  #writtenAt = -Infinity;
   #tail: Promise<HistoryTail> | undefined;
   #finder: CutFinder | undefined;
 
@@ -73,7 +80,9 @@ export class Replicator {
     // This also checks that the nodes were not emptied and seeded again by another process.
     const view = await this.#watch.poll();
     if (finder.services !== services) await saveServices(this.#context, finder.services);
+    await this.#awaitTurnToWrite();
     this.state = await writeState(this.#context.cluster, { ...this.state, cut });
+    this.#writtenAt = this.#context.clock.now();
     await this.feed(
       cut.logs.filter(({ logId }) => records.has(logId)),
       records,
@@ -104,7 +113,29 @@ export class Replicator {
     held: readonly ArchivedRecord[],
   ): AsyncIterable<readonly ArchivedRecord[]> {
     const first = held[0]?.lsn ?? span.to;
-    if (first <= span.from) yield held.slice(Number(span.from - first));
-    else yield* (await this.openTail()).read(logId, span);
+    const batches =
+      first <= span.from
+        ? [held.slice(Number(span.from - first))]
+        : (await this.openTail()).read(logId, span);
+    for await (const records of batches) {
+      await this.#watchEdits(records);
+      yield records;
+    }
+  }
+
+  /** The doubt is recorded before the records are stored, because nothing reads them again. */
+  async #watchEdits(records: readonly ArchivedRecord[]): Promise<void> {
+    if (this.#hasRecordedEdits) return;
+    this.#edits.add(records);
+    const doubt = this.#edits.describe();
+    if (doubt === undefined) return;
+    await recordOutgrown(this.#context, doubt);
+    this.#hasRecordedEdits = true;
+  }
+
+  async #awaitTurnToWrite(): Promise<void> {
+    const { clock, config } = this.#context;
+    const remainingMs = Math.min(OBJECT_WRITE_MS, this.#writtenAt + OBJECT_WRITE_MS - clock.now());
+    if (config.metaStore.kind === 'object-store' && remainingMs > 0) await clock.sleep(remainingMs);
   }
 }

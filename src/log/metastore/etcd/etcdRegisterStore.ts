@@ -6,7 +6,7 @@ import { inFillOrder } from '../../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
 import { type PutOutcome, type RegisterStore, readUntilStable } from '../../registerStore.ts';
 import { put, RANGE, TXN } from './batching.ts';
-import { translate, translated } from './failures.ts';
+import { EtcdError, translate, translated } from './failures.ts';
 import {
   type Compare,
   EtcdGateway,
@@ -136,6 +136,18 @@ export class EtcdRegisterStore implements RegisterStore {
     return translated('count', async () => {
       const [probe] = await this.#values([PROBE]);
       return 2 * set.size + (probe === undefined ? 0 : 1);
+    });
+  }
+
+  isUncompacted(): Promise<boolean> {
+    return translated('read the first revision', async () => {
+      try {
+        await this.#gateway.read(RANGE, { key: encodeText(PROBE), revision: '1' });
+        return true;
+      } catch (error) {
+        if (error instanceof EtcdError && error.reason === 'compacted') return false;
+        throw error;
+      }
     });
   }
 

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
 import {
   type Candidate,
+  describeUnknownRelease,
   findIncompatibilities,
+  involvesRelease17,
   listVersionAssumptions,
   type Requirements,
 } from '../../../../src/core/restate/compatibility.ts';
@@ -49,4 +51,19 @@ test('states an unknown version and a downgrade as assumptions', () => {
   expect(listVersionAssumptions(backup('1.7.12'), [waiting(3), { name: 'stopped' }])).toEqual([]);
   expect(listVersionAssumptions(backup('1.8.1'), [waiting(3)]).join()).toContain('downgrade');
   expect(listVersionAssumptions(backup('', { versions: [] }), []).join()).toContain('does not record');
+});
+
+test('names the releases whose records are unknown', () => {
+  expect(describeUnknownRelease(['1.6.2', '1.7.12', '1.8.1'])).toBeUndefined();
+  expect(describeUnknownRelease(['1.8.1', '1.9.0', '1.10.0', 'dev'])).toContain('1.9.0, 1.10.0, dev,');
+});
+
+test.each([
+  [backup('1.8.1'), waiting(6), false],
+  [backup('1.8.1'), { name: 'stopped' }, false],
+  [backup('1.8.1'), waiting(3), true],
+  [backup('1.7.12'), waiting(6), true],
+  [backup('', { versions: [] }), waiting(6), true],
+])('knows whether Restate 1.7 writes or replays the records (%#)', (needed, node, expected) => {
+  expect(involvesRelease17(needed, [node])).toBe(expected);
 });

@@ -186,7 +186,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         describe: 'Call every partition as a client does, until it has applied its log and answers.',
         run: (input: Restoring) => awaitPartitions(input, plan.logs),
       }),
-      plan.verdict === 'unproven' &&
+      plan.proof === undefined &&
         application.from({
           name: 'check messages',
           describe:

@@ -1,5 +1,7 @@
 import type { Options } from '../../../../cli/options.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
+import { involvesRelease17 } from '../../../../core/restate/compatibility.ts';
+import { listEmptyNodes } from '../../../../core/restate/target.ts';
 import { requireBackups } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import { findReplayedEdits } from '../../../../engines/restate/history/replayedEdits.ts';
@@ -50,7 +52,9 @@ export async function restoreFromRepository(
     const subscriptions = copy
       ? []
       : ((await planSubscriptions(old.registers, source, selection)) ?? 'unreadable');
-    const replayedEdits = await findReplayedEdits(source, selection.logs, readRequirements(old).versions);
+    const replayedEdits = involvesRelease17(readRequirements(old), listEmptyNodes(observed))
+      ? await findReplayedEdits(source, selection.logs)
+      : [];
     const life = copy ? undefined : await findClusterSigns(connection, { ...search, since });
     // A saved plan may be applied with other credentials, and a running cluster's destination is never
     // written.

@@ -8,6 +8,7 @@ import { applicationResultSchema } from '../../../../core/restate/application.ts
 import { SIGNING_KEY_ASSUMPTION } from '../../../../core/restate/applicationSettings.ts';
 import { type ClusterSign, judgeSigns } from '../../../../core/restate/clusterSigns.ts';
 import {
+  describeUnknownRelease,
   findIncompatibilities,
   listVersionAssumptions,
   type Requirements,
@@ -162,8 +163,10 @@ export function draftRestoreCluster(
     ...findIncompatibilities(requirements, listEmptyNodes(target)),
     target.destination === undefined && selection.logs.some(({ from }) => from > 1n) && NO_DESTINATION,
   );
+  const unknownRelease = describeUnknownRelease(requirements.versions);
+  const isProven = selection.proof !== undefined && unknownRelease === undefined;
   const needs = listOf(
-    selection.proof === undefined && ACCEPT_UNPROVEN,
+    !isProven && ACCEPT_UNPROVEN,
     ...running.doubts.map(({ need }) => need),
     replayedEdits.length > 0 && ACCEPT_OVERWRITE,
   );
@@ -180,7 +183,7 @@ export function draftRestoreCluster(
     cluster: request.cluster,
     ...selected,
     ...(replacesSuccessor && { replaces: current }),
-    verdict: selection.proof === undefined ? 'unproven' : 'proven',
+    verdict: isProven ? 'proven' : 'unproven',
     ...(target.destination !== undefined && { destination: target.destination }),
     restate: { versions: requirements.versions, features: requirements.features },
     ...(subscriptions !== 'unreadable' && subscriptions.length > 0 && { subscriptions }),
@@ -199,6 +202,7 @@ export function draftRestoreCluster(
       ...running.doubts.map(({ problem }) => problem),
       ...warnings,
       ...describeReplayedEdits(replayedEdits, selection.at),
+      unknownRelease,
       selection.proof === undefined &&
         'The records do not prove that this cut is consistent, ' +
           'because messages between partitions were in flight.',

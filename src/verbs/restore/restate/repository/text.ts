@@ -2,6 +2,7 @@ import type { Output } from '../../../../cli/app.ts';
 import { sumBy } from '../../../../core/compare.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { describeApplication } from '../../../../core/restate/applicationText.ts';
+import { describeUnknownRelease } from '../../../../core/restate/compatibility.ts';
 import { describeFailing } from '../../../../core/restate/failingInvocations.ts';
 import { describeServices } from '../../../../core/restate/services.ts';
 import { describePlannedPause, describeSubscriptions } from '../../../../core/restate/subscriptions.ts';
@@ -20,17 +21,23 @@ const PROOFS = {
     'without having been sent.',
 } as const;
 
+function describeVerdict({ verdict, proof, restate }: RestoreClusterPlan): string {
+  if (proof === undefined) return 'UNPROVEN. The logs are cut by the times in their records.';
+  return verdict === 'proven'
+    ? PROOFS[proof]
+    : `UNPROVEN. ${describeUnknownRelease(restate?.versions ?? [])}`;
+}
+
 export function restoreClusterText(
   plan: RestoreClusterPlan,
   { isVerbose }: Pick<Output, 'isVerbose'>,
 ): string {
-  const { at, point, proof, nearestProven, source, nodes, logs } = plan;
+  const { at, point, nearestProven, source, nodes, logs } = plan;
   const moment =
     point === undefined ? formatTime(at) : `restore point ${pointTitle(point)}, ${formatTime(at)}`;
   return listOf(
     titleOf(plan, `restore ${plan.copy ? 'a copy ' : ''}from the repository to ${moment}`),
-    'Verdict: ' +
-      `${proof === undefined ? 'UNPROVEN. The logs are cut by the times in their records.' : PROOFS[proof]}`,
+    `Verdict: ${describeVerdict(plan)}`,
     nearestProven !== undefined &&
       `The nearest proven cut is ${durationText(at - nearestProven)} earlier, ` +
         `at ${formatTime(nearestProven)}. --nearest-proven restores it.`,
