@@ -4,8 +4,12 @@ import { describeWith } from '../../support/programs.ts';
 
 describeWith('s3', 'an operator who only obeys', () => {
   test('finishes a switchover that was killed after the seal, starting from production', async () => {
-    const trial = { move: 'switchover', mishap: 'kill', step: 'adopt the ends', afterMs: 0 } as const;
-    const { serving, screens } = await runTrial({ ...trial, startsAt: 'east' });
+    const trial = { move: 'switchover', mishap: 'kill', seed: 0 } as const;
+    const { serving, screens } = await runTrial({
+      ...trial,
+      startsAt: 'east',
+      chooseStep: () => 'adopt the ends',
+    });
     expect(serving).toBe('west');
     expect(screens[1]).toContain('SWITCHOVER_UNFINISHED');
   });

@@ -1,6 +1,9 @@
 import { type CliResult, runCli, startCli } from '../cli.ts';
 import { realClock } from '../realClock.ts';
+import type { FaultProxy } from '../s3/faultProxy.ts';
+import { SeededRandom } from '../seededRandom.ts';
 import { toScreen } from './operator.ts';
+import type { SweepTrial } from './scenario.ts';
 
 /** What happens to a running plan. */
 export interface Interruption {
@@ -47,4 +50,15 @@ export async function interruptAt(
   const result = await running.ended.finally(endFault);
   // A killed command stands for a lost terminal.
   return signal === 'SIGKILL' ? '' : toScreen(result);
+}
+
+const STALL_MS = 1_000;
+
+/** Half of the signals arrive just before the step, and the others while it runs. */
+export function drawInterruption(gate: FaultProxy, { mishap, seed }: SweepTrial, mostMs = 300): Interruption {
+  const random = new SeededRandom(seed);
+  const afterMs = random.below(2) * random.below(mostMs);
+  if (mishap === 'stalled repository')
+    return { signal: 'SIGINT', afterMs: STALL_MS + afterMs, beginFault: () => gate.stall() };
+  return { signal: mishap === 'Ctrl-C' ? 'SIGINT' : 'SIGKILL', afterMs };
 }

@@ -5,39 +5,24 @@ import { realClock } from '../realClock.ts';
 import type { DataFollowerProcess } from '../restate/dataFollower.ts';
 import { type Site, upTwoSites } from '../restate/twoSites.ts';
 import { eventually } from '../restate.ts';
-import { SeededRandom } from '../seededRandom.ts';
-import { type Interruption, interruptAt, listPlannedSteps } from './interrupt.ts';
+import { drawInterruption, interruptAt, listPlannedSteps } from './interrupt.ts';
 import { obey, type Workplace } from './operator.ts';
+import type { SweepTrial } from './scenario.ts';
 
 export const MISHAPS = {
   switchover: ['kill', 'Ctrl-C', 'stalled repository'],
   promote: ['kill', 'Ctrl-C', 'stalled repository', 'return of production'],
+  abandon: ['kill', 'Ctrl-C', 'stalled repository'],
 } as const;
 
-export interface Trial {
+export interface Trial extends SweepTrial {
   readonly move: keyof typeof MISHAPS;
-  readonly mishap: (typeof MISHAPS)['promote'][number];
-  /** The name of a step, or its position in the plan, modulo the number of steps. */
-  readonly step: string | number;
   /** The site whose configuration the operator has at hand. */
   readonly startsAt: 'east' | 'west';
-  readonly afterMs: number;
 }
 
-/** Consecutive seeds take the steps of the plan in turn. */
-export function drawTrial(move: Trial['move'], seed: number): Trial {
-  const random = new SeededRandom(seed);
-  const mishaps = MISHAPS[move];
-  return {
-    move,
-    step: seed,
-    mishap: mishaps[random.below(mishaps.length)],
-    startsAt: random.below(2) === 0 ? 'east' : 'west',
-    afterMs: random.below(2) * random.below(300),
-  };
-}
-
-const STALL_MS = 3_000;
+/** The number of nodes at each site. */
+const NODES = Number(process.env.OBEY_NODES ?? 1);
 const ANSWER_MS = 4_000;
 const ARCHIVING = { forMs: 40_000, everyMs: 500 };
 
@@ -86,7 +71,7 @@ class TwoSiteWorkplace implements Workplace {
   }
 }
 
-async function serves({ cluster, state }: Site): Promise<boolean> {
+export async function serves({ cluster, state }: Pick<Site, 'cluster' | 'state'>): Promise<boolean> {
   const calls = Promise.all(state.logs.map((log) => cluster.answers(Number(log))));
   const answers = await waitAtMost(realClock, ANSWER_MS, calls);
   return answers?.every((answer) => answer.state === 'yes') === true;
@@ -106,7 +91,7 @@ function findStatedLoss(screens: readonly string[]): { at: number; newestAt: num
 export async function runTrial(
   trial: Trial,
 ): Promise<{ serving: 'east' | 'west'; screens: string[]; west: Site }> {
-  const { sandbox, east, west, gate } = await upTwoSites();
+  const { sandbox, east, west, gate } = await upTwoSites(NODES);
   gate.isReadOnly = false;
   await east.configure({ standby: west.config });
   const workplace = new TwoSiteWorkplace(east, west);
@@ -116,30 +101,29 @@ export async function runTrial(
   await west.caughtUp();
   await sandbox.until(sandbox.startLoad(), 20);
 
-  const isFailover = trial.move === 'promote';
+  const isFailover = trial.move !== 'switchover';
   if (isFailover) {
     await Promise.all([workplace.archivers.get(east)?.stop('SIGKILL'), east.nodes('kill')]);
     await sandbox.stopLoad();
   }
   const until = Date.now();
-  const flags = isFailover ? [] : ['--production', east.config];
-  const command = ['standby', trial.move, ...flags, '--config', west.config];
-  // The flag only spares this plan the search for signs of life.
-  const steps = await listPlannedSteps(isFailover ? [...command, '--production-fenced'] : command);
-  const step = typeof trial.step === 'string' ? trial.step : steps[trial.step % steps.length];
-  const { afterMs } = trial;
-  const interruptions: Record<Trial['mishap'], Interruption> = {
-    kill: { signal: 'SIGKILL', afterMs },
-    'Ctrl-C': { signal: 'SIGINT', afterMs },
-    'stalled repository': { signal: 'SIGINT', afterMs: STALL_MS + afterMs, beginFault: () => gate.stall() },
-    'return of production': { signal: 'SIGKILL', afterMs },
-  };
-  const screen = await interruptAt(command, step, interruptions[trial.mishap]);
-  if (trial.mishap === 'return of production') {
+  const bringBack = async (): Promise<void> => {
     await east.nodes('start');
     workplace.archivers.set(east, east.archive());
     await eventually('the return of production', () => serves(east));
+  };
+  if (trial.move === 'abandon') {
+    const promote = ['standby', 'promote', '--config', west.config];
+    await interruptAt(promote, 'write deployments', { signal: 'SIGKILL', afterMs: 0 });
+    await bringBack();
   }
+  const flags = isFailover ? [] : ['--production', east.config];
+  const command = ['standby', trial.move, ...flags, '--config', west.config];
+  // The flag only spares this plan the search for signs of life.
+  const fenced = trial.move === 'promote' ? ['--production-fenced'] : [];
+  const step = trial.chooseStep(await listPlannedSteps([...command, ...fenced]));
+  const screen = await interruptAt(command, step, drawInterruption(gate, trial));
+  if (trial.mishap === 'return of production') await bringBack();
 
   const screens = await obey(workplace, { east, west }[trial.startsAt].config, screen);
   if (process.env.OBEY_VERBOSE) console.info(`interrupted in "${step}"\n${screens.join('\n')}`);
@@ -154,5 +138,5 @@ export async function runTrial(
 /** A killed run has shown its loss on a screen that is gone, but `runs show` repeats the plan. */
 async function readLoss(site: Site): Promise<ReturnType<typeof findStatedLoss>> {
   const { runs } = await site.ask('runs', 'list');
-  return findStatedLoss([(await site.cli.run(['runs', 'show', runs[0].runId])).stdout]);
+  return findStatedLoss([(await site.cli.run(['runs', 'show', runs.at(-1).runId])).stdout]);
 }

@@ -20,17 +20,24 @@ export async function upWithSnapshots({
   inBucket,
   hasCache = false,
   metaStore = 'builtin',
+  nodes = 3,
 }: {
   readonly inBucket: boolean;
   readonly hasCache?: boolean;
   readonly metaStore?: 'builtin' | 'etcd';
+  readonly nodes?: number;
 }): Promise<RestateSandbox> {
   const s3 = await startS3();
   vi.stubEnv('AWS_ACCESS_KEY_ID', s3.accessKeyId);
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', s3.secretAccessKey);
   const url = await keepSnapshotsInS3();
   const { RESTATE_WORKER__SNAPSHOTS__AWS_ENDPOINT_URL: endpoint } = process.env;
-  const sandbox = await RestateSandbox.up(metaStore, ...(inBucket ? [] : ['--repo', 'file:///REPO']));
+  const sandbox = await RestateSandbox.up(
+    metaStore,
+    '--servers',
+    String(nodes),
+    ...(inBucket ? [] : ['--repo', 'file:///REPO']),
+  );
   const repository = { url: `s3://${await s3.newBucket()}/dr`, endpoint: s3.endpoint, region: s3.region };
   const settings = {
     partitionSnapshots: { url, endpoint, region: s3.region },

@@ -14,7 +14,7 @@ import { FaultProxy } from '../s3/faultProxy.ts';
 import { DataFollowerProcess, StandbyFollowerProcess } from './dataFollower.ts';
 import { upWithSnapshots } from './newNodes.ts';
 
-/** Three nodes that are production or a standby. Everything that they start ends with the test. */
+/** The nodes that are production or a standby. Everything that they start ends with the test. */
 export class Site {
   readonly cli: CliSandbox;
   readonly state: Sandbox['state'];
@@ -87,9 +87,9 @@ export class Site {
  * Starts the bank in the east, and empty nodes in the west. The west may only read the repository, through
  * `gate`.
  */
-export async function upTwoSites() {
+export async function upTwoSites(nodes = 3) {
   onTestFinished(() => void vi.unstubAllEnvs());
-  const sandbox = await upWithSnapshots({ inBucket: true });
+  const sandbox = await upWithSnapshots({ inBucket: true, nodes });
   onTestFinished(() => sandbox.down());
   const production = { dir: sandbox.cli.dir, state: sandbox.state };
   const { repository, partitionSnapshots } = parse(await sandbox.cli.text('vlog-dr.yaml'));

@@ -17,7 +17,7 @@ export async function createSecondSite(
 ): Promise<Sandbox> {
   const { restate } = production.state;
   if (restate === undefined) throw new Error(`${production.dir} is not a Restate sandbox`);
-  const names = ['b1', 'b2', 'b3'];
+  const names = restate.nodes.map((_, index) => `b${index + 1}`);
   const ports = await freePorts(3 * names.length);
   const take = (): number => ports.shift() ?? 0;
   const site: Sandbox = {
