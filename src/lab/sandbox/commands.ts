@@ -217,10 +217,8 @@ async function upRestate(app: App, options: Options<'sandbox up'>): Promise<Sand
   const { upRestateSandbox } = await import('./restate/up.ts');
   const repository = options.text('repo');
   const nodes = options.count('servers', 1) ?? 3;
-  if (nodes < 3)
-    throw usageError(
-      'A Restate sandbox keeps two copies, so it needs three nodes to survive the loss of one.',
-    );
+  if (nodes === 2)
+    throw usageError('Two Restate nodes cannot survive the loss of either. Use one node, or at least three.');
   const metaStore = options.oneOf('metastore', ['builtin', 'etcd']) ?? ('builtin' as const);
   const metadataNodes = options.count('metadataNodes', 1) ?? 0;
   if (metadataNodes > 0 && metaStore === 'etcd')

@@ -39,6 +39,11 @@ const ROCKSDB_MEMORY = '96 MiB';
 
 export const nodeConfigPath = (dir: string, id: string) => join(dir, 'nodes', `${id}.toml`);
 
+/** A cluster keeps two copies of each record and partition, unless it has only one node. */
+export function countCopies({ logServers }: SandboxState): number {
+  return Math.min(2, logServers.length);
+}
+
 /**
  * Returns the Restate configuration file of one node. It sets every address, because the default ports may be
  * in use.
@@ -56,7 +61,7 @@ cluster-name = "${state.name}"
 node-name = "${id}"
 auto-provision = false
 default-num-partitions = 2
-default-replication = 2
+default-replication = ${countCopies(state)}
 base-dir = "${data}"
 listen-mode = "tcp"
 disable-telemetry = true

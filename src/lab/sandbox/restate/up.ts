@@ -15,7 +15,14 @@ import { paths, type Sandbox, urlOf } from '../layout.ts';
 import { METASTORES } from '../metaStores.ts';
 import type { SandboxState, SandboxStatus } from '../results.ts';
 import { type MadeWith, makeSandbox } from '../up.ts';
-import { nodeConfig, nodeConfigPath, nodesOf, restateSandbox, restateSandboxConfig } from './members.ts';
+import {
+  countCopies,
+  nodeConfig,
+  nodeConfigPath,
+  nodesOf,
+  restateSandbox,
+  restateSandboxConfig,
+} from './members.ts';
 import { readChains } from './settle.ts';
 
 interface RestateUpRequest {
@@ -84,7 +91,7 @@ async function startAll(app: App, sandbox: Sandbox): Promise<void> {
   app.signal.throwIfAborted();
   stage.update('provisioning the cluster');
   const nodes = nodesOf(state);
-  await provision(urlOf(nodes.at(-1)?.port ?? 0), state.logs.length);
+  await provision(urlOf(nodes.at(-1)?.port ?? 0), state);
   const { cluster } = await app.connectRestateTo(paths.config(dir), { create: true });
   await awaitServing(app, cluster, { nodes: nodes.length, partitions: state.logs.length });
   const fingerprint = await readFingerprint(cluster);
@@ -95,15 +102,15 @@ async function startAll(app: App, sandbox: Sandbox): Promise<void> {
 }
 
 /** Provisions the cluster in the same way as `restatectl provision`. */
-async function provision(address: string, partitions: number): Promise<void> {
+async function provision(address: string, state: SandboxState): Promise<void> {
   const client = new RestateClient({ requestTimeoutMs: READY_MS });
   try {
-    const replication = { replication_property: '{node: 2}' };
+    const replication = { replication_property: `{node: ${countCopies(state)}}` };
     await client.ask(address, {
       method: 'node_ctl_svc.NodeCtlSvc/ProvisionCluster',
       request: {
         dry_run: false,
-        num_partitions: partitions,
+        num_partitions: state.logs.length,
         partition_replication: replication,
         log_provider: 'replicated',
         log_replication: replication,
@@ -122,7 +129,7 @@ interface Wanted {
 
 /**
  * Waits until the cluster can survive the loss of any node: all nodes have joined, and every partition has a
- * leader, a follower and a log on three nodes.
+ * leader, a follower and a log on three nodes. A single node only has to lead every partition.
  */
 export async function awaitServing(
   app: Pick<App, 'clock' | 'signal'>,
@@ -143,10 +150,12 @@ async function serves(cluster: RestateCluster, { nodes, partitions }: Wanted): P
   if (joined.length < nodes) return false;
   const replicas = (await cluster.replicas())?.filter(({ replay }) => replay === 'active') ?? [];
   const retained = replicas.filter(
-    (one) => one.leads && replicas.some((other) => other !== one && other.partitionId === one.partitionId),
+    (one) =>
+      one.leads &&
+      (nodes === 1 || replicas.some((other) => other !== one && other.partitionId === one.partitionId)),
   );
   if (new Set(retained.map(({ partitionId }) => partitionId)).size < partitions) return false;
-  return await widenLogs(cluster);
+  return nodes === 1 || (await widenLogs(cluster));
 }
 
 /** Enough nodes for two copies and one spare. */

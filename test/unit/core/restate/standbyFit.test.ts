@@ -78,10 +78,10 @@ test.each([
     },
   };
   const down = () => Promise.reject(new PortError('unavailable', { subject: 'store', message: 'down' }));
-  const reporting = (own) => ({
+  const reporting = (own, outgrown) => ({
     clock,
     cluster: {
-      registers: { get: down },
+      registers: { get: async (key) => (key.endsWith('_outgrown') ? outgrown : down()) },
       replicas: async () => [
         { partitionId: 0, appliedLsn: 4n },
         ...own.map((one) => ({ ...one, partitionId: 1 })),
@@ -93,5 +93,8 @@ test.each([
     [1, 10n],
   ]);
   await expect(awaitApplied(reporting(replicas), ends)).rejects.toThrow(/partitions in time: 1\./);
-  await awaitApplied(reporting([...replicas, { appliedLsn: 9n }]), ends);
+  const applied = [...replicas, { appliedLsn: 9n }];
+  await awaitApplied(reporting(applied), ends);
+  const outgrown = { version: 1, bytes: Buffer.from('An edit would run again.') };
+  await expect(awaitApplied(reporting(applied, outgrown), ends)).rejects.toThrow('An edit would run again.');
 });
