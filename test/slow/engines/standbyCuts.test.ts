@@ -192,3 +192,28 @@ test('a cut stops before a missing object and an undecodable record, and names b
     'Record 1 of log 1 cannot be decoded.',
   ]);
 });
+
+test('follows an archive that gets a new batch during every request to the repository', async () => {
+  const world = await setUp();
+  const { repository } = world.archive;
+  const storeOne = async () => {
+    world.add(0, { kind: 'drop', number: 0 });
+    await world.store();
+  };
+  await storeOne();
+  await world.advance();
+  await storeOne();
+  // Concurrent requests share one round trip.
+  const get = repository.get.bind(repository);
+  let [roundTrip, roundTrips]: [Promise<void> | undefined, number] = [undefined, 0];
+  repository.get = async (key) => {
+    roundTrip ??= storeOne().then(() => {
+      [roundTrip, roundTrips] = [undefined, roundTrips + 1];
+    });
+    await roundTrip;
+    if (roundTrips > 100) throw new Error('the poll never ends');
+    return await get(key);
+  };
+  await world.tail.poll();
+  expect(findExtent(world.tail.history, 0)?.next).toBe(BigInt(world.logs[0].length + 1));
+});

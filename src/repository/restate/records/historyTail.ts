@@ -30,6 +30,11 @@ interface Loaded extends Listing {
  * After this many polls without a batch, the history is listed, which finds new writers and skipped batches.
  */
 const MISSES_BEFORE_LISTING = 6;
+/**
+ * How many batches each round trip of a poll requests. A reader that took them one at a time would never reach
+ * the end if a request lasts longer than the writer's interval, as it can between regions.
+ */
+const READ_AHEAD = [1, 1, 4, 16, 32, 32, 32];
 
 /**
  * Reads a history while it grows. Loading a history reads every batch since its last checkpoint, so a poll
@@ -78,19 +83,30 @@ export class HistoryTail {
 
   /** Adds a writer's new batches. Returns false if the history must be loaded again. */
   async #readAfter(last: BatchRef): Promise<boolean> {
-    for (let sequence = last.sequence + 1; ; sequence += 1) {
-      const key = this.#keys.batch({ ...last, sequence });
-      const found = await readRecordObject(this.#repository, key);
-      if (found === undefined) {
-        if (sequence > last.sequence + 1 || this.#misses % 2 === 1) return true;
-        const moved = this.#keys.batch({ ...last, sequence, checkpoint: last.checkpoint + 1 });
-        return (await readRecordObject(this.#repository, moved)) === undefined;
+    let { sequence } = last;
+    for (const count of READ_AHEAD) {
+      const keys = Array.from({ length: count }, (_, index) =>
+        this.#keys.batch({ ...last, sequence: sequence + index + 1 }),
+      );
+      const objects = await Promise.all(keys.map((key) => readRecordObject(this.#repository, key)));
+      for (const [index, key] of keys.entries()) {
+        const found = objects[index];
+        if (found === undefined) return sequence > last.sequence || !(await this.#hasMoved(last));
+        if (!found.ok || !followsOn(found.value, this.history)) return false;
+        sequence += 1;
+        this.#add(found.value);
+        this.#loaded.newest.set(last.writer, { ...last, key, sequence });
+        this.#misses = 0;
       }
-      if (!found.ok || !followsOn(found.value, this.history)) return false;
-      this.#add(found.value);
-      this.#loaded.newest.set(last.writer, { ...last, key, sequence });
-      this.#misses = 0;
     }
+    return true;
+  }
+
+  /** Whether the writer continues after a new checkpoint. Only every second poll without a batch asks. */
+  async #hasMoved(last: BatchRef): Promise<boolean> {
+    if (this.#misses % 2 === 1) return false;
+    const moved = this.#keys.batch({ ...last, sequence: last.sequence + 1, checkpoint: last.checkpoint + 1 });
+    return (await readRecordObject(this.#repository, moved)) !== undefined;
   }
 
   #add({ runs, progress }: RecordObject): void {
