@@ -115,7 +115,10 @@ function logsSummary({ logs }: Assessment): string[] {
 /** The next step comes from the most severe finding that a command can fix. */
 export function nextAfterAssess(assessment: Assessment): string {
   const { next, verdict, cluster, findings } = assessment;
-  if (verdict === 'ok') return 'nothing to do.';
+  if (verdict === 'ok')
+    return findings.some(({ code }) => code === 'ARCHIVE_MISSING')
+      ? 'unless this cluster is only a copy, start `vlog-dr backup --follow --data`.'
+      : 'nothing to do.';
   if (next === null && findings.some(({ code }) => code === 'CLUSTER_REPLACED'))
     return 'use the configuration of the promoted cluster.';
   if (next === null && findings.some(({ code }) => code === 'SWITCHOVER_UNFINISHED'))

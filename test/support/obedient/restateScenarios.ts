@@ -72,7 +72,7 @@ export const RESTATE_SCENARIOS: ScenarioTable = {
     cause: async (workplace) => {
       const { sandbox } = workplace;
       const volumes = openVolumes({ dir: sandbox.cli.dir, state: sandbox.state }, realClock);
-      const { id, at } = await workplace.ask('restore-point', 'create');
+      const { id, at } = await sandbox.cli.json(0, 'restore-point', 'create');
       for (const name of sandbox.names) await volumes.copy(name);
       await workplace.stopFollower();
       await volumes.replace(sandbox.names);

@@ -71,8 +71,11 @@ ${listen(fabric.port)}
 ${metadataClient(state)}
 [bifrost]
 default-provider = "replicated"
-${more === undefined ? '' : worker(more, join(dir, 'tmp', id))}`;
+${countCopies(state) === 1 ? KEEPS_LOGS : ''}${more === undefined ? '' : worker(more, join(dir, 'tmp', id))}`;
 }
+
+/** By default, a single node trims its logs without waiting for snapshots, which rules out restore points. */
+const KEEPS_LOGS = '[worker]\ndurability-mode = "balanced"\n';
 
 /**
  * Sets `tmp-dir`, because by default a node leaves a directory behind in the system's temporary directory at

@@ -364,7 +364,9 @@ export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
     const isPaused =
       plan.subscriptions !== undefined && !done.pausedSubscriptions?.every(({ isResumed }) => isResumed);
     const isWhole = isServing && !isPaused && !needsAttention(restored.application);
-    const next = isWhole && restored.backedUp ? nextCommand('restore-point create') : undefined;
+    const backUp =
+      copy || plan.point ? nextCommand('restore-point create') : nextCommand('backup', '--follow', '--data');
+    const next = isWhole && restored.backedUp ? backUp : undefined;
     return {
       results: restored,
       text: restoredClusterText(plan, restored, connection.config.file),
