@@ -74,7 +74,6 @@ export const RESTATE_SCENARIOS: ScenarioTable = {
       const volumes = openVolumes({ dir: sandbox.cli.dir, state: sandbox.state }, realClock);
       const { id, at } = await sandbox.cli.json(0, 'restore-point', 'create');
       for (const name of sandbox.names) await volumes.copy(name);
-      await workplace.stopFollower();
       await volumes.replace(sandbox.names);
       await sandbox.stopLoad();
       const allowance = { restorePoint: { at, until: Date.now() } };
