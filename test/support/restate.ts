@@ -139,7 +139,8 @@ export class RestateSandbox {
   async check(allowance: Allowance = {}): Promise<CheckResult> {
     await this.stopLoad();
     const result = await checkBank(this.bank, allowance);
-    expect(result.faults.map(({ message }) => message)).toEqual([]);
+    const faults = result.faults.map(({ message }) => message);
+    expect(faults, faults.join(' ')).toEqual([]);
     return result;
   }
 
