@@ -36,7 +36,8 @@ async function loseAllNodes(workplace: RestateWorkplace) {
   await sandbox.cli.must(0, 'sandbox', 'wipe', ...sandbox.names);
   await sandbox.stopLoad();
   const { at } = await workplace.ask('restore', '--to', 'latest');
-  return { restorePoint: { at, until: Date.now() } };
+  // Restate stamps records from a cached clock, so the cut may also hold a payment that began just after it.
+  return { restorePoint: { at, newestAt: Infinity, until: Date.now() } };
 }
 
 /** Starts the empty nodes as Restate's defaults would, so that they form a new cluster. */
