@@ -216,7 +216,7 @@ export const assessmentSchema = z.object({
   archive: archiveReportSchema.extend({ checkedAt: z.number(), lagSeconds: z.number() }).exactOptional(),
   /** Restate only, and only if the archive has a restorable moment. */
   restoreTime: restoreTimeSchema.exactOptional(),
-  /** Native only: the newest run of this machine, if it started within a day and can be resumed. */
+  /** The newest run of this machine, if it started within a day and can be resumed. */
   unfinishedRun: z
     .object({ runId: z.string(), command: z.string(), state: z.string(), startedAt: z.number() })
     .exactOptional(),

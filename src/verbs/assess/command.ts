@@ -29,12 +29,7 @@ export const assessCommand: Command<App, 'assess'> = async (app, _, options) => 
   const intervalMs = options.duration('interval', { bare: SECOND_MS }) ?? DEFAULT_INTERVAL_S * SECOND_MS;
   if (isWatch) return watch(app, connection, { intervalMs, options });
   const log = options.text('log');
-  const observed = await assessAny(connection);
-  // An unfinished move of a Restate cluster is a finding, because both sites must see it.
-  const assessment =
-    connection.engine === 'native'
-      ? await withUnfinishedRun(observed, app.runs(connection.config))
-      : observed;
+  const assessment = await withUnfinishedRun(await assessAny(connection), app.runs(connection.config));
   if (log !== undefined && !assessment.logs.some(({ logId }) => logId === log))
     throw usageError(`Neither the MetaStore nor any reachable server has a log ${log}.`);
   if (page !== undefined) {

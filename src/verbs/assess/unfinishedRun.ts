@@ -14,6 +14,8 @@ export async function withUnfinishedRun(assessment: Assessment, runs: RunStore):
   const [run] = listUnfinished(await runs.list({ newest: 1 }).catch(() => []));
   if (run === undefined || assessment.takenAt - run.startedAt > DAY_MS) return assessment;
   const { runId, command, state, startedAt } = run;
+  // An unfinished move between sites is a finding, because both sites must see it.
+  if (command.startsWith('standby ')) return assessment;
   return { ...assessment, unfinishedRun: { runId, command, state, startedAt } };
 }
 

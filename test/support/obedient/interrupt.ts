@@ -55,10 +55,14 @@ export async function interruptAt(
 const STALL_MS = 1_000;
 
 /** Half of the signals arrive just before the step, and the others while it runs. */
-export function drawInterruption(gate: FaultProxy, { mishap, seed }: SweepTrial, mostMs = 300): Interruption {
+export function drawInterruption(
+  repository: Pick<FaultProxy, 'stall'>,
+  { mishap, seed }: SweepTrial,
+  mostMs = 300,
+): Interruption {
   const random = new SeededRandom(seed);
   const afterMs = random.below(2) * random.below(mostMs);
   if (mishap === 'stalled repository')
-    return { signal: 'SIGINT', afterMs: STALL_MS + afterMs, beginFault: () => gate.stall() };
+    return { signal: 'SIGINT', afterMs: STALL_MS + afterMs, beginFault: () => repository.stall() };
   return { signal: mishap === 'Ctrl-C' ? 'SIGINT' : 'SIGKILL', afterMs };
 }

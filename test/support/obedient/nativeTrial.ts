@@ -1,6 +1,5 @@
 import { expect } from 'vitest';
-import { SeededRandom } from '../seededRandom.ts';
-import { type Interruption, interruptAt, listPlannedSteps } from './interrupt.ts';
+import { drawInterruption, interruptAt, listPlannedSteps } from './interrupt.ts';
 import { NativeWorkplace, openBucket, openDirectory, type Repository } from './nativeWorkplace.ts';
 import { obey } from './operator.ts';
 import type { Mishap, Scenario, SweepTrial } from './scenario.ts';
@@ -19,7 +18,6 @@ export interface Situation {
   cause(workplace: NativeWorkplace): Promise<readonly string[]>;
 }
 
-const STALL_MS = 1_000;
 /** Each returning server may need an admission, a fence and a repair, at three commands each. */
 const MOST_TO_TIDY_UP = 16;
 
@@ -74,7 +72,7 @@ async function runTrial(
   workplace.startWriter();
   const step = trial.chooseStep(await listPlannedSteps(command, (args) => workplace.run(args)));
   const reviewed = await workplace.must(...command);
-  const screen = await interruptAt(command, step, drawInterruption(workplace, trial));
+  const screen = await interruptAt(command, step, drawInterruption(workplace.repository, trial, 60));
   if (trial.mishap === 'return of production') await workplace.bringBack();
 
   workplace.isStrict = false;
@@ -94,14 +92,6 @@ async function runTrial(
   const unstated = lost.filter(({ position }) => stated === undefined || BigInt(position) < stated);
   expect(unstated, `${reviewed}\n${transcript}`).toEqual([]);
   return screens;
-}
-
-function drawInterruption({ repository }: NativeWorkplace, { mishap, seed }: SweepTrial): Interruption {
-  const random = new SeededRandom(seed);
-  const afterMs = random.below(2) * random.below(60);
-  if (mishap === 'stalled repository')
-    return { signal: 'SIGINT', afterMs: STALL_MS + afterMs, beginFault: repository.stall };
-  return { signal: mishap === 'Ctrl-C' ? 'SIGINT' : 'SIGKILL', afterMs };
 }
 
 /** The position from which the reviewed plan gives up entries. */

@@ -60,8 +60,8 @@ export class EditWatch {
     const objects = services.map(([service, own]) => `${service}: ${listObjects(own)}`).join('; ');
     return (
       `Objects were edited through production’s admin API (${objects}). Restate 1.7 with vqueues runs such ` +
-      'edits again after a promotion, which undoes the later changes of those objects. The standby needs a ' +
-      'base that production takes after its last edit.'
+      'edits again after a promotion, which undoes the later changes of those objects. Create a restore ' +
+      'point on production first, so that its newest base contains the edits.'
     );
   }
 }
