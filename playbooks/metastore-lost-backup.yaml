@@ -55,7 +55,7 @@ steps:
       `vlog-dr serve metastore --dir new-metastore --host ${metastore-host} --port ${metastore-port}`
       To serve other machines, add the old MetaStore's --tls-cert, --tls-key and --tokens.
     check: { not: { finding: METASTORE_UNREACHABLE } }
-    ifItFails: Nothing was changed. Appends continue.
+    ifItFails: Nothing was changed.
     undo: Stop the empty MetaStore.
   - do: run
     id: rebuild
@@ -82,7 +82,7 @@ steps:
         LogServers. If that is not true, two control planes may extend the log in different ways.
     verify: { not: { finding: [METASTORE_LOST, REGISTER_UNREADABLE, METASTORE_STALE] } }
     ifItFails: >-
-      Some servers may already be fenced. That loses nothing, and appends continue. No register is written until the plan
+      Some servers may already be fenced. That loses nothing and stops no append. No register is written until the plan
       has been checked again behind the fence. It is safe to run the step again.
     undo: >-
       If the old MetaStore turns out to be alive, `rebuild-metastore --from-loglets --from-metastore OLD` installs its

@@ -52,7 +52,7 @@ steps:
         destroyed, or cut off from the LogServers.
     verify: { not: { finding: [METASTORE_STALE, METASTORE_LOST] } }
     ifItFails: >-
-      Some servers may already be fenced. That loses nothing, and appends continue. Each register holds either its old value
+      Some servers may already be fenced. That loses nothing and stops no append. Each register holds either its old value
       or the new chain, never a mixture. It is safe to run the step again.
     undo: >-
       To install a different chain under a still higher generation, run

@@ -9,7 +9,7 @@ const STYLE = `
 body { max-width: 60rem; margin: 2rem auto; padding: 0 1rem; font: 16px/1.5 system-ui, sans-serif; }
 table { border-collapse: collapse; }
 th, td { border: 1px solid #8886; padding: .3rem .6rem; text-align: left; vertical-align: top; }
-pre { background: #8882; padding: 1rem; overflow-x: auto; }
+pre { background: #8882; padding: 1rem; white-space: pre-wrap; overflow-wrap: anywhere; }
 `;
 
 /** Renders a Markdown report as one page that loads nothing else. */

@@ -159,7 +159,7 @@ function zonesProblems(policy: { zones: number; copies: number }, zones: number)
   if (policy.zones > policy.copies)
     return [`${policy.copies} copies cannot be spread over ${policy.zones} zones.`];
   return policy.zones > zones
-    ? [`The nodeset spans ${zones} zones, but the policy requires ${policy.zones}.`]
+    ? [`The nodeset spans ${plural(zones, 'zone')}, but the policy requires ${policy.zones}.`]
     : [];
 }
 
@@ -195,7 +195,7 @@ function anyOfProblems(quorums: readonly (readonly ServerId[])[], members: Reado
 /** Formats a successor rule, such as `majority on at least 3 servers in 2 zones`. */
 export function describeRule({ durability, minNodesetSize, minZones }: SuccessorRule): string {
   const zones = minZones > 1 ? ` in ${minZones} zones` : '';
-  return `${describeDurability(durability)} on at least ${minNodesetSize} servers${zones}`;
+  return `${describeDurability(durability)} on at least ${plural(minNodesetSize, 'server')}${zones}`;
 }
 
 /**

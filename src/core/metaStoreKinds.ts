@@ -1,3 +1,4 @@
+import { plural } from './text.ts';
 /** How the kinds of MetaStore differ, for the code that reports on them and plans their recovery. */
 export interface MetaStoreTraits {
   /** The program that the members run. */
@@ -82,7 +83,7 @@ const ZOOKEEPER: MetaStoreTraits = {
     `${member} serves older data than the other members, and is not in their ensemble. Stop it, ` +
     'move its `version-2` directory aside, and start it with the `server.N` lines of the ensemble.',
   describeAbandoned: (survivor, keys) =>
-    `${survivor} holds ${keys} znodes outside the MetaStore's path. The new ensemble starts without them.`,
+    `${survivor} holds ${plural(keys, 'znode')} outside the MetaStore's path. The new ensemble starts without them.`,
 };
 
 const KINDS: Readonly<Record<string, MetaStoreTraits>> = { etcd: ETCD, zookeeper: ZOOKEEPER };

@@ -6,7 +6,7 @@ import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { refusal } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { groupByCause } from '../core/findings/causes.ts';
-import { listOf, momentText } from '../core/text.ts';
+import { inflect, listOf, momentText, plural } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
 import { chooseExit } from '../verbs/assess/command.ts';
@@ -40,7 +40,9 @@ export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
   const assessment = await guide.runner.observe();
   const inService = assessment.logServers.filter(({ state }) => state !== 'retired');
   const answering = inService.filter(({ state }) => state !== 'unreachable');
-  stage.done(`${answering.length} of ${inService.length} servers answer`);
+  stage.done(
+    `${answering.length} of ${plural(inService.length, 'server')} ${inflect(answering.length, 'answers', 'answer')}`,
+  );
   const config = await app.anyConfig();
   const standby = await findStandbyConfig(app, config, assessment);
   if (standby !== undefined) return await offerPromotion(guide, assessment, standby);
@@ -285,7 +287,7 @@ function proposalText({ playbook, title, minutes, because }: Proposal): string {
 }
 
 function minutesText({ least, most }: Proposal['minutes']): string {
-  return least === most ? `${least} minutes` : `${least} to ${most} minutes`;
+  return least === most ? plural(least, 'minute') : `${least} to ${most} minutes`;
 }
 
 /** The complete guidance as one text, for when the tool cannot prompt. */

@@ -2,7 +2,7 @@ import { consentFlags } from '../core/commandLine.ts';
 import { grouped } from '../core/compare.ts';
 import { missingFlags } from '../core/consent.ts';
 import { decodeLogStep, describeBriefly } from '../core/logSteps.ts';
-import { capital, listOf, logsText, truncateLines } from '../core/text.ts';
+import { capital, listOf, logsText, plural, truncateLines } from '../core/text.ts';
 import type { Decision, Plan, PlanAction } from './plan.ts';
 
 /** The label of each severity, shared by all output. */
@@ -94,7 +94,7 @@ export function byLogs(all: readonly Said[], indent = ''): string[] {
   const left = groups.slice(MOST_GROUPS).flatMap(([, logs]) => logs);
   return listOf(
     ...shown.map(([text, logs]) => `${indent}${capital(logsText(logs))}: ${text}`),
-    left.length > 0 && `${indent}And ${left.length} more logs: \`--verbose\` shows every one.`,
+    left.length > 0 && `${indent}And ${plural(left.length, 'more log')}: \`--verbose\` shows every one.`,
   );
 }
 

@@ -1,4 +1,5 @@
 import { MIB } from '../core/quantities.ts';
+import { plural } from '../core/text.ts';
 import type { Clock, Reporter } from './ports.ts';
 
 const UPDATE_MS = 1_000;
@@ -24,7 +25,8 @@ export async function withProgress<T>(
   work: (advance: (amount: number) => void) => Promise<T>,
 ): Promise<T> {
   const stage = reporter.stage(title);
-  const format = unit === 'bytes' ? bytesText : (count: number): string => `${Math.round(count)} records`;
+  const format =
+    unit === 'bytes' ? bytesText : (count: number): string => plural(Math.round(count), 'record');
   const startedAt = clock.now();
   let [done, shownAt] = [0, startedAt];
   const rate = (): string => `${format((1_000 * done) / Math.max(1, clock.now() - startedAt))}/s`;

@@ -1,4 +1,4 @@
-import { wrapped } from '../../core/text.ts';
+import { plural, wrapped } from '../../core/text.ts';
 import { fractionOf, MARKS, type Mark, marksIn, type Picture, type Row } from './picture.ts';
 
 /** Only ASCII, so that the picture survives any terminal and being pasted into a ticket. */
@@ -38,7 +38,7 @@ export function pictureText(picture: Picture | undefined): string[] {
     line('position', positionCells(picture)),
     line('segment', segmentCells(picture)),
     ...rows.map((row) => line(row.label, rowCells(picture, row))),
-    ...(hidden > 0 ? [line('', [`(${hidden} more servers)`])] : []),
+    ...(hidden > 0 ? [line('', [`(${plural(hidden, 'more server')})`])] : []),
     ...wrapped(legend, { label: ' '.repeat(INDENT.length + LABEL_COLUMNS + 1), width: WIDTH }),
   ].map((text) => text.trimEnd());
 }

@@ -59,7 +59,7 @@ export function findFilling({ kind, members }: Members & { readonly kind: string
   if (filling.length === 0) return [];
   const who = listed(filling.map(({ id }) => id));
   const message = isFull({ members })
-    ? `The MetaStore (${who}) is full. Appends continue, but no log can be reconfigured.`
+    ? `The MetaStore (${who}) is full. That stops no append, but no log can be reconfigured.`
     : `The MetaStore (${who}) has little room left. Once it is full, no log can be reconfigured.`;
   const help = kind === 'etcd' ? describeCompaction({ members }) : 'Free or add disk space.';
   return [{ code: 'METASTORE_FILLING', message: `${message} ${help}` }];

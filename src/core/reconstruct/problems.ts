@@ -303,7 +303,9 @@ function successorProblems({ tip, proof }: EndOfChain, witnesses: Witnesses): Lo
 }
 
 function mayExist(of: string, nonWitnesses: readonly NonWitness[]): LogProblem {
-  const named = nonWitnesses.map(({ server, why }) => `${server.serverId} (${why})`).join(', ');
+  const named = nonWitnesses
+    .map(({ server, why }) => `${server.serverId} (${why === 'silent' ? 'unreachable' : why})`)
+    .join(', ');
   return {
     kind: 'successor may exist',
     weighs: 'unproven',

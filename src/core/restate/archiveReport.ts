@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { positionSchema } from '../codec/common.ts';
-import { inflect } from '../text.ts';
+import { inflect, plural } from '../text.ts';
 import type { LogGap } from './history.ts';
 
 /** A follower that is further behind than this raises an alarm, and `assess` reports it. */
@@ -66,7 +66,8 @@ export function describeGaps(gaps: readonly LogRange[]): string {
   const named = gaps
     .slice(0, MOST_GAPS_NAMED)
     .map(({ logId, from, to }) => `${from} to ${to - 1n} of log ${logId}`);
-  const more = gaps.length > named.length ? ` and records of ${gaps.length - named.length} more logs` : '';
+  const more =
+    gaps.length > named.length ? ` and records of ${plural(gaps.length - named.length, 'more log')}` : '';
   return `Records ${named.join(', ')}${more} were trimmed or lost before they were archived.`;
 }
 

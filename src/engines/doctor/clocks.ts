@@ -1,4 +1,5 @@
 import { ignorePortError } from '../../core/errors.ts';
+import { inflect, plural } from '../../core/text.ts';
 import { type ClockReading, MAX_SKEW_MS } from '../../system/ports.ts';
 import type { RestateContext } from '../restate/context.ts';
 import { type DoctorCheck, passed, warned } from './result.ts';
@@ -14,7 +15,13 @@ const REFUSED_MS = 15 * 60_000;
 export function clockChecks(readings: readonly ClockReading[]): DoctorCheck[] {
   const skewed = readings.filter(({ aheadMs }) => Math.abs(aheadMs) > MAX_SKEW_MS);
   if (readings.length === 0) return [];
-  if (skewed.length === 0) return [passed('Clocks', `${readings.length} clocks agree with this machine's`)];
+  if (skewed.length === 0)
+    return [
+      passed(
+        'Clocks',
+        `${plural(readings.length, 'clock')} ${inflect(readings.length, 'agrees', 'agree')} with this machine's`,
+      ),
+    ];
   const all = readings.map(({ aheadMs }) => aheadMs).sort((a, b) => a - b);
   const middle = all[Math.floor(all.length / 2)] ?? 0;
   const isOurs = all.length > 1 && all.every((one) => Math.abs(one - middle) <= MAX_SKEW_MS);

@@ -5,7 +5,7 @@ import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts';
 import { judgeStandby, type StandbyObservation } from '../../core/restate/standbyHealth.ts';
 import { SCHEMA } from '../../core/restate/values.ts';
-import { momentText } from '../../core/text.ts';
+import { momentText, plural } from '../../core/text.ts';
 import { describeNonVoters } from '../../core/voters.ts';
 import { describeUnusable, usableAdmins } from '../restate/client/adminApi.ts';
 import type { NodeControl } from '../restate/cluster.ts';
@@ -154,7 +154,7 @@ async function checkStore({ cluster }: RestateContext): Promise<DoctorCheck> {
       return warned(check, nonVoters);
     if (health === 'degraded') return warned(check, `some members are unhealthy: ${down.join(', ')}`);
     await assertTakesChains(cluster);
-    return passed(check, `accepts writes, ${members.length} members`);
+    return passed(check, `accepts writes, ${plural(members.length, 'member')}`);
   } catch (error) {
     if (!isPortError(error)) throw error;
     return failed(check, error.message);

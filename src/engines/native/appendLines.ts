@@ -3,6 +3,7 @@ import { exportedPayload } from '../../core/codec/exportedEntry.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
+import { plural } from '../../core/text.ts';
 import type { AppendResult } from '../../log/client/appendQueue.ts';
 import type { VirtualLog } from '../../log/client/virtualLog.ts';
 import { orInterrupted } from '../../system/retry.ts';
@@ -133,7 +134,7 @@ export async function* untilInterrupted(
     const next = await orInterrupted({ signal }, reading.next()).catch((error: unknown) => {
       if (!signal.aborted) throw error;
       throw new DrError('E_INTERRUPTED', {
-        message: `Interrupted after ${taken} lines. Those lines are in the log, and no later line is.`,
+        message: `Interrupted after ${plural(taken, 'line')}. Those lines are in the log, and no later line is.`,
         hint: `To append the rest, run the command again with the input starting at line ${taken + 1}.`,
         context: { lines: taken },
       });

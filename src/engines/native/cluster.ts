@@ -83,7 +83,7 @@ export function logContext(
 /** If a MetaStore is asked for a thousand registers at once, some requests time out and it looks broken. */
 const REGISTERS_AT_A_TIME = 32;
 
-const APPENDS_CONTINUE = new NoChange('Nothing was changed; appends continue.');
+const NOT_INTERRUPTED = new NoChange('Nothing was changed, and no append was interrupted.');
 
 /** The chains of all registers, or of one log alone. */
 export async function readRegisters(
@@ -116,7 +116,7 @@ export async function newLogIn({ clusterId, metaStore }: Cluster): Promise<Creat
  */
 export async function requireRegister(cluster: Cluster, logId: LogId): Promise<Chain> {
   const chain = await attempt(() => cluster.metaStore.get(logId), 'unavailable', 'outcomeUnknown');
-  if (isPortError(chain)) throw metaStoreFailed(chain, APPENDS_CONTINUE);
+  if (isPortError(chain)) throw metaStoreFailed(chain, NOT_INTERRUPTED);
   if (chain !== undefined) return chain;
   const holders = await findHolders(cluster, logId);
   if (holders.length === 0)
@@ -125,7 +125,7 @@ export async function requireRegister(cluster: Cluster, logId: LogId): Promise<C
     });
   throw new DrError('E_METASTORE_LOST', {
     message: `The register of log ${logId} is empty, but its loglets exist on ${holders.join(', ')}.`,
-    effect: APPENDS_CONTINUE,
+    effect: NOT_INTERRUPTED,
     context: { logId },
   });
 }

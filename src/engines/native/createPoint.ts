@@ -4,7 +4,7 @@ import { attempt, DrError, isPortError, NotOffered } from '../../core/errors.ts'
 import { listLoglets, type Observation } from '../../core/evidence.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import { findCut, listSuccessors, type StateAfter } from '../../core/restorePoint.ts';
-import { logsText } from '../../core/text.ts';
+import { logsText, plural } from '../../core/text.ts';
 import { askAll, valuesIn } from '../../log/askAll.ts';
 import { metaStoreFailed } from '../../log/client/chainView.ts';
 import { probeServers } from '../../log/client/reconfigure/provision.ts';
@@ -126,7 +126,7 @@ async function findMoment(cluster: Cluster): Promise<Moment> {
     refused = barrier.refused;
     const at = cluster.clock.now();
     if (cut.shown) {
-      stage.done(`${cut.ends.size} logs`);
+      stage.done(plural(cut.ends.size, 'log'));
       return { ends: cut.ends, at, pauseMs, tries };
     }
     if (tries === MOST_TRIES) {

@@ -106,7 +106,7 @@ export async function raiseFence(cluster: Cluster, plan: Rebuild): Promise<void>
     throw new DrError('E_UNREACHABLE', {
       message:
         `${describeReplies(missing)}: the plan depends on these servers, but they were not fenced. ` +
-        'No log and no register was changed; appends continue.',
+        'No log and no register was changed, and no append was interrupted.',
       hint: 'Plan again without them, or bring them back and resume.',
     });
   }

@@ -17,6 +17,7 @@ import {
   untrimmed,
 } from '../../core/repair.ts';
 import { ownSpans } from '../../core/stripes.ts';
+import { plural } from '../../core/text.ts';
 import { askAll, describeReplies, REFUSED } from '../../log/askAll.ts';
 import { storesOf } from '../../log/loglets/kinds.ts';
 import { readCopy } from '../../log/loglets/readCopy.ts';
@@ -51,7 +52,7 @@ export async function deliver(
       if (!isPortError(error)) throw error;
       failed.push(`segment ${segment.index}: ${error.message}`);
     }
-    progress(`${index + 1} of ${copies.length} segments, ${added} entries, ${pace.rate}`);
+    progress(`${index + 1} of ${plural(copies.length, 'segment')}, ${plural(added, 'entry')}, ${pace.rate}`);
   }
   if (failed.length === 0) return { added, healed: 0 };
   throw new PortError('unavailable', { subject: `copying to ${to}`, message: failed.join('; ') });

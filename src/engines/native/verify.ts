@@ -9,6 +9,7 @@ import type { ClusterState, LogState } from '../../core/findings/native/clusterS
 import { isUsable, runChecks } from '../../core/findings/native/findings.ts';
 import { describeGeneration, type Generation } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
+import { plural } from '../../core/text.ts';
 import {
   heaviestFirst,
   problemsIn,
@@ -59,7 +60,15 @@ export async function verify(cluster: Cluster, options: VerifyOptions = {}): Pro
     }),
   );
   const sum = (count: (check: LogCheck) => number) => sumBy(checks, count);
-  stage.done(`${sum((check) => check.entries)} entries of ${sum((check) => check.copies)} copies`);
+  stage.done(
+    `${plural(
+      sum((check) => check.entries),
+      'entry',
+    )} of ${plural(
+      sum((check) => check.copies),
+      'copy',
+    )}`,
+  );
   const backups = await checkBackups(cluster, state.logs);
   const read = [...checks.flatMap((check) => check.problems), ...backups.problems];
   const found = [...findProblems(state), ...read];

@@ -7,7 +7,7 @@ import { toJson } from '../../core/codec/common.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, messageOf, usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
-import { durationText, momentText } from '../../core/text.ts';
+import { durationText, listOf, momentText, plural } from '../../core/text.ts';
 import { listEvents } from '../../guide/progress.ts';
 import { fenced, list, playbookSections, report } from '../../guide/report.ts';
 import { createNewFile, orDiskError } from '../../system/files.ts';
@@ -101,7 +101,7 @@ function storyText({ out }: App, result: DrillResult): string {
     `RPO      ${rpoText(result)}`,
     `verdict  ${verdict}${verdict === expected ? '' : `, expected ${expected}`}`,
     ...problems.map((problem) => `PROBLEM  ${problem}`),
-    result.ok ? 'The drill passed.' : 'THE DRILL DID NOT HOLD.',
+    result.ok ? 'The drill passed.' : 'THE DRILL FAILED.',
     ...(dir === null ? [] : [`The cluster's files are kept in ${dir}`]),
   ].join('\n');
 }
@@ -109,13 +109,15 @@ function storyText({ out }: App, result: DrillResult): string {
 function rtoText({ rtoMs, phases, outageMs, ended }: DrillResult): string {
   if (rtoMs === null) return ended === 'stopped by decision' ? 'none: nothing may be applied' : 'not reached';
   const { detectedMs, plannedMs, recoveredMs, completedMs } = phases;
-  const parts = { seen: detectedMs, planned: plannedMs, applied: recoveredMs, whole: completedMs };
+  const parts = { detected: detectedMs, planned: plannedMs, applied: recoveredMs, finished: completedMs };
   const told = Object.entries(parts).flatMap(([word, ms]) =>
-    ms === null ? [] : [`${word} ${durationText(ms)}`],
+    ms === null ? [] : [`${word} after ${durationText(ms)}`],
   );
-  const outage =
-    outageMs === null ? '' : `; longest time without an acknowledgement ${durationText(outageMs)}`;
-  return `${durationText(rtoMs)} to the first append after the recovery (${told.join(', ')})${outage}`;
+  return listOf(
+    `${durationText(rtoMs)} from the disaster to the first append after the recovery`,
+    told.join(', '),
+    outageMs !== null && `longest time without an acknowledgement: ${durationText(outageMs)}`,
+  ).join(`\n${' '.repeat('RTO      '.length)}`);
 }
 
 function rpoText({ rpoEntries, rpoSeconds, ackedEntries }: DrillResult): string {
@@ -123,8 +125,8 @@ function rpoText({ rpoEntries, rpoSeconds, ackedEntries }: DrillResult): string 
   const age =
     rpoEntries === 0 || rpoSeconds === null
       ? ''
-      : `, the oldest acknowledged ${rpoSeconds} s before the disaster`;
-  return `${rpoEntries} of ${ackedEntries} acknowledged entries lost${age}`;
+      : `; the oldest was acknowledged ${rpoSeconds} s before the disaster`;
+  return `${rpoEntries} of ${plural(ackedEntries, 'acknowledged entry')} lost${age}`;
 }
 
 export const drillListCommand: Command<App> = async (app) => {

@@ -26,7 +26,7 @@ export async function setNative(stage: DrillStage, scenario: Scenario): Promise<
       scene.step('load with reconfigurations', async () => {
         const reconfigureEvery = 200 + scene.below(200);
         const load = await runLoad({ ...loadOptions(scene), entries: FIRST_ENTRIES, reconfigureEvery });
-        const detail = `${load.acknowledged} entries over ${load.reconfigurations + 1} loglets`;
+        const detail = `${plural(load.acknowledged, 'entry')} over ${plural(load.reconfigurations + 1, 'loglet')}`;
         return { value: undefined, detail };
       }),
     begin: () => begin(scene, scenario),
@@ -84,7 +84,7 @@ async function startCluster(stage: DrillStage, shape: ClusterShape): Promise<Sce
     const { kind, members } = status.metaStore;
     const metaStore = `${plural(members.length, 'MetaStore member')} (${kind})`;
     const backups = repository === undefined ? 'no backup' : `backups ${snapshots}`;
-    return { value: undefined, detail: `${servers} LogServers, ${metaStore}, ${backups}` };
+    return { value: undefined, detail: `${plural(servers, 'LogServer')}, ${metaStore}, ${backups}` };
   });
   return { ...stage, access: await accessSandbox(app, request.dir) };
 }

@@ -1,6 +1,7 @@
 import { DrError, isFailure } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import { applicationResultSchema } from '../../core/restate/application.ts';
+import { plural } from '../../core/text.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil, retry } from '../../system/retry.ts';
@@ -54,7 +55,7 @@ export async function setRestate(
         await settle(cluster, app.clock, app.signal);
         checkpoints.push(await takeCheckpoint(scene));
         await startJobs(bank);
-        const detail = `${callers.load.acknowledged} payments; the chains are at version ${version}`;
+        const detail = `${plural(callers.load.acknowledged, 'payment')}; the chains are at version ${version}`;
         return { value: undefined, detail };
       });
     },
@@ -94,7 +95,7 @@ function createClients(
       killed = await step('kill the stuck invocations', async () => {
         if (!scenario.mayStrandInvocations)
           throw new Error(
-            `the recovery lists ${stuck.length} invocations as stuck, but this disaster leaves none`,
+            `the recovery lists ${plural(stuck.length, 'invocation')} as stuck, but this disaster leaves none`,
           );
         const value = await bank.kill(stuck.map(({ id }) => id));
         return { value, detail: `${value.length} killed, as listed by the recovery` };
@@ -256,7 +257,7 @@ class Callers {
 
   async more(calls: number): Promise<void> {
     const wanted = this.load.hurry(calls);
-    await this.#until(`${calls} more calls`, () => this.load.acknowledged >= wanted || undefined);
+    await this.#until(plural(calls, 'more call'), () => this.load.acknowledged >= wanted || undefined);
   }
 
   /** Returns the time of the first payment acknowledgement since `at`. */

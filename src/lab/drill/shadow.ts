@@ -3,7 +3,7 @@ import type { Chain, Segment } from '../../core/chain.ts';
 import { type Frozen, logIdSchema, serverIdSchema } from '../../core/codec/common.ts';
 import { type LogId, recoveryId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
-import { folded, names } from '../../core/text.ts';
+import { folded, names, plural } from '../../core/text.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -194,7 +194,7 @@ function logText(log: ShadowLog): string[] {
   const version = log.version === null ? 'no register' : `version ${log.version}`;
   return [
     '',
-    `Log ${log.logId}: ${log.verdict}; ${version}, ${log.same} of ${log.segments} segments the same; ` +
+    `Log ${log.logId}: ${log.verdict}; ${version}, ${log.same} of ${plural(log.segments, 'segment')} the same; ` +
       `a rebuild would be ${log.rebuild}`,
     ...log.differences.flatMap((text) => folded(text, '  DIFFERS   ')),
     ...log.problems.flatMap((text) => folded(text, '  UNPROVEN  ')),

@@ -3,7 +3,7 @@ import { hasConsent } from '../../core/consent.ts';
 import { assertNever } from '../../core/errors.ts';
 import { isWithin, type Verdict } from '../../core/evidence.ts';
 import type { Interval, LogId, Position } from '../../core/ids.ts';
-import { listOf } from '../../core/text.ts';
+import { inflect, listOf, plural } from '../../core/text.ts';
 import type { AnyPlan } from '../../verbs/savedPlans.ts';
 import type { DrillResult } from './result.ts';
 
@@ -178,7 +178,7 @@ export function judge(words: Claims, { lost, acked }: ReadBack): Told {
   const problems = listOf(
     ...findWrongClaims(words, { lost: lost.length, what: 'entries' }),
     unstated.length > 0 &&
-      `${unstated.length} acknowledged entries are gone although no plan reported them, ` +
+      `${plural(unstated.length, 'acknowledged entry')} ${inflect(unstated.length, 'is', 'are')} gone although no plan reported the loss, ` +
         `the first at ${unstated[0]}.`,
   );
   return {

@@ -6,7 +6,7 @@ import { shellText } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
-import { logsText } from '../../core/text.ts';
+import { inflect, logsText, plural } from '../../core/text.ts';
 import { openLog } from '../../engines/connection.ts';
 import type { App } from '../../verbs/app.ts';
 import { copyMetaStore, corruptEntries, restoreCopy, serveCopy, strandLog } from './disasters.ts';
@@ -119,7 +119,7 @@ export const corrupt: Command<App, 'sandbox corrupt'> = async (app, [server = ''
   app.out.result(
     result,
     () =>
-      `${positions.length} entries of log ${logId} are damaged on ${server}, ` +
+      `${plural(positions.length, 'entry')} of log ${logId} ${inflect(positions.length, 'is', 'are')} damaged on ${server}, ` +
       `the first at ${positions[0]}. The server was restarted, and has not detected the damage. ` +
       '`vlog-dr verify` finds it.',
   );
@@ -320,9 +320,9 @@ function summaryText(summary: LoadSummary): string {
   const { acknowledged, entries, failed, unknown, reconfigurations, first, last } = summary;
   const where = first === null || last === null ? '' : ` at ${first}–${last}`;
   return [
-    `${acknowledged} of ${entries} entries of log ${summary.logId} acknowledged${where}, ` +
+    `${acknowledged} of ${plural(entries, 'entry')} of log ${summary.logId} acknowledged${where}, ` +
       `in ${(summary.elapsedMs / 1000).toFixed(1)} s.`,
-    `${failed} certainly not in the log, ${unknown} unknown, ${reconfigurations} reconfigurations.`,
+    `${failed} certainly not in the log, ${unknown} unknown, ${plural(reconfigurations, 'reconfiguration')}.`,
     `Next: \`vlog-dr verify --acked ${shellText([summary.ackedFile])}\``,
   ].join('\n');
 }

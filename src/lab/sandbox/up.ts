@@ -92,7 +92,7 @@ async function startAll(app: App, dir: string): Promise<void> {
     openLog(connection, logId(name)).create({ clusterId: connection.cluster.clusterId }),
   );
   const members = state.metaStore.members.length;
-  stage.done(`${state.logServers.length} LogServers, ${plural(members, 'MetaStore member')}`);
+  stage.done(`${plural(state.logServers.length, 'LogServer')}, ${plural(members, 'MetaStore member')}`);
 }
 
 /**

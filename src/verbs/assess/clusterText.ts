@@ -44,13 +44,13 @@ function metaStoreText({ metaStore, cluster, findings, logs }: Assessment): stri
   const { kind, health, members } = metaStore;
   const generation = cluster.generation === null ? '' : `, generation ${cluster.generation.number}`;
   const silent = members.filter((member) => member.state === 'unreachable').map((member) => member.id);
-  const missing = silent.length > 0 && silent.length < members.length ? `, without ${names(silent)}` : '';
+  const missing = silent.length > 0 && silent.length < members.length ? `; ${names(silent)} unreachable` : '';
   const without = logs.filter((log) => log.chainFrom === 'evidence').map((log) => log.logId);
   const wrong = findings.find(({ code }) => code in METASTORE_STATES);
   const [word, state] =
     health === 'lost' &&
     !['METASTORE_UNREACHABLE', 'METASTORE_ACCESS_FAILED', 'METASTORE_SPLIT'].includes(wrong?.code ?? '')
-      ? ['LOST', `; it has no chain of ${logsText(without)}`]
+      ? ['LOST', without.length === 0 ? '' : `; it has no chain of ${logsText(without)}`]
       : wrong === undefined
         ? [health === 'ok' ? 'OK' : 'WARN', '']
         : [SEVERITY_WORD[wrong.severity], METASTORE_STATES[wrong.code]];
@@ -177,13 +177,14 @@ function partitionsText({ partitions = [] }: Assessment): string[] {
   const stuck = idsWhere(({ leader, answers }) => leader !== null && answers === 'no');
   const short = idsWhere(({ working }) => working !== undefined && working.replicas < working.wanted);
   const unknown = idsWhere(({ leader, answers }) => isAsked && leader !== null && answers === 'unknown');
+  const partitionsIn = (ids: readonly string[]) => `${inflect(ids.length, 'partition')} ${names(ids)}`;
   const well = partitions.length - leaderless.length - stuck.length - unknown.length;
   const sentences = listOf(
     `${well} of ${partitions.length} ${isAsked ? 'answer calls' : 'have a leader'}`,
-    leaderless.length > 0 && `no leader for ${names(leaderless)}`,
-    short.length > 0 && `too few working replicas of ${names(short)}`,
-    stuck.length > 0 && `no answer from ${names(stuck)}`,
-    unknown.length > 0 && `could not call ${names(unknown)}`,
+    leaderless.length > 0 && `no leader for ${partitionsIn(leaderless)}`,
+    short.length > 0 && `too few working replicas of ${partitionsIn(short)}`,
+    stuck.length > 0 && `no answer from ${partitionsIn(stuck)}`,
+    unknown.length > 0 && `could not call ${partitionsIn(unknown)}`,
   );
   return folded(sentences.join('; '), `Partitions  ${inflect(sentences.length, 'OK  ', 'WARN')}  `);
 }

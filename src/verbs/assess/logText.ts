@@ -37,7 +37,7 @@ export function logText(log: AssessedLog, assessment: Assessment, hasPicture: bo
     ...marginText(log),
     ...lossText(log, assessment.cluster.engine),
     data !== null &&
-      `  Entries in the repository: ${held}; ${data.whole} of ${segments.length} segments are complete.`,
+      `  Entries in the repository: ${held}; ${data.whole} of ${plural(segments.length, 'segment')} complete.`,
     ...rebuildText(log),
   );
 }
@@ -70,20 +70,20 @@ function segmentsText({ segments, loss }: AssessedLog): string[] {
     segments,
     (segment) => segments.length > 5 && statusLabel(segment, loss) === 'OK',
     (segment) => segmentText(segment, statusLabel(segment, loss)),
-    (hidden) => `  …  ${hidden} sealed segments, all complete`,
+    (hidden) => `  …  ${plural(hidden, 'sealed segment')}, ${hidden > 1 ? 'all ' : ''}complete`,
   );
 }
 
 function segmentText(segment: Segment, status: Status): string {
   const { index, start, end, state, nodeset, responders, laterCopies = [], shortCopies } = segment;
   const silent = nodeset.filter((id) => !responders.includes(id));
-  const allAnswer = isHosted(segment) ? `${names(nodeset)} answers` : `all ${nodeset.length} answer`;
+  const whereAll = isHosted(segment) ? `${names(nodeset)} answers` : `on ${names(nodeset)}`;
   const copies =
     silent.length === 0
-      ? allAnswer
+      ? whereAll
       : laterCopies.length > 0
         ? `copies on ${names([...responders, ...laterCopies].sort())}`
-        : `without ${names(silent)}`;
+        : `${names(silent)} unreachable`;
   const shown = state === 'lost' && status === 'DOWN' ? 'unavailable' : state;
   const range = end === null ? `from ${start}` : `${start} to ${end}`;
   const short = shortCopies === undefined ? '' : `; short on ${names(shortCopies)}`;
@@ -98,7 +98,7 @@ function segmentText(segment: Segment, status: Status): string {
 function layoutText({ kind, stripes, durability }: Segment): string {
   const { host } = LOGLET_TRAITS[kind ?? 'native'];
   if (host !== undefined) return `on ${host}`;
-  const policy = durability ?? 'policy unknown';
+  const policy = `durability ${durability ?? 'unknown'}`;
   return stripes === undefined ? policy : `${plural(stripes, 'stripe')}, ${policy}`;
 }
 
@@ -128,7 +128,7 @@ function marginText({ segments, unsealableAfterLossOf }: AssessedLog): string[] 
   const causes = listOf(
     (margin > 1 || single.length === 0) &&
       `${plural(margin, 'more server')} ${inflect(margin, 'fails', 'fail')}`,
-    single.length > 0 && `${single.length > 1 ? 'any of ' : ''}${names(single)} fails`,
+    single.length > 0 && `${single.join(' or ')} fails`,
   );
   return folded(`The last segment becomes unsealable if ${causes.join(', or if ')}.`, '  ');
 }
@@ -144,7 +144,7 @@ function lossText({ loss }: AssessedLog, engine: Assessment['cluster']['engine']
       `  Kept, although possibly never acknowledged: ${intervals(loss.unknownOutcomeResolved)}`,
   );
   // For Restate, do not claim that nothing is lost: only `verify` checks that every record exists.
-  return lines.length > 0 || engine === 'restate' ? lines : ['  Lost now: nothing.'];
+  return lines.length > 0 || engine === 'restate' ? lines : ['  Nothing is lost.'];
 }
 
 function rebuildText({ ifMetaStoreLost, chainFrom }: AssessedLog): string[] {

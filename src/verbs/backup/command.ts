@@ -4,7 +4,7 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import { describeGaps } from '../../core/restate/archiveReport.ts';
-import { listOf, momentText, ranges, truncateLines } from '../../core/text.ts';
+import { inflect, listOf, momentText, plural, ranges, truncateLines } from '../../core/text.ts';
 import { requireBackups, requireRepository } from '../../engines/backups.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
 import { extendLocks } from '../../engines/locks.ts';
@@ -85,7 +85,7 @@ async function backupRegisters(
   const registers = await saveSet(context, taken);
   const { id, outcome, because, versions, source } = registers;
   const rows = Object.entries(versions).map(([key, version]) => [key, String(version)]);
-  stage.done(`${rows.length} registers`);
+  stage.done(plural(rows.length, 'register'));
   const stopFollowing = options.flag('stopFollowing');
   const records = options.flag('data')
     ? await orInterrupted(app, backupRecords(context, { stopFollowing }))
@@ -120,7 +120,7 @@ async function backupRegisters(
 
 function recordsText({ sentRecords, completeUntil, gaps, base, problem }: RecordsBackup): string {
   return listOf(
-    `\n${sentRecords} new records were archived. The archive is complete until ${momentText(completeUntil)}.`,
+    `\n${plural(sentRecords, 'new record')} ${inflect(sentRecords, 'was', 'were')} archived. The archive is complete until ${momentText(completeUntil)}.`,
     base !== null && `A restore starts from the base of ${momentText(base.at)}.`,
     gaps.length > 0 && `GAP: ${describeGaps(gaps)}`,
     problem !== undefined && `NO NEW BASE: ${problem}`,
@@ -140,7 +140,7 @@ async function backupChains(
     ...(logs.length === 0 ? {} : { logs }),
     config: await app.readText(connection.config.file),
   });
-  stage.done(`${result.logs.length} logs`);
+  stage.done(plural(result.logs.length, 'log'));
   return result;
 }
 

@@ -1,6 +1,6 @@
 import { describeGeneration } from '../../core/generation.ts';
 import { versionsText } from '../../core/restate/text.ts';
-import { durationText, momentText } from '../../core/text.ts';
+import { durationText, momentText, plural } from '../../core/text.ts';
 import type { FollowEvent } from '../../engines/follow/status.ts';
 
 const HISTORY_REASONS = {
@@ -62,8 +62,8 @@ export function formatEvent(event: FollowEvent): string {
       return `cleared: ${event.kind}${event.logId === null ? '' : ` of log ${event.logId}`}`;
     case 'ended':
       return (
-        `ended: ${event.snapshots} snapshots${event.logs === 0 ? '' : ` of ${event.logs} logs`}, ` +
-        `${event.gaps} gaps, ${event.failures} failed attempts${event.ok ? '' : '; attention is needed'}`
+        `ended: ${plural(event.snapshots, 'snapshot')}${event.logs === 0 ? '' : ` of ${plural(event.logs, 'log')}`}, ` +
+        `${plural(event.gaps, 'gap')}, ${plural(event.failures, 'failed attempt')}${event.ok ? '' : '; attention is needed'}`
       );
   }
 }

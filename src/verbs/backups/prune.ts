@@ -4,7 +4,7 @@ import { sameCommand } from '../../cli/typed.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DAY_MS } from '../../core/quantities.ts';
-import { listOf, truncateLines } from '../../core/text.ts';
+import { inflect, listOf, plural, truncateLines } from '../../core/text.ts';
 import type { BackupsPruneResult } from '../../engines/backupReports.ts';
 import { requireBackups, requireRepository } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
@@ -51,7 +51,9 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   const objects = sumBy(plan.logs, (log) => log.data?.length ?? 0);
   const count = snapshots + objects;
   const isConfirmed = options.flag('confirm') && count > 0;
-  const summary = listOf(`${snapshots} snapshots`, objects > 0 && `${objects} data objects`).join(' and ');
+  const summary = listOf(plural(snapshots, 'snapshot'), objects > 0 && plural(objects, 'data object')).join(
+    ' and ',
+  );
   if (isConfirmed)
     await confirmApply(app, connection.config.cluster, `${summary} will be permanently deleted.`);
   if (options.flag('confirm')) await retention.store();
@@ -153,7 +155,7 @@ async function pruneRestate(
   const describeBranch = (branch: (typeof branches)[number]): string[] => [
     branch.state === 'separate'
       ? 'Not pruned. Use a configuration whose `cluster.fingerprint` names this branch.'
-      : `${branch.deleted.length} objects ${applied ? 'were' : 'can be'} deleted.`,
+      : `${plural(branch.deleted.length, 'object')} ${applied ? inflect(branch.deleted.length, 'was', 'were') : 'can be'} deleted.`,
   ];
   const outcome = applied ? `Deleted ${summary}.` : `${summary} can be deleted. Nothing was deleted.`;
   const emptyOutcome = prune.skipped.length > 0 ? 'Nothing was deleted.' : 'There is nothing to delete.';
@@ -175,8 +177,8 @@ function summarize(plans: readonly ArchivePrune[]): string {
   const count = (kind: 'bases' | 'orphans' | 'sets'): number => sumBy(plans, (plan) => plan[kind].length);
   const objects = sumBy(plans, ({ histories }) => sumBy(histories, ({ keys }) => keys.length));
   return (
-    `${count('bases')} bases, ${count('orphans')} unused chunks, ` +
-    `${count('sets')} register sets and ${objects} objects of the record archive`
+    `${plural(count('bases'), 'base')}, ${plural(count('orphans'), 'unused chunk')}, ` +
+    `${plural(count('sets'), 'register set')} and ${plural(objects, 'object')} of the record archive`
   );
 }
 

@@ -7,7 +7,7 @@ import { FIRST_GENERATION } from '../../core/generation.ts';
 import { clusterId } from '../../core/ids.ts';
 import { formatTime } from '../../core/moment.ts';
 import { findPointObstacles } from '../../core/restorePoint.ts';
-import { durationText } from '../../core/text.ts';
+import { durationText, plural } from '../../core/text.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observePoint } from '../../engines/native/observePoint.ts';
@@ -152,6 +152,6 @@ function pointTestedText(
         ? `FAILED: ${pointTitle(point)} was restored, but did not pass the check.`
         : `DAMAGED: ${pointTitle(point)} cannot be restored completely.`,
     ...problems.map((problem) => `  ${problem}`),
-    `${logs.length} logs, ${bytes} bytes, ${durationText(durationMs)}`,
+    `${plural(logs.length, 'log')}, ${bytes} bytes, ${durationText(durationMs)}`,
   ].join('\n');
 }

@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { positionSchema } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { formatTime } from '../../core/moment.ts';
-import { durationText } from '../../core/text.ts';
+import { durationText, plural } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import { storeMeasurement, withWatchMs } from '../../engines/restate/load/measure.ts';
 import { preparePastNode } from '../../engines/restate/load/pastNode.ts';
@@ -81,6 +81,6 @@ function toText({ ok, at, partitions, problems, durationMs }: RestateTested): st
         'Every partition applied all of its records.'
       : `DAMAGED: the test restore of ${formatTime(at)} found problems.`,
     ...problems.map((problem) => `  ${problem}`),
-    `${partitions.length} partitions, ${durationText(durationMs)}. No deployment was called.`,
+    `${plural(partitions.length, 'partition')}, ${durationText(durationMs)}. No deployment was called.`,
   ].join('\n');
 }

@@ -1,7 +1,7 @@
 import type { ClusterId } from '../../core/ids.ts';
 import { DAY_MS } from '../../core/quantities.ts';
 import { type ArchiveReport, describeGaps } from '../../core/restate/archiveReport.ts';
-import { listOf, momentText, truncateLines } from '../../core/text.ts';
+import { listOf, momentText, plural, truncateLines } from '../../core/text.ts';
 import type { SourceReport } from '../../engines/backupReports.ts';
 import type { BranchReport } from '../../engines/restate/backup/branchReport.ts';
 import { describeRetention, formatDuration } from '../../engines/retention.ts';
@@ -80,7 +80,7 @@ export function retentionText({ policy, damage }: StoredRetention): string[] {
 
 function describePruneRetention({ keepSnapshots, keepSnapshotsForMs }: RetentionPolicy): string {
   return [
-    ...(keepSnapshots === undefined ? [] : [`${keepSnapshots} snapshots`]),
+    ...(keepSnapshots === undefined ? [] : [plural(keepSnapshots, 'snapshot')]),
     ...(keepSnapshotsForMs === undefined ? [] : [formatDuration(keepSnapshotsForMs)]),
   ].join(' and ');
 }

@@ -4,7 +4,7 @@ import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
-import { listOf, truncateLines } from '../../core/text.ts';
+import { listOf, plural, truncateLines } from '../../core/text.ts';
 import type { BackupsVerifyResult, LogVerdict } from '../../engines/backupReports.ts';
 import { requireRepository } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
@@ -70,7 +70,7 @@ function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'ba
       'Run `vlog-dr backup` to back up every log.'
     );
   const stateOf = ({ problems, newest }: LogVerdict) => {
-    if (problems.length > 0) return `${problems.length} problems`;
+    if (problems.length > 0) return plural(problems.length, 'problem');
     return newest === null ? 'NO SNAPSHOT' : 'ok';
   };
   const rows = result.logs.map((log) => [
@@ -117,7 +117,7 @@ async function verifyRestate(
   const result: BackupsVerifyResult = { ok, repository: backups.repository.url, logs: [], restate };
   const depth = !options.flag('data') && 'Snapshots and records were listed, not read. --data reads them.';
   const describe = (branch: VerifiedBranch): string[] => [
-    `${branch.registerSets} register sets, ${branch.problems.length} problems`,
+    `${plural(branch.registerSets, 'register set')}, ${plural(branch.problems.length, 'problem')}`,
     ...archiveText({ ...branch, checkedAt: app.clock.now() }, branch.state),
   ];
   app.out.result(result, () => listOf(...branchesText(branches, describe), depth).join('\n'));

@@ -6,7 +6,7 @@ import { refusal, usageError } from '../../core/errors.ts';
 import { recoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
-import { listOf, plural } from '../../core/text.ts';
+import { inflect, listOf, plural } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
 import { type EtcdRemains, observeEtcd } from '../../engines/metastore/survivors.ts';
@@ -97,13 +97,13 @@ function wantedMembers(
   const { hasFixedSize, fullNoun } = metaStoreTraits(kind);
   if (hasFixedSize && growTo !== members.length)
     throw usageError(
-      `A ${fullNoun} keeps its configured ${members.length} members, ` +
+      `A ${fullNoun} keeps its configured ${plural(members.length, 'member')}, ` +
         'so --grow-to cannot change their number.',
     );
   if (growTo <= members.length) return growTo;
   throw usageError(
     `--grow-to ${growTo} needs ${growTo} members in \`metaStore.members\`, ` +
-      `but only ${members.length} are configured.`,
+      `but only ${members.length} ${inflect(members.length, 'is', 'are')} configured.`,
   );
 }
 

@@ -5,7 +5,7 @@ import { sameCommand } from '../../cli/typed.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { MOMENT_FORMS, parseMoment, resolveMoment } from '../../core/moment.ts';
-import { type Advice, momentText } from '../../core/text.ts';
+import { type Advice, inflect, momentText, plural } from '../../core/text.ts';
 import { listRetained, retainObjects, type Signers, UNSIGNED } from '../../engines/signers.ts';
 import type { App } from '../app.ts';
 import { openSigners, unusedSchema } from './signers.ts';
@@ -35,7 +35,11 @@ export const keysRevokeCommand: Command<App, 'keys revoke'> = async (app, [revok
   const applied = options.flag('confirm') && kept > 0;
   if (applied) {
     const { cluster } = await app.anyConfig();
-    await confirmApply(app, cluster, `${kept} objects will remain trusted without ${nameOf(revoked)}.`);
+    await confirmApply(
+      app,
+      cluster,
+      `${plural(kept, 'object')} will remain trusted without ${nameOf(revoked)}.`,
+    );
     await retainObjects(signers, {
       revoked,
       objects,
@@ -86,7 +90,7 @@ function nextStep({ revoked, kept, applied }: KeysRevoked, typed: Typed | undefi
 function toText({ revoked, kept, unused, applied }: KeysRevoked): string {
   const left = unused.map(({ name, problem }) => `  not kept: ${name}. ${problem}`);
   return [
-    `${kept} objects ${applied ? 'stay' : 'would stay'} trusted without ${nameOf(revoked)}.`,
+    `${plural(kept, 'object')} ${applied ? inflect(kept, 'stays', 'stay') : 'would stay'} trusted without ${nameOf(revoked)}.`,
     ...left,
     ...(applied || kept === 0 ? [] : ['Nothing was changed.']),
   ].join('\n');

@@ -4,7 +4,7 @@ import type { RepositoryConfig } from '../../config/config.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
-import { listOf, truncateLines } from '../../core/text.ts';
+import { inflect, listOf, plural, truncateLines } from '../../core/text.ts';
 import { listPrefixes, type Signers } from '../../engines/signers.ts';
 import { decryptedRepository, readKeys } from '../../engines/signing.ts';
 import { SignedRepository } from '../../repository/signed/signedRepository.ts';
@@ -92,7 +92,7 @@ function textOf(
   if (!isSigned)
     return (
       `${repository} is unsigned, so anyone with write access can forge evidence. ` +
-      `It holds ${unused.length} objects of this cluster.`
+      `It holds ${plural(unused.length, 'object')} of this cluster.`
     );
   const rows = [
     ...keys.map(({ key, role, objects }) => [
@@ -106,7 +106,7 @@ function textOf(
     table(['key', '', 'objects'], rows),
     recipients.length > 0 && `This machine encrypts new objects for ${recipients.join(', ')}.`,
     unused.length > 0 &&
-      `${unused.length} objects in ${repository} are not signed by a trusted key, and are ignored:`,
+      `${plural(unused.length, 'object')} in ${repository} ${inflect(unused.length, 'is', 'are')} not signed by a trusted key, and ${inflect(unused.length, 'is', 'are')} ignored:`,
     ...truncateLines(
       unused.map(({ name }) => `  ${name}`),
       NAMED,

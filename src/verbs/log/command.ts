@@ -44,7 +44,7 @@ export const logAppendCommand: Command<App, 'log append'> = async (app, [name = 
   app.out.result({ logId: name, ...appended }, () => {
     const where = appended.ranges.map(describeRange).join(', ');
     const message =
-      `${appended.acknowledged} of ${appended.entries} entries ` +
+      `${appended.acknowledged} of ${plural(appended.entries, 'entry')} ` +
       `acknowledged${where === '' ? '' : ` at ${where}`}.`;
     if (appended.outcome === 'acknowledged') return message;
     return appended.outcome === 'partial'
@@ -155,7 +155,7 @@ export const logTrimCommand: Command<App, 'log trim'> = async (app, [name = ''],
       () =>
         drops === 0n
           ? `Log ${name} is already trimmed to ${before}.`
-          : `Would permanently delete ${drops} entries of log ${name} (${before}–${trimPoint - 1n}). ` +
+          : `Would permanently delete ${plural(drops, 'entry')} of log ${name} (${before}–${trimPoint - 1n}). ` +
             'Nothing was changed.',
       drops === 0n ? undefined : sameCommand(app.typed, '--apply'),
     );
@@ -164,7 +164,7 @@ export const logTrimCommand: Command<App, 'log trim'> = async (app, [name = ''],
   await confirmApply(
     app,
     connection.config.cluster,
-    `${drops} entries of log ${name} will be permanently deleted.`,
+    `${plural(drops, 'entry')} of log ${name} will be permanently deleted.`,
   );
   const trimmed = await log.trim(trimPoint);
   app.out.result({ logId: name, trimPoint: trimmed.trimPoint, before, applied: true }, () =>

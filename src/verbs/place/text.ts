@@ -2,7 +2,7 @@ import { describeLosses } from '../../core/placement/losses.ts';
 import type { PlacedLogletReport, PlaceReport } from '../../core/placement/members.ts';
 import type { NotSurvived } from '../../core/placement/report.ts';
 import { fatalText } from '../../core/placement/text.ts';
-import { byName, capital, folded } from '../../core/text.ts';
+import { byName, capital, folded, inflect, plural } from '../../core/text.ts';
 import { byLogs, MOST_IN_FULL } from '../../plans/text.ts';
 
 /**
@@ -39,7 +39,7 @@ function risksText({ logId, segmentsAtRisk }: PlaceReport['logs'][number]): stri
 function riskText({ segmentsAtRisk: { length } }: PlaceReport['logs'][number]): string {
   return length === 0
     ? ''
-    : `\n  ${length} earlier segments would have no copy that their durability policy guarantees`;
+    : `\n  ${plural(length, 'earlier segment')} would have no copy that ${inflect(length, 'its', 'their')} durability policy guarantees`;
 }
 
 function metaStoreText({ metaStore }: PlaceReport): string[] {

@@ -12,7 +12,7 @@ import { isHosted } from '../../core/logletKinds.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
 import { settleText } from '../../core/reconstruct/text.ts';
-import { byName, listOf, names } from '../../core/text.ts';
+import { byName, listOf, names, plural } from '../../core/text.ts';
 import {
   applyReconfigure,
   planReconfigure,
@@ -142,7 +142,7 @@ function reconfigureText(plan: ReconfigurePlan): string {
 function reconfiguredText(plan: ReconfigurePlan, result: ReconfigureResult): string {
   const where = placementText(result);
   const first =
-    `Log ${plan.logId}: version ${result.version}, ${result.segments} segments. ` +
+    `Log ${plan.logId}: version ${result.version}, ${plural(result.segments, 'segment')}. ` +
     `Appends continue from ${result.start} in loglet ${result.logletId} on ${where}.`;
   return result.asWished
     ? first

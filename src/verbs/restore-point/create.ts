@@ -2,6 +2,7 @@ import type { Cli } from '../../cli/app.ts';
 import { clusterIdIn } from '../../config/config.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
+import { plural } from '../../core/text.ts';
 import { requireBackups, requireRepository } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
 import { extendLocks } from '../../engines/locks.ts';
@@ -69,7 +70,7 @@ async function createOfRestate(
   const copying = { ...context, repository, signal: app.signal };
   const request = { ...context, points, id: random.ulid(), name, copying };
   const created = await createRestatePoint({ ...context, watch }, request);
-  stage.done(`${created.point.logs.length} logs`);
+  stage.done(plural(created.point.logs.length, 'log'));
   if (created.needsVolumes)
     reporter.note(
       'Copies of the nodes’ volumes taken at any time from now on can be restored to this point, ' +

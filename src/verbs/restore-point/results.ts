@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import type { Output } from '../../cli/app.ts';
 import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
-import { durationText, listOf, momentText } from '../../core/text.ts';
+import { durationText, inflect, listOf, momentText, plural } from '../../core/text.ts';
 import { pointTitle } from '../../plans/text.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 
@@ -73,7 +73,7 @@ export function pointCreatedText(point: PointCreated): string {
   const { at, logs, pauseMs, repository, tries, warnings } = point;
   return listOf(
     `OK: restore point ${pointTitle(point)}, ${momentText(at)}`,
-    `${logs.length} logs were paused together, for at most ${durationText(pauseMs)}.`,
+    `${plural(logs.length, 'log')} ${inflect(logs.length, 'was paused', 'were paused together')}, for at most ${durationText(pauseMs)}.`,
     tries > 1 && `It took ${tries} attempts to pause all logs at the same time.`,
     `It is in ${repository}.`,
     ...warnings.map((warning) => `WARN: ${warning}`),

@@ -61,9 +61,9 @@ function retireText(plan: RetirePlan): string {
 
 function logText(log: RetirePlan['logs'][number]): string {
   const info = listOf(
-    log.recorded ? 'recorded' : 'not recorded yet',
-    log.inLastNodeset ? 'APPENDS TO IT' : 'does not append to it',
-    log.onlyHere.length > 0 && `ONLY HERE: ${intervals(log.onlyHere)}`,
+    log.recorded ? 'records the retirement' : 'does not record the retirement yet',
+    log.inLastNodeset ? 'APPENDS TO THIS SERVER' : 'does not append to this server',
+    log.onlyHere.length > 0 && `ON NO OTHER SERVER: ${intervals(log.onlyHere)}`,
   );
   return `  Log ${log.logId}: ${info.join(', ')}`;
 }

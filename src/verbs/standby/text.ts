@@ -110,7 +110,7 @@ export function promotedText(
   const silent = partitions.filter(({ writable }) => !writable);
   return listOf(
     `${silent.length === 0 ? 'OK' : 'WARN'}: the standby is promoted. ` +
-      `${partitions.length - silent.length} of ${partitions.length} partitions answered a call.`,
+      `${partitions.length - silent.length} of ${plural(partitions.length, 'partition')} answered a call.`,
     ...truncateLines(
       silent.map(
         ({ logId, ...why }) => `  Partition ${logId} ${describeUnconfirmed(why, 'does not answer yet')}.`,

@@ -6,7 +6,7 @@ import { usageError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { logId } from '../../core/ids.ts';
 import { type ClusterNode, EPOCH_PREFIX } from '../../core/restate/values.ts';
-import { listed } from '../../core/text.ts';
+import { inflect, listed, plural } from '../../core/text.ts';
 import type { Verification, VerifyProblem } from '../../core/verification.ts';
 import { heaviestFirst, problemsIn, weighProblems } from '../../core/verification.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
@@ -81,7 +81,7 @@ async function verifyFile(app: App, file: string): Promise<ExitCode> {
 function sound(checked: number, trimmed: number): string {
   if (checked === 0) return 'No entries were checked.';
   const given = trimmed === 0 ? '' : ` ${trimmed} of them were trimmed intentionally.`;
-  return `All ${checked} acknowledged entries are present.${given}`;
+  return `${inflect(checked, 'The acknowledged entry is', `All ${plural(checked, 'acknowledged entry')} are`)} present.${given}`;
 }
 
 function losses(app: App, checked: number, lost: readonly LostEntry[]): string {
@@ -89,7 +89,7 @@ function losses(app: App, checked: number, lost: readonly LostEntry[]): string {
   const more =
     lost.length > rows.length ? `\n… and ${lost.length - rows.length} more (--json lists all)` : '';
   return (
-    `${lost.length} of ${checked} acknowledged entries cannot be read ` +
+    `${lost.length} of ${plural(checked, 'acknowledged entry')} cannot be read ` +
     `back:\n${app.out.table(['log', 'position', 'problem', 'detail'], rows)}${more}`
   );
 }

@@ -36,12 +36,12 @@ export function verifyText(result: Verification): string {
 }
 
 function describeChecked({ cluster, checked }: Verification): string[] {
-  const places = `${checked.positions} positions of ${checked.segments} segments in ${plural(checked.logs, 'log')}`;
+  const places = `${plural(checked.positions, 'position')} of ${plural(checked.segments, 'segment')} in ${plural(checked.logs, 'log')}`;
   // Restate's log-servers report only which records they hold. Restate's own checksums protect the contents.
-  if (cluster.engine === 'restate') return [`Checked for every record on every reachable node: ${places}.`];
+  if (cluster.engine === 'restate') return [`Checked which reachable nodes hold each record: ${places}.`];
   return [
-    `Read ${checked.entries} entries (${sizeText(checked.bytes)}) of ${checked.copies} copies: ${places}.`,
-    `Compared: ${checked.descriptors} descriptors, ${checked.snapshots} snapshots.`,
+    `Read ${plural(checked.entries, 'entry')} (${sizeText(checked.bytes)}) of ${plural(checked.copies, 'copy')}: ${places}.`,
+    `Compared: ${plural(checked.descriptors, 'descriptor')}, ${plural(checked.snapshots, 'snapshot')}.`,
   ];
 }
 
@@ -70,6 +70,11 @@ function headline({ verdict, checked, problems }: Verification): string {
   if (verdict === 'risk' && checked.logs === 0) return 'UNKNOWN, no log is known; nothing was read';
   if (verdict === 'ok' && problems.some(({ code }) => code === 'LOSS_RECORDED'))
     return 'OK, everything is intact except for the accepted losses';
+  const codes = problems.map(({ code }) => code);
+  if (verdict === 'risk' && codes.includes('SEGMENT_UNREADABLE'))
+    return 'ATTENTION, some entries are on no reachable server';
+  if (verdict === 'risk' && codes.includes('LOSS_RECORDED'))
+    return 'ATTENTION, nothing is lost except for the accepted losses, but action is needed';
   return HEADLINE[verdict];
 }
 
@@ -80,7 +85,7 @@ function problemText({ weighs, severity, code, kind, message, positions }: Probl
   const where =
     positions === undefined || positions.length === 0
       ? ''
-      : ` (${intervals(positions.slice(0, 8))}${positions.length > 8 ? '; …' : ''})`;
+      : ` (positions ${intervals(positions.slice(0, 8))}${positions.length > 8 ? '; …' : ''})`;
   return folded(`${text}${where}`, `  ${mark} `);
 }
 

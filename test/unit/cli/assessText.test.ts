@@ -193,6 +193,14 @@ it('asks for unreachable servers to be brought back, and suggests a repair in th
   );
 });
 
+it('verify does not claim that nothing is lost while entries are on no reachable server', async () => {
+  const { cluster, ops } = await grown(4, 7);
+  for (const name of ['s1', 's2', 's3']) cluster.server(name).kill();
+  expect(verifyText(await verify(ops))).toMatch(
+    /^test: ATTENTION, some entries are on no reachable server$/m,
+  );
+});
+
 it('suggests retire in case an unreachable server is permanently gone', async () => {
   const { cluster, ops } = await grown(1);
   const { nodeset = [] } = (await cluster.client().chain()).segments[0] ?? {};

@@ -50,11 +50,11 @@ describe('a drill passes', () => {
 
 describe('a drill fails', () => {
   it.each([
-    ['an entry is lost that no plan reported', { lost: [0n] }, 'no plan reported them, the first at 0'],
+    ['an entry is lost that no plan reported', { lost: [0n] }, 'no plan reported the loss, the first at 0'],
     [
       'only one of two lost entries was reported',
       { lost: [0n, 1n], stated: [{ from: 1n, to: 2n }], loss: 'as stated' as const },
-      '1 acknowledged entries are gone although no plan',
+      '1 acknowledged entry is gone although no plan',
     ],
     [
       'a loss was reported but the scenario allows none',

@@ -55,7 +55,7 @@ function lacksBeginning(
   if (from >= begins) return undefined;
   const message =
     `The register of log ${logId} begins at position ${begins}, but earlier segments from position ` +
-    `${from} have been found. They cannot be read until the register is rebuilt. Appends continue.`;
+    `${from} have been found. They cannot be read until the register is rebuilt.`;
   return { how: 'older', message };
 }
 
@@ -130,7 +130,7 @@ function lockedOut(
   const message =
     `The register of log ${logId} is in generation ${describeGeneration(generation)}, ` +
     `but a later recovery raised ${who} to generation ${describeGeneration(greatest)}. ` +
-    'These servers refuse every change that is based on this register. Appends continue. ' +
+    'These servers refuse every change that is based on this register, but not appends. ' +
     'If that recovery wrote to another MetaStore, use that one. Otherwise, rebuild this register.';
   return { how: 'locked out', message };
 }

@@ -5,7 +5,7 @@ import { refusal } from '../../../core/errors.ts';
 import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
 import type { PlacedMember } from '../../../core/placement/members.ts';
 import { chooseMembers, isMajority } from '../../../core/placement/tolerance.ts';
-import { listOf } from '../../../core/text.ts';
+import { inflect, listOf, plural } from '../../../core/text.ts';
 import { describeObstacles, type MemberHost, type MemberStatus, type SurvivorSource } from '../admin.ts';
 import type { FoundSet, FoundSurvivor } from '../survivors.ts';
 import type { NewMetaStore, Placement, PlannedMember, PlannedRemains } from './schema.ts';
@@ -156,8 +156,8 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag
     ),
     ...(made.hosts ?? []).flatMap((host) => describeUnusableHost(made, host) ?? []),
     chosen &&
-      `${chosen.otherKeys} keys of other applications in this ` +
-        `${metaStoreTraits(made.engine).noun} are restored as ${chosen.name} had them. ` +
+      `${plural(chosen.otherKeys, 'key')} of other applications in this ` +
+        `${metaStoreTraits(made.engine).noun} ${inflect(chosen.otherKeys, 'is', 'are')} restored as ${chosen.name} had ${inflect(chosen.otherKeys, 'it', 'them')}. ` +
         'Later writes to these keys through the lost members cannot be recovered.',
   );
 }

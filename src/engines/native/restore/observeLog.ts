@@ -9,6 +9,7 @@ import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../..
 import { liveCopies } from '../../../core/reconstruct/candidates.ts';
 import { uncoveredInAnyStripe } from '../../../core/reconstruct/segments.ts';
 import type { RestoredSegment } from '../../../core/restoredSegment.ts';
+import { plural } from '../../../core/text.ts';
 import { objectKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -62,7 +63,7 @@ export async function findSegmentsInNeed(
   for (const need of listNeeds(log)) {
     const stage = reporter.stage(`reading segment ${need.segment.index} from the repository`);
     const held = await readHeld(archive, log.logId, need, (bytes) => stage.update(`${bytes} bytes`));
-    stage.done(`${held.objects} objects, ${held.bytes} bytes`);
+    stage.done(`${plural(held.objects, 'object')}, ${held.bytes} bytes`);
     segments.push({ ...need, ...held });
   }
   return segments;

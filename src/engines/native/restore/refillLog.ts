@@ -4,6 +4,7 @@ import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId, Position, ServerId } from '../../../core/ids.ts';
 import { isRestoredFrom, MOST_TRIES, restoredLoglet } from '../../../core/restorePoint.ts';
+import { plural } from '../../../core/text.ts';
 import { agreed, askAll, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import type { LogContext } from '../../../log/client/context.ts';
 import { firstChain, firstDescriptor, provisionFirst } from '../../../log/client/createLog.ts';
@@ -57,7 +58,7 @@ export async function refillLogs<Item>(
   run: (item: Item, refill: RefillLog) => Promise<unknown>,
 ): Promise<void> {
   const archive = new LogArchive({ repository, clusterId: point.cluster.id });
-  const stage = cluster.reporter.stage(`restoring ${items.length} logs`);
+  const stage = cluster.reporter.stage(`restoring ${plural(items.length, 'log')}`);
   let [done, bytes] = [0, 0];
   const progress = (more: number): void => {
     bytes += more;
@@ -73,7 +74,7 @@ export async function refillLogs<Item>(
     await run(item, refill);
     done += 1;
   });
-  stage.done(`${done} logs, ${bytes} bytes`);
+  stage.done(`${plural(done, 'log')}, ${bytes} bytes`);
 }
 
 /**

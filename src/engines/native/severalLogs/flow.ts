@@ -7,6 +7,7 @@ import { commandFor, verbFor } from '../../../core/findings/causes.ts';
 import { severityOf } from '../../../core/findings/finding.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
+import { plural } from '../../../core/text.ts';
 import type { LogServer } from '../../../log/logServer.ts';
 import { finishPlan, type PlanApp, refuseByDecision } from '../../../plans/flow.ts';
 import { type Draft, hasWork } from '../../../plans/plan.ts';
@@ -143,7 +144,7 @@ export async function applySeveral<P extends LogPlan>(
   const warnings: string[] = [];
   const quiet = { ...cluster.reporter, warn: (message: string) => void warnings.push(message) };
   const toDo = plan.logs.filter((part) => part.decision === 'apply');
-  const stage = cluster.reporter.stage(`${plan.command}, ${toDo.length} logs`);
+  const stage = cluster.reporter.stage(`${plan.command}, ${plural(toDo.length, 'log')}`);
   const results = await TaskPool.each(
     toDo,
     APPLIED_AT_ONCE,

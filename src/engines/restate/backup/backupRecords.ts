@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { DrError } from '../../../core/errors.ts';
 import { logRangeSchema, toLogRange } from '../../../core/restate/archiveReport.ts';
+import { plural } from '../../../core/text.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { BaseRef } from '../../../repository/restate/bases/bases.ts';
 import { ArchiveCheck, findUsableBase } from '../../../repository/restate/records/check.ts';
@@ -38,10 +39,10 @@ export async function backupRecords(
   { stopFollowing }: { readonly stopFollowing: boolean },
 ): Promise<RecordsBackup> {
   const stage = context.reporter.stage('archiving the records');
-  let last = await archiveNow(context, (count) => stage.update(`${count} records`));
+  let last = await archiveNow(context, (count) => stage.update(plural(count, 'record')));
   const { archive, isNewHistory } = last;
   let { records, storedBytes } = last;
-  stage.done(`${records} records`);
+  stage.done(plural(records, 'record'));
   let base: Pick<BaseRef, 'id' | 'at'> | undefined;
   let problem: string | undefined;
   const damage = await KnownDamage.read(archive.repository, archive.fingerprint);

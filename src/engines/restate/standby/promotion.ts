@@ -9,6 +9,7 @@ import {
 } from '../../../core/restate/standby.ts';
 import type { Subscription } from '../../../core/restate/subscriptions.ts';
 import { CHAINS, SCHEMA } from '../../../core/restate/values.ts';
+import { plural } from '../../../core/text.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { writeOrigin } from '../../../repository/restate/bases/origins.ts';
 import { readPromotion, writePromotion } from '../../../repository/restate/bases/promotions.ts';
@@ -209,7 +210,7 @@ export async function electLeaders(context: Standby): Promise<void> {
     if (left >= before)
       throw new DrError('E_UNREACHABLE', {
         message:
-          `The partitions have yet to apply ${left} records, and made no progress for a minute. No leader ` +
+          `The partitions have yet to apply ${plural(left, 'record')}, and made no progress for a minute. No leader ` +
           'was elected.',
         hint: 'Check the output of the nodes, then resume the run.',
       });

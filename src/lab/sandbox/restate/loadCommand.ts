@@ -5,6 +5,7 @@ import { decodeJson } from '../../../core/codec/chain.ts';
 import { inlineCommand, shellText } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../../core/errors.ts';
+import { plural } from '../../../core/text.ts';
 import { exists } from '../../../system/durableFile.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { rest } from '../../../system/retry.ts';
@@ -144,7 +145,7 @@ async function runLoad(app: App, { title, call, calls, file, record }: RecordedL
   };
   await Promise.all([load.run(app.signal).finally(() => ended.abort()), keepSaving()]);
   const { acknowledged, unknown } = load;
-  stage.done(`${acknowledged} calls acknowledged, ${unknown} unknown`);
+  stage.done(`${plural(acknowledged, 'call')} acknowledged, ${unknown} unknown`);
   return { acknowledged, unknown, elapsedMs: clock.now() - startedAt, file };
 }
 

@@ -4,6 +4,7 @@ import { request as httpRequest } from 'undici';
 import { DrError, ignorePortError, messageOf } from '../../../core/errors.ts';
 import { listJoined } from '../../../core/restate/evidence.ts';
 import { lastReplicated, NODES } from '../../../core/restate/values.ts';
+import { plural } from '../../../core/text.ts';
 import { RestateClient } from '../../../engines/restate/client/client.ts';
 import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
@@ -98,7 +99,7 @@ async function startAll(app: App, sandbox: Sandbox): Promise<void> {
   await replaceFile(paths.config(dir), restateSandboxConfig(sandbox, fingerprint));
   stage.update('deploying the counters');
   await deployCounters(state);
-  stage.done(`${nodes.length} nodes, ${state.logs.length} partitions`);
+  stage.done(`${plural(nodes.length, 'node')}, ${plural(state.logs.length, 'partition')}`);
 }
 
 /** Provisions the cluster in the same way as `restatectl provision`. */

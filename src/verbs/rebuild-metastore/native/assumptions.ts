@@ -7,7 +7,7 @@ import type { Consent } from '../../../core/reconstruct/consent.ts';
 import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
 import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
 import { joined } from '../../../core/reconstruct/segments.ts';
-import { listed, listOf, ranges } from '../../../core/text.ts';
+import { inflect, listed, listOf, plural, ranges } from '../../../core/text.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 
 /** The plan of one log, and the parts of its reconstruction that no evidence can confirm. */
@@ -144,7 +144,7 @@ function repositoryIsCurrent(logs: readonly LogPlan[], { chains }: Observation):
     const written = newest?.takenAt === undefined ? '' : `, written ${formatMinute(newest.takenAt)}`;
     return newest === undefined ? [] : [`of log ${logId} is version ${newest.chain.version}${written}`];
   });
-  const more = logs.length > LOGS_NAMED ? `; and ${logs.length - LOGS_NAMED} more logs` : '';
+  const more = logs.length > LOGS_NAMED ? `; and ${plural(logs.length - LOGS_NAMED, 'more log')}` : '';
   return [
     'The repository is the one that was in use until the failure. It was never restored from ' +
       `an older copy, and nothing was deleted from it. Its newest snapshot ${named.join('; ')}` +
@@ -198,6 +198,6 @@ function unread({ servers }: Observation): string[] {
   return listOf(
     left > 0 &&
       'Stored entries are intact unless a server has reported damage: ' +
-        `${left} of ${copies} copies were not read for this plan. Use \`--check-entries\` to read them.`,
+        `${left} of ${plural(copies, 'copy')} ${inflect(left, 'was', 'were')} not read for this plan. Use \`--check-entries\` to read them.`,
   );
 }

@@ -7,6 +7,7 @@ import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../../core/errors.ts';
 import { needsAttention } from '../../../core/restate/applicationText.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
+import { inflect, plural } from '../../../core/text.ts';
 import type { RestateConnection } from '../../../engines/connection.ts';
 import type { EtcdRemains } from '../../../engines/metastore/survivors.ts';
 import type { RestatePlanKind } from '../../../engines/planTarget.ts';
@@ -44,7 +45,9 @@ export async function rebuildRegisters(
   const extra = { ...evidence, stated };
   const observation = await observeForRebuild(connection, extra, newEtcd && remains);
   const answering = observation.nodes.filter(({ answer }) => answer.kind === 'answered');
-  stage.done(`${answering.length} of ${observation.nodes.length} nodes answer`);
+  stage.done(
+    `${answering.length} of ${plural(observation.nodes.length, 'node')} ${inflect(answering.length, 'answers', 'answer')}`,
+  );
   if (answering.length === 0)
     throw refusal('E_UNREACHABLE', {
       message:

@@ -176,7 +176,9 @@ export function writtenText(plan: RegistersPlan, applied: Omit<RegistersOutcome,
     ...byLogs(
       applied.results.map(({ logId, writable, tail, ...why }) => {
         const taking =
-          applied.results.length > MOST_IN_FULL ? 'accepts records' : `accepts records, its tail is ${tail}`;
+          applied.results.length > MOST_IN_FULL
+            ? 'accepting records'
+            : `accepts records, its tail is ${tail}`;
         return { logId, text: writable ? taking : describeUnconfirmed(why, 'ACCEPTS NO RECORDS yet') };
       }),
     ),

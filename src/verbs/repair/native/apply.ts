@@ -202,7 +202,7 @@ function silentText({ left, replace }: RepairPlan): string[] {
 function repairedText(result: RepairResult): string {
   const { added, healed, failed, left } = result;
   return [
-    `${failed.length === 0 ? 'OK' : 'WARN'}: ${added} entries added, ${healed} damaged entries replaced.`,
+    `${failed.length === 0 ? 'OK' : 'WARN'}: ${plural(added, 'entry')} added, ${plural(healed, 'damaged entry')} replaced.`,
     ...truncateLines(failed.map(({ step, message }) => `  WARN ${step}: ${message}`)),
     ...leftText(left),
   ].join('\n');
@@ -262,8 +262,8 @@ function listed(segments: readonly SegmentRepair[]): string {
 
 function whatIsDone({ missing, damaged }: CopyRepair): string {
   const work = listOf(
-    damaged.length > 0 && `replace ${positionsIn(damaged)} damaged entries`,
-    missing && `add ${missing.to - missing.from} entries (${missing.from} to ${missing.to})`,
+    damaged.length > 0 && `replace ${plural(positionsIn(damaged), 'damaged entry')}`,
+    missing && `add ${plural(missing.to - missing.from, 'entry')} (${missing.from} to ${missing.to})`,
   );
   return `${capital(work.join(' and '))} in`;
 }

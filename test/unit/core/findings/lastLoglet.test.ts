@@ -97,7 +97,7 @@ describe('a loglet that one loss would make unsealable', () => {
     expect(margin(healthyWorld({ on: ['s1'] }))).toEqual([
       [
         'info',
-        'The loss of s1, or of zone eu/z1 would make the last loglet of log orders ' +
+        'The loss of s1 or of zone eu/z1 would make the last loglet of log orders ' +
           'unsealable under its durability policy.',
       ],
     ]);

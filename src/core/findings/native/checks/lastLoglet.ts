@@ -7,7 +7,7 @@ import type { LogId } from '../../../ids.ts';
 import { isEnsemble, isHosted } from '../../../logletKinds.ts';
 import { setsThatWouldDecide } from '../../../reconstruct/candidates.ts';
 import { replicaGroups } from '../../../stripes.ts';
-import { listed } from '../../../text.ts';
+import { listed, plural } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import { NOT_EXAMINED } from '../../margin.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
@@ -139,7 +139,7 @@ const logletOneLoss = eachLog(({ logId, last }, { ensembleMembers }) => {
   // An ensemble is one store, but only a standalone ZooKeeper server is one machine.
   if (isOnEnsemble(last.info) && ensembleMembers?.length !== 1) return [];
   const { servers, zones } = last.runningMargin;
-  const or = zones.length > 0 ? `, or of zone ${listed(zones)}` : '';
+  const or = zones.length > 0 ? ` or of zone ${listed(zones)}` : '';
   const why =
     last.missing.length > 0 ? ` (${listed(last.missing)} already missing)` : ' under its durability policy';
   return {
@@ -176,8 +176,8 @@ const replicationTooLow: Check<ClusterState> = ({ logs, servers, nodesetSize = 0
     if (!isBelowMinimum && nodeset.length >= Math.min(nodesetSize, Math.floor(usable / groups.length)))
       return [];
     const wanted = isBelowMinimum
-      ? `its minimum is ${minimum} servers`
-      : `the configuration asks for ${nodesetSize} servers`;
+      ? `its minimum is ${plural(minimum, 'server')}`
+      : `the configuration asks for ${plural(nodesetSize, 'server')}`;
     return {
       code: 'REPLICATION_TOO_LOW',
       severity: isBelowMinimum ? 'warning' : 'info',

@@ -50,7 +50,7 @@ const registerFilling = eachLog(({ logId, register }, { observation: { registerL
     code: 'REGISTER_FILLING',
     ...(size.isFull && { severity: 'critical' as const }),
     message:
-      `The chain of log ${logId} has ${register.segments.length} segments, ` +
+      `The chain of log ${logId} has ${plural(register.segments.length, 'segment')}, ` +
       `and takes ${percent}% of the ${size.limitBytes} bytes that the MetaStore accepts. ` +
       `${effect} ${describeWaysForward(registerLimit)} Trimming the log also makes room.`,
   };

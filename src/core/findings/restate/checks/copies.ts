@@ -203,9 +203,9 @@ const segmentUnderReplicated: Check<RestateState> = ({ logServers, evidence, reb
   const taking = logServers.filter(({ state, node }) => state === 'ok' && node?.storage === 'read-write');
   const then =
     taking.length < before
-      ? 'Start new nodes with new names and empty directories, and then run the command. ' +
+      ? 'Start new nodes with new names and empty directories, and then run `repair`. ' +
         'To reuse a name, give it to the `--rejoin` option of `repair` instead.'
-      : 'There are enough nodes, and the command restores the missing copies.';
+      : 'There are enough nodes, and `repair` restores the missing copies.';
   return {
     ...head,
     message:

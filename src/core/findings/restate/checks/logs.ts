@@ -60,7 +60,7 @@ const logNotWritable: Check<RestateState> = (state) =>
     if (failed !== undefined) {
       const message =
         `Log ${logId} takes no records, because too few of its nodes store them without ` +
-        `${listed(serverIds)}. Free or repair the disk of ${failed}, and then run the command.`;
+        `${listed(serverIds)}. Free or repair the disk of ${failed}, and then restart the node with \`repair --restart\`.`;
       return { ...head, message, next: nextCommand('repair', '--restart', failed) };
     }
     if (serverIds.length === 0) {

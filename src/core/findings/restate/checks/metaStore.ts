@@ -36,7 +36,7 @@ const metaStoreLost: Check<RestateState> = (state) => {
     };
   const from =
     remembering.length === 0
-      ? 'No node has its registers in cache. They can be rebuilt from the log-servers and a backup.'
+      ? 'No reachable node has its registers in memory. They can be rebuilt from the log-servers and a backup.'
       : `${listed(remembering.map(({ id }) => id))} still ${inflect(remembering.length, 'has', 'have')} ` +
         `its registers in memory, so do not restart ${inflect(remembering.length, 'it', 'them')}.`;
   return {

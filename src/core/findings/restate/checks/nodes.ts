@@ -82,7 +82,7 @@ const storageFailed: Check<RestateState> = ({ logServers }) =>
       message:
         `${id} answers, but its log-server has stopped storing records after a write error. ` +
         `The log of restate-server on ${id} shows the error. ` +
-        'Free or repair its disk, and then run the command, which restarts the node.',
+        'Free or repair its disk, and then restart the node with `repair --restart`.',
       next: nextCommand('repair', '--restart', id),
     }));
 

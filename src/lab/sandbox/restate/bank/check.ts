@@ -1,3 +1,4 @@
+import { plural } from '../../../../core/text.ts';
 import { type Bank, paymentRequest } from './client.ts';
 import { finishJob } from './jobs.ts';
 import {
@@ -158,8 +159,8 @@ function writeOff({ ledger, clock }: Bank, { excused, killed }: Judgement, allow
 export function describeCheck(result: CheckResult): string {
   const { probes, repeated, jobs, lost, killed, imbalance, faults } = result;
   return [
-    `${probes} new calls and sends, ${repeated} repeated keys, ${jobs} jobs finished`,
-    `${lost.length} acknowledged payments ` +
+    `${plural(probes, 'new call')} and sends, ${repeated} repeated keys, ${plural(jobs, 'job')} finished`,
+    `${plural(lost.length, 'acknowledged payment')} ` +
       `lost${killed.length > 0 ? `, ${killed.length} ended by a kill` : ''}`,
     imbalance === 0 ? 'the books balance' : `the books are off by ${imbalance}`,
     ...(faults.length > 0 ? [`faults: ${faults.map(({ kind }) => kind).join(', ')}`] : []),

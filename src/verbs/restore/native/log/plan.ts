@@ -13,7 +13,7 @@ import { planConsents } from '../../../../core/consent.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.ts';
 import { type RestoredSegment, restoredSegmentSchema } from '../../../../core/restoredSegment.ts';
 import { endAfterLoss } from '../../../../core/tail.ts';
-import { listOf, ranges } from '../../../../core/text.ts';
+import { inflect, listOf, plural, ranges } from '../../../../core/text.ts';
 import type { SegmentInNeed } from '../../../../engines/native/restore/observeLog.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
@@ -188,7 +188,7 @@ function describeDifference({ segment, differs }: SegmentInNeed): string {
 
 function describeDamage({ index, damaged }: RestoredSegment): string {
   return (
-    `In segment ${index}, ${damaged.length} objects are damaged or missing, ` +
+    `In segment ${index}, ${plural(damaged.length, 'object')} ${inflect(damaged.length, 'is', 'are')} damaged or missing, ` +
     `and are not used: ${damaged.join(', ')}.`
   );
 }

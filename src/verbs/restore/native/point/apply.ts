@@ -2,7 +2,7 @@ import type { Output } from '../../../../cli/app.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { encodeLogStep } from '../../../../core/logSteps.ts';
-import { listOf, momentText, truncateLines } from '../../../../core/text.ts';
+import { listOf, momentText, plural, truncateLines } from '../../../../core/text.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
 import { type RefillLog, refillLogs } from '../../../../engines/native/restore/refillLog.ts';
 import type { Applying, NativePlanKind } from '../../../../engines/planTarget.ts';
@@ -56,8 +56,8 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
     return {
       results: { restored },
       text:
-        `OK: ${plan.cluster.name} has the ${restored.length} logs of ${pointTitle(plan.point)}, ` +
-        'each restored up to that point. They accept appends.',
+        `OK: ${plan.cluster.name} has the ${plural(restored.length, 'log')} of ${pointTitle(plan.point)}, ` +
+        'restored up to that point. Appends are accepted again.',
       next: nextCommand('verify'),
       exit: EXIT.done,
     };

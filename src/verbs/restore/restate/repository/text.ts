@@ -95,7 +95,7 @@ export function restoredClusterText(
   return listOf(
     `${silent.length === 0 ? 'OK' : 'WARN'}: the ${plan.copy ? 'copy' : 'cluster'} is restored to ` +
       `${formatTime(plan.at)}, with replication ${formatReplication(replication)}.`,
-    `${partitions.length - silent.length} of ${partitions.length} partitions ` +
+    `${partitions.length - silent.length} of ${plural(partitions.length, 'partition')} ` +
       `${silent.some(({ isUnknown }) => isUnknown) ? 'were seen to ' : ''}answer calls.`,
     ...truncateLines(
       silent.map(
