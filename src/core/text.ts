@@ -154,9 +154,9 @@ export function logsText(logs: readonly string[]): string {
 }
 
 /** Joins names for a sentence, such as `s1, s2 and s3`. */
-export function listed(names: readonly string[]): string {
+export function listed(names: readonly string[], conjunction: 'and' | 'or' = 'and'): string {
   const last = names.at(-1) ?? '';
-  return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;
+  return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} ${conjunction} ${last}`;
 }
 
 /** Capitalizes text for the start of a sentence. */

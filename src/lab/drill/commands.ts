@@ -121,7 +121,7 @@ function rtoText({ rtoMs, phases, outageMs, ended }: DrillResult): string {
 }
 
 function rpoText({ rpoEntries, rpoSeconds, ackedEntries }: DrillResult): string {
-  if (rpoEntries === null) return 'not known';
+  if (rpoEntries === null || ackedEntries === null) return 'not known';
   const age =
     rpoEntries === 0 || rpoSeconds === null
       ? ''

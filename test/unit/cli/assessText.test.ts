@@ -43,11 +43,11 @@ it('reports a healthy cluster and abridges a long chain', async () => {
       s4                  #######      #######       #######      #######
       s5                  #######      #######       #######      #######
                    # copy
-      0    OK    sealed, 0 to 2, all; all 3 answer
+      0    OK    sealed, 0 to 2, durability all; on s1, s2, s3
       …  7 sealed segments, all complete
-      8    OK    active, from 16, all; all 3 answer
+      8    OK    active, from 16, durability all; on s3, s1, s2
       The last segment becomes unsealable if 3 more servers fail.
-      Lost now: nothing.
+      Nothing is lost.
       If the MetaStore were lost now: the reachable servers prove its chain.
 
       INFO     BACKUP_MISSING: No repository is configured: if the MetaStore is
@@ -100,14 +100,14 @@ it('lists the worst finding first and the next command last when the MetaStore i
       s5                                          ##############################
       missing                                                                   ????
                    # copy   . copy not available   ? unknown
-      0    WARN  sealed, 0 to 2, all; without s2
-      1    OK    sealed, 2 to 4, all; all 3 answer
-      2    WARN  active, from 4, all; without s2
+      0    WARN  sealed, 0 to 2, durability all; s2 unreachable
+      1    OK    sealed, 2 to 4, durability all; on s5, s3, s4
+      2    WARN  active, from 4, durability all; s2 unreachable
       The last segment becomes unsealable if 2 more servers fail.
       UNKNOWN to the reachable servers: from 4 on
       Kept, although possibly never acknowledged: 4 to 6
       WARN A rebuild now: unproven. A successor of segment 2 could exist on servers
-           that were unable to rule it out: s2 (silent).
+           that were unable to rule it out: s2 (unreachable).
 
       INFO     BACKUP_MISSING: No repository is configured: if the MetaStore is
                lost, the chains must be proven from the loglets alone.
@@ -166,7 +166,7 @@ it('reports how much verify read, the damage it found and the repair plan', asyn
     Read 11 entries (11 B) of 6 copies: 4 positions of 2 segments in 1 log.
     Compared: 6 descriptors, 0 snapshots.
       WARN DAMAGED: s1 holds damaged entries of segment 0 of log 1: position 1. They
-           are not served. (1 to 2)
+           are not served. (positions 1 to 2)
 
     Next: \`vlog-dr repair\`"
   `);
@@ -178,7 +178,7 @@ it('reports how much verify read, the damage it found and the repair plan', asyn
     "Plan PLAN for test: repair 1 segment
 
     What will be done:
-      1. Replace 1 damaged entries in segment 0 of log 1 on s1, from s2, s3."
+      1. Replace 1 damaged entry in segment 0 of log 1 on s1, from s2, s3."
   `);
 });
 

@@ -97,7 +97,7 @@ describe('a loglet that one loss would make unsealable', () => {
     expect(margin(healthyWorld({ on: ['s1'] }))).toEqual([
       [
         'info',
-        'The loss of s1 or of zone eu/z1 would make the last loglet of log orders ' +
+        'The loss of s1 or zone eu/z1 would make the last loglet of log orders ' +
           'unsealable under its durability policy.',
       ],
     ]);
@@ -107,7 +107,12 @@ describe('a loglet that one loss would make unsealable', () => {
     const world = healthyWorld({ durability: MAJORITY });
     world.silence('s3');
     expect(margin(world)).toEqual([
-      ['warning', expect.stringMatching(/^The loss of s1 and s2, .* unsealable \(s3 already missing\)\.$/)],
+      [
+        'warning',
+        expect.stringMatching(
+          /^The loss of s1, s2, zone eu\/z1 or zone eu\/z2 .* unsealable \(s3 already missing\)\.$/,
+        ),
+      ],
     ]);
   });
 });

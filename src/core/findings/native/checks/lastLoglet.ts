@@ -139,7 +139,7 @@ const logletOneLoss = eachLog(({ logId, last }, { ensembleMembers }) => {
   // An ensemble is one store, but only a standalone ZooKeeper server is one machine.
   if (isOnEnsemble(last.info) && ensembleMembers?.length !== 1) return [];
   const { servers, zones } = last.runningMargin;
-  const or = zones.length > 0 ? ` or of zone ${listed(zones)}` : '';
+  const anyOne = listed([...servers, ...zones.map((zone) => `zone ${zone}`)], 'or');
   const why =
     last.missing.length > 0 ? ` (${listed(last.missing)} already missing)` : ' under its durability policy';
   return {
@@ -147,7 +147,7 @@ const logletOneLoss = eachLog(({ logId, last }, { ensembleMembers }) => {
     ...(last.missing.length === 0 && { severity: 'info' as const }),
     logletId: last.info.logletId,
     serverIds: servers,
-    message: `The loss of ${listed(servers)}${or} would make the last loglet of log ${logId} unsealable${why}.`,
+    message: `The loss of ${anyOne} would make the last loglet of log ${logId} unsealable${why}.`,
   };
 });
 
