@@ -185,7 +185,7 @@ export async function createApp(
       return { app: { ...inner.app, ...difference }, cleanUp: inner.cleanUp };
     },
     exists: (path) => isThere(resolve(io.cwd, path)),
-    readText: (file) => readGiven(resolve(io.cwd, file)),
+    readText: (file, limit) => readGiven(resolve(io.cwd, file), limit),
     writeNewText: (file, text) => createNewFile(resolve(io.cwd, file), text),
     writeLines: (file, lines) => replaceFileAt(resolve(io.cwd, file), lines),
     serveLogServer: (launch) => serveLogServer(launch, { ...context, version, log }),

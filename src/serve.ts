@@ -1,5 +1,4 @@
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { unlink } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -7,7 +6,7 @@ import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { request } from 'undici';
 import type { CredentialFiles } from './config/config.ts';
-import { DrError } from './core/errors.ts';
+import { causeOf, DrError } from './core/errors.ts';
 import { clusterId, serverId } from './core/ids.ts';
 import type { Room } from './core/logletState.ts';
 import { credentialsNow } from './engines/credentials.ts';
@@ -21,6 +20,7 @@ import { createFile, filesNow, orDiskError, roomAt } from './system/files.ts';
 import { systemClock, systemRandom } from './system/machine.ts';
 import type { Metric, Reporter } from './system/ports.ts';
 import { withOutsideDispatcher } from './system/proxyDispatcher.ts';
+import { readSecretFile } from './system/secretFile.ts';
 import type { App } from './verbs/app.ts';
 
 interface ServerOutput {
@@ -141,10 +141,10 @@ function readTls(
 
 function readSecret(file: string): string {
   try {
-    return readFileSync(file, 'utf8');
+    return readSecretFile(file);
   } catch (cause) {
     throw new DrError('E_CONFIG', {
-      message: `Cannot read ${file}.`,
+      message: `Cannot read ${file}: ${causeOf(cause)}`,
       hint: 'Check the path and its permissions.',
       context: { file },
       cause,

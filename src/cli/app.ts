@@ -82,7 +82,8 @@ export interface Files {
   absolute(path: string): string;
   /** Returns the path itself if it is a file, or the files in it if it is a directory. */
   filesAt(path: string): Promise<string[]>;
-  readText(file: string): Promise<string>;
+  /** Refuses a file that has more than `limit` bytes. */
+  readText(file: string, limit?: number): Promise<string>;
   /** Creates the file; never overwrites one. */
   writeNewText(file: string, text: string | AsyncIterable<string>): Promise<void>;
   /**

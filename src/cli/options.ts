@@ -2,15 +2,20 @@ import type { CommandPath } from '../core/commandPaths.ts';
 import { parseDurability } from '../core/durability.ts';
 import { usageError } from '../core/errors.ts';
 import { type LogId, logId, type ServerId, serverId } from '../core/ids.ts';
-import { MIB, parseDuration, parseSize, SECOND_MS } from '../core/quantities.ts';
+import { MIB, parseDuration, parseRate, parseSize, SECOND_MS, splitList } from '../core/quantities.ts';
 import type { Replication } from '../core/restate/values.ts';
 import type { Declaring, FlagName, ListName, OptionName, ValueName } from './declarations.ts';
 
-/** How a flag reads a duration or a size. Both values are in milliseconds or bytes. */
+/** How a flag reads a duration or a rate. Both values are in milliseconds or bytes. */
 interface Scale {
   /** The unit of a number that is given without one. */
   readonly bare?: number;
   readonly least?: number;
+}
+
+interface RateScale extends Scale {
+  /** The period of the result, and of a size that is given without one. */
+  readonly perMs: number;
 }
 
 /**
@@ -66,11 +71,13 @@ export class Options<out Path extends CommandPath = CommandPath> {
 
   /** Accepts a comma-separated list (`a,b`), a repeated option, or both. */
   list(name: ListName<Path>): string[] {
-    return this.texts(name).flatMap((text) => text.split(','));
+    const items = this.texts(name).flatMap(splitList);
+    if (items.length === 0 && this.texts(name).length > 0) throw usageError(`${toFlag(name)} needs a value.`);
+    return items;
   }
 
   servers(name: ListName<Path>): readonly ServerId[] {
-    return [...new Set(this.list(name).filter((one) => one !== ''))].map(serverId);
+    return [...new Set(this.list(name))].map(serverId);
   }
 
   required(name: ValueName<Path>): string {
@@ -98,10 +105,15 @@ export class Options<out Path extends CommandPath = CommandPath> {
   }
 
   /** `512KiB` or `50MB`, in bytes. */
-  size(name: ValueName<Path>, { bare = 1, least = 0 }: Scale = {}): number | undefined {
-    const minimum = least > 0 ? `, of at least ${least / MIB}MiB` : '';
-    return this.parsed(name, `a size like 50MB or 2GiB${minimum}`, (text) =>
-      atLeast(least, parseSize(text, bare)),
+  size(name: ValueName<Path>): number | undefined {
+    return this.parsed(name, 'a size like 50MB or 2GiB', (text) => parseSize(text, 1));
+  }
+
+  /** `50MB/s` or `1GiB/h`, in bytes per `perMs`. */
+  rate(name: ValueName<Path>, { bare = 1, least = 0, perMs }: RateScale): number | undefined {
+    const minimum = least > 0 ? `, of at least ${(least / MIB) * (SECOND_MS / perMs)}MiB/s` : '';
+    return this.parsed(name, `bytes per unit of time, like 50MB/s or 2GiB/h${minimum}`, (text) =>
+      atLeast(least, parseRate(text, bare, perMs)),
     );
   }
 

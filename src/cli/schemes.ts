@@ -48,7 +48,7 @@ export function assertKnownScheme(declared: string, values: readonly unknown[]):
   if (kind === undefined) return;
   const given = values.filter((value) => typeof value === 'string');
   // The addresses of servers may come in pairs or lists.
-  const parts = kind === SERVER ? given.flatMap((text) => text.split(/[=,]/)) : given;
+  const parts = kind === SERVER ? given.flatMap((text) => text.split(/=|,\s*/)) : given;
   const wrong = parts.find((value) => hasScheme(value) && !kind.accepts(value));
   if (wrong === undefined) return;
   // The rest of a URL may be a secret.

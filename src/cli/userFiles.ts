@@ -7,10 +7,10 @@ import type { InventoryItem, StoppedServer } from '../log/logServer.ts';
 
 /** Files and directories that a user named on the command line. */
 
-export async function readGiven(file: string): Promise<string> {
-  const text = await orUsageError(file, () => readAtMost(file, constants.MAX_STRING_LENGTH));
+export async function readGiven(file: string, limit: number = constants.MAX_STRING_LENGTH): Promise<string> {
+  const text = await orUsageError(file, () => readAtMost(file, limit));
   if (text !== undefined) return text;
-  throw wrongPath(file, `${file} is larger than ${Math.round(constants.MAX_STRING_LENGTH / 2 ** 20)} MiB.`);
+  throw wrongPath(file, `${file} is larger than ${Math.round(limit / 2 ** 20)} MiB.`);
 }
 
 /**

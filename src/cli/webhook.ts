@@ -3,6 +3,7 @@ import { messageOf, usageError } from '../core/errors.ts';
 import { waitAtMost } from '../system/hedge.ts';
 import { withMethods } from '../system/ports.ts';
 import { backOffMs, rest, retry } from '../system/retry.ts';
+import { SECRET_FILE_BYTES } from '../system/secretFile.ts';
 import type { Cli, Files } from './app.ts';
 import type { Options } from './options.ts';
 
@@ -37,7 +38,7 @@ export async function openWebhook(
 ): Promise<(alarm: AlarmMessage) => void> {
   const file = options.text('webhookFile');
   if (file === undefined) return () => {};
-  const url = (await app.readText(file)).trim();
+  const url = (await app.readText(file, SECRET_FILE_BYTES)).trim();
   // Anyone who knows the URL can post to it, so it is never printed.
   if (!/^https?:\/\/\S+$/.test(url) || !URL.canParse(url))
     throw usageError(`${file} must contain only one http:// or https:// URL.`);

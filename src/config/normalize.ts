@@ -289,7 +289,7 @@ function parseEtcdAddress(text: string): EtcdAddress | undefined {
   const found = /^etcd\+(https?):\/\/([^/?#@]+)(\/[^?#]*)?$/.exec(text);
   if (found === null) return undefined;
   const [, scheme, hosts = '', path = ''] = found;
-  const endpoints = hosts.split(',').map((host) => `${scheme}://${host}`);
+  const endpoints = hosts.split(',').map((host) => `${scheme}://${host.trim()}`);
   if (!endpoints.every((endpoint) => URL.canParse(endpoint))) return undefined;
   const prefix = path.replace(/\/+$/, '');
   return { endpoints, ...(prefix === '' ? {} : { prefix }) };

@@ -1,4 +1,4 @@
-/** Parses the durations and sizes that people type. */
+/** Parses the durations, sizes, rates and lists that people type. */
 
 export const SECOND_MS = 1_000;
 export const HOUR_MS = 3_600_000;
@@ -15,6 +15,7 @@ const TIME_UNITS: Units = [
   [/^(h|hrs?|hours?)$/i, 3_600_000],
   [/^(d|days?)$/i, DAY_MS],
   [/^(w|weeks?)$/i, 7 * DAY_MS],
+  [/^(y|yrs?|years?)$/i, 365 * DAY_MS],
 ];
 
 /** As in coreutils, `MB` is decimal, and `M` and `MiB` are binary. */
@@ -28,7 +29,7 @@ const SIZE_UNITS: Units = [
   ),
 ];
 
-const TERM = /(\d+(?:\.\d+)?) ?([a-z]+)\s*/giy;
+const TERM = /(\d+(?:\.\d+)?) ?([a-z]+)(?:, (?=\d)|\s*)/giy;
 
 /**
  * Parses `90s`, `1.5h`, `1h30m` or `2 weeks` into milliseconds. A bare whole number is valid only with
@@ -43,8 +44,33 @@ export function parseSize(text: string, bareBytes: number): number | undefined {
   return parseQuantity(text.trim(), SIZE_UNITS, bareBytes);
 }
 
+/**
+ * Parses `50MB/s`, `50MBps` or `1 GB per hour` into bytes per `perMs`. A size without a period already
+ * counts per `perMs`.
+ */
+export function parseRate(text: string, bareBytes: number, perMs: number): number | undefined {
+  const [, size, period] = /^(.+?[a-z])(?: ?\/ ?| per |(?<=B)p)([a-z]+)$/i.exec(text.trim()) ?? [];
+  if (size === undefined) return parseSize(text, bareBytes);
+  // In a rate, `Mb` and `mbps` mean megabits. Reading them as megabytes would allow eight times as much.
+  if (/[KMGT]b$/.test(size) || /bps$/.test(text.trim())) return undefined;
+  const bytes = parseSize(size, bareBytes);
+  const periodMs = parseDuration(`1${period}`);
+  return bytes === undefined || periodMs === undefined ? undefined : toWhole((bytes * perMs) / periodMs);
+}
+
+/** Splits at commas, and ignores the spaces around the items, as well as empty items. */
+export function splitList(text: string): string[] {
+  return text
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
+}
+
 function parseQuantity(text: string, units: Units, bare = Number.NaN): number | undefined {
-  const total = /^\d+$/.test(text) ? Number(text) * bare : sumTerms(text, units);
+  return toWhole(/^\d+$/.test(text) ? Number(text) * bare : sumTerms(text, units));
+}
+
+function toWhole(total: number): number | undefined {
   // Zero turns some checks off, so a small value must not be rounded to it.
   const rounded = total > 0 ? Math.max(1, Math.round(total)) : total;
   return Number.isSafeInteger(rounded) ? rounded : undefined;

@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { createSecureContext } from 'node:tls';
 import type { CredentialFiles, EtcdConfig, ZooKeeperMetaStoreConfig } from '../config/config.ts';
 import { omitUndefined } from '../core/compare.ts';
@@ -11,6 +10,7 @@ import type { DigestAuth } from '../log/zookeeper/credentials.ts';
 import { filesNow } from '../system/files.ts';
 import { isOverheard } from '../system/network.ts';
 import type { Reporter } from '../system/ports.ts';
+import { readSecretFile } from '../system/secretFile.ts';
 
 /**
  * Reads a token, password, certificate or key from a file. `hint` tells the user how to proceed if it is
@@ -18,10 +18,10 @@ import type { Reporter } from '../system/ports.ts';
  */
 export function readCredential(file: string, what: string, hint?: string): string {
   try {
-    return readFileSync(file, 'utf8').trim();
+    return readSecretFile(file).trim();
   } catch (cause) {
     throw new DrError('E_CONFIG', {
-      message: `Cannot read the ${what} ${file}. The cluster was not contacted.`,
+      message: `Cannot read the ${what} ${file}: ${causeOf(cause)} The cluster was not contacted.`,
       ...(hint !== undefined && { hint }),
       context: { file },
       cause,
@@ -29,9 +29,22 @@ export function readCredential(file: string, what: string, hint?: string): strin
   }
 }
 
+/** Node's HTTP server accepts no more than this for all headers together. */
+const TOKEN_LENGTH = 16 * 1024;
+
+function readToken(file: string): string {
+  const token = readCredential(file, 'token file').replace(/^Bearer\s+/i, '');
+  if (token.length <= TOKEN_LENGTH && !/\p{Cc}/u.test(token)) return token;
+  throw new DrError('E_CONFIG', {
+    message: `${file} must contain one token, on one line of at most 16 KiB. The cluster was not contacted.`,
+    hint: "Check the path. A client's file has only its own token, unlike the servers' list of tokens.",
+    context: { file },
+  });
+}
+
 export function credentialsIn({ tokenFile, caFile, certFile, keyFile }: CredentialFiles): Credentials {
   return {
-    ...(tokenFile && { token: readCredential(tokenFile, 'token file').replace(/^Bearer\s+/i, '') }),
+    ...(tokenFile && { token: readToken(tokenFile) }),
     ...(caFile && { ca: readCredential(caFile, 'certificate file') }),
     ...(certFile && { cert: readCredential(certFile, 'certificate file') }),
     ...(keyFile && { key: readCredential(keyFile, 'key file') }),

@@ -2,6 +2,7 @@ import { grouped } from '../core/compare.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { NOT_EXAMINED } from '../core/findings/margin.ts';
 import { isEnsemble } from '../core/logletKinds.ts';
+import { splitList } from '../core/quantities.ts';
 import type { Condition } from './format.ts';
 import type { AnswerValue } from './progress.ts';
 
@@ -280,7 +281,7 @@ export function placeholdersIn(text: string): string[] {
 }
 
 function filledAll(texts: readonly string[], answers: ReadonlyMap<string, AnswerValue>): string[] {
-  return texts.flatMap((text) => filled(text, answers).split(',')).filter((one) => one !== '');
+  return texts.flatMap((text) => splitList(filled(text, answers)));
 }
 
 /** Servers of the first two releases cannot probe their peers. That must not stop a playbook. */

@@ -1,4 +1,5 @@
 import { type DrError, refusal } from '../core/errors.ts';
+import { parseMoment } from '../core/moment.ts';
 import { createObject } from './documents.ts';
 import { encodeDocument, padded, withDigest } from './native/snapshots/format.ts';
 import { lockPointData } from './native/snapshots/locks.ts';
@@ -161,6 +162,11 @@ function parseRef(key: string): PointRef | undefined {
 }
 
 export function unknownPoint({ url }: Repository, wanted: string): DrError {
+  if (parseMoment(wanted) !== undefined)
+    return refusal('E_UNKNOWN_POINT', {
+      message: `${JSON.stringify(wanted)} is a time, but this command needs a restore point.`,
+      hint: 'Give `latest` for the newest one, or choose one from `vlog-dr restore-point list`.',
+    });
   return refusal('E_UNKNOWN_POINT', {
     message: `${url} has no restore point ${wanted}.`,
     hint: 'Run `vlog-dr restore-point list` to see the available restore points.',

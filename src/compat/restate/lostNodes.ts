@@ -41,7 +41,7 @@ export const withLostNodes: Wrapper<Sealing> = (current) => async (app, args, op
 
 /** A node that was declared lost gets no part in the new segment, even if it still answers. */
 function avoidLostNodes(options: Options<Sealing>, { nodes, answering }: EndLogState): Options<Sealing> {
-  const lost = options.texts('lost');
+  const lost = options.list('lost');
   const live = nodes.filter(({ id }) => answering.has(id));
   const others = live.filter(({ id, name }) => !lost.includes(name) && !lost.includes(toServerId(id)));
   if (others.length === live.length || options.forCommand('reconfigure').has('servers')) return options;

@@ -48,7 +48,7 @@ function parse(url: string): ZooKeeperAddress | string {
   const [hosts = '', ...names] = url.slice(scheme[0].length).replace(/\/$/, '').split('/');
   const servers: ZooKeeperServer[] = [];
   for (const text of hosts.split(',')) {
-    const match = SERVER.exec(text);
+    const match = SERVER.exec(text.trim());
     const host = match?.[1] ?? match?.[2];
     const port = Number(match?.[3] ?? DEFAULT_PORT);
     if (host === undefined || port < 1 || port > 65_535)

@@ -1,7 +1,7 @@
-import { readFileSync } from 'node:fs';
 import { DrError, reasonOf } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
 import { filesNow } from '../../system/files.ts';
+import { readSecretFile } from '../../system/secretFile.ts';
 
 /** The credentials for ZooKeeper's `digest` authentication scheme. */
 export interface DigestAuth {
@@ -42,7 +42,7 @@ export function digestAuthNow(env: NodeJS.ProcessEnv): () => DigestAuth | undefi
 
 function readAuthFile(file: string): string {
   try {
-    return readFileSync(file, 'utf8').replace(/\r?\n$/, '');
+    return readSecretFile(file).replace(/\r?\n$/, '');
   } catch (cause) {
     throw new DrError('E_USAGE', {
       message: `Cannot read the file that ${VARIABLE}_FILE names: ${reasonOf(cause)} Nothing was done.`,

@@ -132,7 +132,7 @@ async function backupChains(
   connection: Connection,
   options: Options<'backup'>,
 ): Promise<BackupResult> {
-  const logs = options.texts('log').map(logId);
+  const logs = options.list('log').map(logId);
   const stage = app.reporter.stage('backing up the chains');
   // If a stale register were backed up as the newest, it would hide later versions from the next recovery.
   await assertCurrent(connection.cluster, logs.length === 0 ? {} : { logs });

@@ -3,7 +3,7 @@ import { openWebhook } from '../../cli/webhook.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
-import { MIB, SECOND_MS } from '../../core/quantities.ts';
+import { HOUR_MS, MIB, SECOND_MS } from '../../core/quantities.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
 import { runFollower } from '../../engines/follow/daemon.ts';
 import { listMetrics } from '../../engines/follow/metrics.ts';
@@ -89,7 +89,7 @@ function parseRequest(
     retention: omitUndefined({ keepPoints, keepPointsForMs }),
     checks: {
       everyMs: options.duration('verifyEvery'),
-      bytesPerHour: options.size('verifyBudget', { bare: MIB }) ?? VERIFY_BUDGET_MIB * MIB,
+      bytesPerHour: options.rate('verifyBudget', { bare: MIB, perMs: HOUR_MS }) ?? VERIFY_BUDGET_MIB * MIB,
     },
     tests: testEveryMs === undefined ? undefined : { everyMs: testEveryMs, hasCheck },
   };

@@ -20,7 +20,7 @@ import { archiveText, branchesText, retentionText, sourcesText } from './text.ts
 
 /** `backups list`: lists every snapshot of this cluster in the repository. */
 export const backupsListCommand: Command<App, 'backups list'> = async (app, _, options) => {
-  const logs = options.texts('log').map(logId);
+  const logs = options.list('log').map(logId);
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await listRestate(app, connection);
   const deps = requireRepository(connection);

@@ -4,6 +4,7 @@ import { usageError } from '../../core/errors.ts';
 import { requireRepository } from '../../engines/backups.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { type TestRestoreResult, testRestore } from '../../engines/native/restore/testSnapshots.ts';
+import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
 import type { App } from '../app.ts';
@@ -31,7 +32,10 @@ export const backupsTestRestoreCommand: Command<App, 'backups test-restore'> = a
   if (ids.length > 0 && check !== undefined)
     throw usageError('--check needs entries to read, so it applies only to a restore point.');
   const test = async (): Promise<TestOutcome> => {
-    if (connection.engine === 'restate') return await testRestate(app, connection, point ?? 'latest', check);
+    if (connection.engine === 'restate') {
+      const wanted = await resolveMomentFlag(connection, '--point', point ?? 'latest');
+      return await testRestate(app, connection, wanted, check);
+    }
     const isOfPoint =
       point !== undefined ||
       check !== undefined ||

@@ -40,7 +40,7 @@ const MOST_ROWS = 20;
  * newest snapshot with the register. With `--data`, it also checks the backed-up entries.
  */
 export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, _, options) => {
-  const logs = options.texts('log').map(logId);
+  const logs = options.list('log').map(logId);
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await verifyRestate(app, connection, options);
   const selected = logs.length > 0 && { logs };

@@ -103,12 +103,11 @@ function overrideRestate(
   options: Options<'init'>,
   { nodes, metaStore }: RestateConfig,
 ): ConfigEdit[] {
-  const addresses = options
-    .text('address')
-    ?.split(',')
-    .map((text) => parseAddress(text, '--address'));
+  const addresses = options.has('address')
+    ? options.list('address').map((text) => parseAddress(text, '--address'))
+    : undefined;
   const remaining = nodes.filter((node) => addresses?.some((address) => sameAddress(address, node.address)));
-  const etcd = options.texts('etcd');
+  const etcd = options.list('etcd');
   return listOf<ConfigEdit>(
     addresses && [['addresses'], addresses],
     addresses && remaining.length < nodes.length && [['nodes'], remaining.length > 0 ? remaining : undefined],

@@ -177,7 +177,7 @@ async function findMetaStore(
   answers: readonly { readonly ident: NodeIdent }[],
   settings: readonly NodeSettings[],
 ): Promise<RestateConfigInput['metaStore']> {
-  const stated = options.texts('etcd');
+  const stated = options.list('etcd');
   // Collect every etcd address that any node lists, because a starting node can exit if just one of them is
   // down.
   const endpoints = stated.length > 0 ? stated : [...new Set(settings.flatMap(({ etcd }) => etcd))];

@@ -44,8 +44,8 @@ export const rebuildMetastoreCommand: Command<App, 'rebuild-metastore'> = async 
 
 export function consentFrom(options: Options<'rebuild-metastore'>, logs: readonly LogId[]): Consent {
   return {
-    acceptLoss: acceptedLogs(options.texts('acceptLoss'), logs),
-    acceptUnproven: acceptedLogs(options.texts('acceptUnproven'), logs),
+    acceptLoss: acceptedLogs(options.list('acceptLoss'), logs),
+    acceptUnproven: acceptedLogs(options.list('acceptUnproven'), logs),
     oldMetaStoreDestroyed: options.flag('oldMetastoreDestroyed'),
     repositoryDestroyed: options.flag('repositoryDestroyed'),
     ...(options.texts('chooseSide').length > 0 && { chosenSides: chosenSides(options.list('chooseSide')) }),

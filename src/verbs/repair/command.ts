@@ -3,7 +3,7 @@ import { type Options, replicationIn } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import type { ClusterObservation } from '../../core/findings/native/clusterState.ts';
-import { MIB } from '../../core/quantities.ts';
+import { MIB, SECOND_MS } from '../../core/quantities.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import { observeCluster } from '../../engines/native/clusterState.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
@@ -25,7 +25,7 @@ export const repairCommand: Command<App, 'repair'> = async (app, _, options) => 
   const { clusterId: id, name } = connection.cluster;
   const observed = await observeCluster(connection.cluster);
   assertReachable(observed);
-  const bandwidth = options.size('bandwidth', { bare: MIB, least: MIB });
+  const bandwidth = options.rate('bandwidth', { bare: MIB, least: MIB, perMs: SECOND_MS });
   // A plan holds only whole numbers. Rounding down keeps the rate within the limit.
   const bandwidthMiB = bandwidth === undefined ? undefined : Math.floor(bandwidth / MIB);
   const replace = options.servers('replace');

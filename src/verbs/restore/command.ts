@@ -21,7 +21,7 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
   const job = await chooseJob(app, name, options);
   switch (job.kind) {
     case 'native log': {
-      const acceptLoss = new Set(options.texts('acceptLoss').map(logId));
+      const acceptLoss = new Set(options.list('acceptLoss').map(logId));
       const cluster = requireRepository(job.connection);
       const plan = await observeAndPlan(
         { cluster, archive: cluster.archive },
@@ -38,9 +38,9 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
     }
     case 'volumes': {
       const found = await restatePoint(job.connection, job.wanted);
-      const plan = planRestore(await observeForRestore(job.connection, found, options.texts('lost')), {
+      const plan = planRestore(await observeForRestore(job.connection, found, options.list('lost')), {
         plannedAt: Math.floor(app.clock.now() / 1_000),
-        acceptLoss: new Set(options.texts('acceptLoss')),
+        acceptLoss: new Set(options.list('acceptLoss')),
       });
       return await finishPlan(app, job.connection, { plan, kind: restoreRegistersKind }, options);
     }

@@ -1,7 +1,7 @@
 import type { Options } from '../../cli/options.ts';
 import { usageError } from '../../core/errors.ts';
 import { parseTime } from '../../core/moment.ts';
-import { SECOND_MS } from '../../core/quantities.ts';
+import { SECOND_MS, splitList } from '../../core/quantities.ts';
 import { ALL_OBJECTS } from '../../core/restate/objectState.ts';
 import { RESUME_FLAG } from '../../core/restate/subscriptions.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
@@ -95,7 +95,7 @@ export async function chooseJob(
     await assertNotReplaced(job.connection, { onlyIfPromoted: job.wanted !== 'latest' });
     return { ...job, kind: 'volumes' };
   }
-  if (options.texts('acceptUnproven').some((value) => value !== 'cluster'))
+  if (options.list('acceptUnproven').some((value) => value !== 'cluster'))
     throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
   return { ...job, kind: 'repository', current, copy };
 }
@@ -171,7 +171,9 @@ async function usesVolumes(
 /** Returns `undefined` without `--as-copy`. */
 export function parseCopyRequest(options: Options<'restore'>): CopyRequest | undefined {
   const deployments = options.texts('mapDeployment').map((text) => parsePair('--map-deployment', text));
-  const kafkaClusters = options.texts('mapKafka').map((text) => parsePair('--map-kafka', text));
+  const kafkaClusters = options
+    .texts('mapKafka')
+    .map((text) => parsePair('--map-kafka', splitList(text).join(',')));
   for (const [, to] of kafkaClusters)
     if (!to.split(',').every((broker) => /^(\w+:\/\/)?[\w.[\]:-]+:\d+$/.test(broker)))
       throw usageError('--map-kafka takes brokers of the form host:port, separated by commas.');

@@ -13,7 +13,7 @@ import type { App } from '../app.ts';
 /** `retire SERVER`: takes a server out of service so that later verdicts stay provable. */
 export const retireCommand: Command<App, 'retire'> = async (app, [server = ''], options) => {
   const connection = await app.connect();
-  const acceptLoss = new Set(options.texts('acceptLoss').map(logId));
+  const acceptLoss = new Set(options.list('acceptLoss').map(logId));
   const consent = { acceptLoss, destroyed: options.flag('destroyed') };
   const plan = planRetire(await observeRetire(connection.cluster, serverId(server), consent));
   return finishPlan(app, connection, { plan, kind: retireKind }, options);

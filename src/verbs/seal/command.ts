@@ -35,7 +35,7 @@ export const sealCommand: Command<App, 'seal'> = async (app, names, options) => 
       cluster: { id: cluster.clusterId, name: cluster.name },
       state: await observeSeal(cluster, { logId, logletId: loglet }),
       consent: {
-        acceptLoss: acceptedLogs(options.texts('acceptLoss'), logs),
+        acceptLoss: acceptedLogs(options.list('acceptLoss'), logs),
         metaStoreDown: options.flag('metastoreDown'),
       },
     }),

@@ -71,7 +71,7 @@ export const statusCommand: Command<App> = async (app) => {
 };
 
 export const promoteCommand: Command<App, 'standby promote'> = async (app, _, options) => {
-  const accepted = options.texts('acceptLoss');
+  const accepted = options.list('acceptLoss');
   if (accepted.some((value) => value !== 'cluster'))
     throw usageError('The loss is accepted as a whole: use `--accept-loss cluster`.');
   const connection = await app.connectAny();

@@ -36,7 +36,7 @@ export const verifyCommand: Command<App, 'verify'> = async (app, _, options) => 
 
 async function verifyAll(app: App, options: Options<'verify'>): Promise<ExitCode> {
   const release = options.flag('apply');
-  const losses = options.texts('acceptLoss');
+  const losses = options.list('acceptLoss');
   if (losses.length > 0 && !release) throw usageError('--accept-loss needs --apply.');
   const connection = await app.connectAny();
   if (connection.engine === 'restate')

@@ -10,10 +10,11 @@ import { COMMAND_TABLE } from '../../../src/commands.ts';
 import { ENVIRONMENT } from '../../../src/config/config.ts';
 import { parseDurability } from '../../../src/core/durability.ts';
 import { DrError } from '../../../src/core/errors.ts';
-import { DAY_MS, MIB } from '../../../src/core/quantities.ts';
+import { DAY_MS, HOUR_MS, MIB, SECOND_MS } from '../../../src/core/quantities.ts';
 import { credentialsIn } from '../../../src/engines/credentials.ts';
 import { splitLines } from '../../../src/engines/native/appendLines.ts';
 import { parseAcked } from '../../../src/engines/native/verifyAcked.ts';
+import { readDigestAuth } from '../../../src/log/zookeeper/credentials.ts';
 import { runMain } from '../../support/inProcess.ts';
 import { collect } from '../../support/snapshots.ts';
 
@@ -72,6 +73,8 @@ test.each([
   ['2 Days', 172_800_000],
   ['1.5h', 5_400_000],
   ['1w', 604_800_000],
+  ['1y', 365 * DAY_MS],
+  ['1 hour, 30 minutes', 5_400_000],
 ])('reads the duration %s', (every, ms) => {
   expect(new Options({ every }).duration('every')).toBe(ms);
 });
@@ -99,14 +102,41 @@ test.each([
   ['1.5G', 1_536 * MIB],
   ['0', 0],
   ['0.1B', 1],
-])('reads %s for a flag that counts MiB', (verifyBudget, bytes) => {
-  expect(new Options({ verifyBudget }).size('verifyBudget', { bare: MIB })).toBe(bytes);
+  ['1GB/h', 1e9],
+  ['1kB/s', 3_600_000],
+  ['24 MB per day', 1e6],
+])('reads %s for a flag that counts MiB per hour', (verifyBudget, bytes) => {
+  expect(new Options({ verifyBudget }).rate('verifyBudget', { bare: MIB, perMs: HOUR_MS })).toBe(bytes);
 });
 
-test.each(['500kB', '50Mbit', '5h', 'MB', '1e3'])('refuses the bandwidth %s', (bandwidth) => {
-  expect(() => new Options({ bandwidth }).size('bandwidth', { bare: MIB, least: MIB })).toThrow(
-    '--bandwidth',
-  );
+const readBandwidth = (bandwidth: string) =>
+  new Options({ bandwidth }).rate('bandwidth', { bare: MIB, least: MIB, perMs: SECOND_MS });
+
+test.each(['50MB', '50MB/s', '50 mb/sec', '50MBps', '3GB/min'])('reads the bandwidth %s', (bandwidth) => {
+  expect(readBandwidth(bandwidth)).toBe(50_000_000);
+});
+
+test.each(['500kB', '50Mbit', '50Mb/s', '50Mbps', '50MB/h', '50MB/', '50MB/0s', '5h', 'MB', '1e3'])(
+  'refuses the bandwidth %s',
+  (bandwidth) => {
+    expect(() => readBandwidth(bandwidth)).toThrow('--bandwidth');
+  },
+);
+
+test.each([[['s1, s2']], [[' s1 ,s2,']], [['s1,', 's2']]])('reads the list %j', (servers) => {
+  expect(new Options({ servers }).list('servers')).toEqual(['s1', 's2']);
+});
+
+test('refuses a list without items, instead of ignoring its flag', () => {
+  expect(() => new Options({ exclude: [' , '] }).servers('exclude')).toThrow('--exclude needs a value');
+});
+
+test.each([
+  ['etcd+http://127.0.0.1:1, 127.0.0.1:2', { endpoints: ['http://127.0.0.1:1', 'http://127.0.0.1:2'] }],
+  ['zk://127.0.0.1:1, 127.0.0.1:2/logs', { kind: 'zookeeper' }],
+])('accepts spaces between the members of %s', async (metastore, metaStore) => {
+  await load({});
+  expect(await loadConfig({ metastore }, {}, dir)).toMatchObject({ metaStore });
 });
 
 test.each([
@@ -120,6 +150,36 @@ test('accepts a token file that starts with Bearer', async () => {
   await writeFile(join(dir, 'token'), 'Bearer abc\n');
   expect(credentialsIn({ tokenFile: join(dir, 'token') })).toEqual({ token: 'abc' });
 });
+
+test.each([
+  ['a token', (tokenFile: string) => credentialsIn({ tokenFile })],
+  ['a certificate', (caFile: string) => credentialsIn({ caFile })],
+  ['a ZooKeeper login', (file: string) => readDigestAuth({ VLOG_DR_ZOOKEEPER_AUTH_FILE: file })],
+])('refuses a huge or endless file as %s, in a short message', async (_, read) => {
+  const huge = join(dir, 'huge');
+  await writeFile(huge, '');
+  await truncate(huge, 400_000_000);
+  for (const file of [huge, '/dev/zero'])
+    expect(() => read(file)).toThrow(/^.{1,150} larger than 4 MiB.{1,50}$/);
+});
+
+test('serve refuses a huge token file', async () => {
+  const tokens = join(dir, 'tokens');
+  await writeFile(tokens, '');
+  await truncate(tokens, 400_000_000);
+  const flags = ['--dir', join(dir, 'm'), '--tokens', tokens];
+  const { code, stderr } = await runMain(['serve', 'metastore', ...flags]);
+  expect([code, stderr]).toEqual([2, expect.stringContaining('larger than 4 MiB')]);
+});
+
+test.each(['operate secret\nread secret\n', 'secret'.repeat(5_000)])(
+  'refuses a token file that does not hold one token, and does not quote it (%#)',
+  async (text) => {
+    const tokenFile = join(dir, 'token');
+    await writeFile(tokenFile, text);
+    expect(() => credentialsIn({ tokenFile })).toThrow(/^(?!.*secret).*must contain one token/s);
+  },
+);
 
 test('reads every acknowledged entry despite blank lines or a missing final newline', () => {
   const line = JSON.stringify({ position: '0', sha256: 'a'.repeat(64) });

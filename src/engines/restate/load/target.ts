@@ -8,11 +8,14 @@ import type { FoundSet } from '../../../core/restate/sets.ts';
 import type { CopyMapping, Target, TargetNode } from '../../../core/restate/target.ts';
 import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
+import { pickPoint } from '../../../repository/restorePoints.ts';
 import type { RestateConnection } from '../../connection.ts';
+import { openPoints } from '../../restorePoints.ts';
 import type { NodeLocation } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
 import { findClusterAt, findPoint } from '../moments/lineage.ts';
+import { unknownMoment } from '../moments/relativeTime.ts';
 import { cachedNodes } from '../observe/identity.ts';
 import { detectStoreKind, isOfAnother, observeAllNodes } from '../observe/observe.ts';
 import { CLAIMED_BY_ANOTHER, readClaim } from './claim.ts';
@@ -135,7 +138,11 @@ async function hasLoglets(
 export async function prefersVolumes(connection: RestateConnection, wanted: string): Promise<boolean> {
   const point = await findPoint(connection, wanted);
   if (point !== undefined && (await mayHaveVolumes(connection, point))) return true;
-  if (wanted !== 'latest') return point?.base === undefined;
+  if (wanted !== 'latest') {
+    if (point === undefined && pickPoint(await openPoints(connection).list(), wanted) === undefined)
+      throw unknownMoment(connection, wanted);
+    return point?.base === undefined;
+  }
   // Without a fingerprint or a backup there is no cluster to look for in the repository. The restore from
   // volumes reports that problem.
   const isKnown =

@@ -1,18 +1,43 @@
-import { ignorePortError, refusal, usageError } from '../../../core/errors.ts';
-import { formatTime, looksLikeTime, MOMENT_FORMS, parseMoment, resolveMoment } from '../../../core/moment.ts';
+import { type DrError, ignorePortError, refusal } from '../../../core/errors.ts';
+import {
+  formatTime,
+  isTimeWord,
+  looksLikeTime,
+  MOMENT_FORMS,
+  type Moment,
+  notAMoment,
+  parseMoment,
+  resolveMoment,
+} from '../../../core/moment.ts';
+import { parseDuration } from '../../../core/quantities.ts';
 import type { RestateConnection } from '../../connection.ts';
+import { openPoints } from '../../restorePoints.ts';
 import { findPoint } from './lineage.ts';
 
 /**
- * Replaces a relative time with an absolute one, and returns any other text unchanged. It counts back from
- * the median of the nodes' clocks, because the clock of this machine must not influence a restore.
+ * Replaces a relative time with an absolute one, and returns any other text unchanged. The archive never
+ * reaches the present, so `now` becomes `latest`.
  */
-export async function toAbsoluteTime(
+export async function toAbsoluteTime(connection: RestateConnection, text: string): Promise<string> {
+  const moment = parseMoment(text);
+  if (moment === undefined || 'at' in moment || (await namesPoint(connection, text))) return text;
+  return moment.agoMs === 0 ? 'latest' : formatTime(await countBack(connection, text, moment));
+}
+
+async function namesPoint(connection: RestateConnection, text: string): Promise<boolean> {
+  if (!isTimeWord(text) || connection.backups === undefined) return false;
+  return (await openPoints(connection).list()).some(({ name }) => name === text);
+}
+
+/**
+ * Counts back from the median of the nodes' clocks, because the clock of this machine must not influence a
+ * restore.
+ */
+async function countBack(
   { cluster, clock, reporter }: RestateConnection,
   text: string,
-): Promise<string> {
-  const moment = parseMoment(text);
-  if (moment === undefined || 'at' in moment) return text;
+  moment: Moment,
+): Promise<number> {
   const countFrom = (now: number) => formatTime(resolveMoment(moment, now));
   const reachable = (await cluster.observe()).filter(({ answer }) => answer.kind === 'answered');
   const dates = await Promise.all(
@@ -28,7 +53,7 @@ export async function toAbsoluteTime(
         `By the clock of this machine, it would be ${countFrom(clock.now())}.`,
     });
   reporter.note(`By the clocks of the nodes, "${text}" is ${countFrom(now)}.`);
-  return countFrom(now);
+  return resolveMoment(moment, now);
 }
 
 /** Checks the value of a flag that takes a moment, and replaces a relative time with an absolute one. */
@@ -39,7 +64,7 @@ export async function resolveMomentFlag(
 ): Promise<string> {
   if (parseMoment(text) !== undefined) return await toAbsoluteTime(connection, text);
   if (!looksLikeTime(text)) return text;
-  throw usageError(`${flag} takes a restore point or ${MOMENT_FORMS}, not ${JSON.stringify(text)}.`);
+  throw notAMoment(flag, text);
 }
 
 /**
@@ -51,10 +76,23 @@ export async function resolveTimeFlag(
   flag: string,
   text: string,
 ): Promise<number> {
-  const moment = parseMoment(await resolveMomentFlag(connection, flag, text));
-  if (moment !== undefined && 'at' in moment) return moment.at;
   if (text === 'latest') return Infinity;
-  const point = await findPoint(connection, text);
+  const moment = parseMoment(text);
+  if (moment !== undefined && !(await namesPoint(connection, text)))
+    return 'at' in moment ? moment.at : await countBack(connection, text, moment);
+  const point = looksLikeTime(text) ? undefined : await findPoint(connection, text);
   if (point !== undefined) return point.at;
-  throw usageError(`${flag} takes a restore point or ${MOMENT_FORMS}, not ${JSON.stringify(text)}.`);
+  throw notAMoment(flag, text);
+}
+
+/** The error for a value that is neither a time nor a restore point of the repository. */
+export function unknownMoment(connection: RestateConnection, text: string): DrError {
+  const { url } = openPoints(connection).repository;
+  const suggestion = parseDuration(text) === undefined ? '' : `Did you mean "${text} ago"? `;
+  return refusal('E_UNKNOWN_POINT', {
+    message: `${JSON.stringify(text)} is not a time, and ${url} has no restore point of that name.`,
+    hint:
+      `${suggestion}Give \`latest\`, ${MOMENT_FORMS}. ` +
+      '`vlog-dr restore-point list` shows the restore points.',
+  });
 }

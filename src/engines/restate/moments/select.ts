@@ -7,13 +7,13 @@ import type { FoundSet } from '../../../core/restate/sets.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { listUncheckedSnapshots } from '../../../repository/restate/records/moments.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
-import { unknownPoint } from '../../../repository/restorePoints.ts';
 import { requireBackups } from '../../backups.ts';
 import type { RestateConnection } from '../../connection.ts';
 import { openPoints } from '../../restorePoints.ts';
 import { decodeSet } from '../format/decode.ts';
 import { type CutSearch, checkPoint, findRestorable, type Restorable, type Search } from './cut.ts';
 import { findPoint, listOwnLineage } from './lineage.ts';
+import { unknownMoment } from './relativeTime.ts';
 import { countSnapshotBytes, type Damage, readRegistersAt, SnapshotDamage, toDamage } from './source.ts';
 
 /** Chooses the branch, the base and the cut of a moment, and checks the objects that they need. */
@@ -37,7 +37,7 @@ export async function selectMoment(
   const time = wanted === 'latest' ? Infinity : parseTime(wanted);
   if (time !== undefined) return await selectTime(connection, time, options);
   const point = await findPoint(connection, wanted);
-  if (point === undefined) throw unknownPoint(openPoints(connection).repository, wanted);
+  if (point === undefined) throw unknownMoment(connection, wanted);
   return await selectPoint(connection, point, options);
 }
 

@@ -5,6 +5,7 @@ import { nextCommand } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../../core/errors.ts';
+import { splitList } from '../../../core/quantities.ts';
 import { needsAttention } from '../../../core/restate/applicationText.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
 import { inflect, plural } from '../../../core/text.ts';
@@ -158,11 +159,12 @@ function statedIn(app: Cli & Files, options: Options<'rebuild-metastore'>): Rest
     return { name, id: Number(id) };
   });
   const plannedAt = Math.floor(app.clock.now() / 1_000);
-  const lost = options.texts('lost');
+  const lost = options.list('lost');
   const takes = `\`none\` or names separated by commas, like ${IDEMPOTENT_SHARDING}`;
   const features = options.parsed('features', takes, (text) => {
     if (text === 'none') return [];
-    return /^[a-z][a-z0-9-]*(,[a-z][a-z0-9-]*)*$/.test(text) ? [...new Set(text.split(','))] : undefined;
+    const names = [...new Set(splitList(text))];
+    return names.length > 0 && names.every((name) => /^[a-z][a-z0-9-]*$/.test(name)) ? names : undefined;
   });
   const partitions = options.count('partitions', 1);
   if (partitions !== undefined && partitions > MAX_PARTITIONS)
@@ -180,9 +182,9 @@ const MAX_PARTITIONS = 65_535;
 
 function registersConsent(options: Options<'rebuild-metastore'>): RegistersConsent {
   return {
-    acceptLoss: new Set(options.texts('acceptLoss')),
-    acceptUnproven: new Set(options.texts('acceptUnproven')),
-    lost: new Set(options.texts('lost')),
+    acceptLoss: new Set(options.list('acceptLoss')),
+    acceptUnproven: new Set(options.list('acceptUnproven')),
+    lost: new Set(options.list('lost')),
     oldMetaStoreDestroyed: options.flag('oldMetastoreDestroyed'),
   };
 }
