@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -11,6 +11,11 @@ import { fileURLToPath } from 'node:url';
  * The build needs the development dependencies. `npm ci --omit=dev` and a global installation from git do not
  * install them, so in those cases the build runs in a temporary copy, and the user's `node_modules` stays as
  * small as they asked for.
+ *
+ * For a global installation from git, npm runs a second `npm install` in the clone. That process inherits
+ * `--global`, and so replaces the directory into which the first one is still unpacking the dependencies
+ * (`ENOTEMPTY`). If a package has `bundleDependencies`, npm unpacks nothing else until the package is ready.
+ * That is the only reason why package.json bundles one small library.
  */
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const SOURCES = ['package.json', 'package-lock.json', 'tsconfig.json', '.build', 'bin', 'src'];
@@ -51,10 +56,19 @@ function buildInCopy() {
     npm(copy, ['ci', '--include=dev', '--include=optional', '--ignore-scripts', '--no-audit', '--no-fund']);
     build(copy);
     rmSync(join(ROOT, 'dist'), { recursive: true, force: true });
-    cpSync(join(copy, 'dist'), join(ROOT, 'dist'), { recursive: true });
+    for (const path of ['dist', ...listMissingBundles()])
+      cpSync(join(copy, path), join(ROOT, path), { recursive: true });
   } finally {
     rmSync(copy, { recursive: true, force: true });
   }
+}
+
+/** npm packs the bundled libraries from `node_modules`, and never downloads them for an installation. */
+function listMissingBundles() {
+  const { bundleDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+  return bundleDependencies
+    .map((name) => join('node_modules', name))
+    .filter((path) => !existsSync(join(ROOT, path)));
 }
 
 function build(directory) {

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ES_ONLY } from '../../.build/installed.js';
+import manifest from '../../package.json' with { type: 'json' };
 import { CHECKOUT } from '../compat/support/build.ts';
 
 /**
@@ -26,6 +27,11 @@ const env = {
 };
 const run = async (cwd: string, program: string, ...args: string[]) =>
   (await promisify(execFile)(program, args, { cwd, env })).stdout;
+
+async function install(cwd: string, ...args: string[]): Promise<void> {
+  const { stderr } = await promisify(execFile)('npm', ['install', ...args], { cwd, env });
+  expect(stderr).not.toContain('EBADENGINE');
+}
 
 let root = '';
 let clone = '';
@@ -69,7 +75,7 @@ test.each(['tarball', 'git'] as const)(
     const project = join(root, `project-${source}`);
     await mkdir(project);
     await writeFile(join(project, 'package.json'), '{ "private": true }');
-    await run(project, 'npm', 'install', sources[source]);
+    await install(project, sources[source]);
     await expectDrillToHold(join(project, 'node_modules/.bin/vlog-dr'));
     const script =
       "import('vlog-dr').then(({ connect }) => console.log(typeof connect, " +
@@ -89,14 +95,17 @@ test.each([
   ['git', ['--install-links']],
 ] as const)('installs from %s globally and passes the drill', async (source, flags) => {
   const prefix = join(root, `global-${source}`);
-  await run(root, 'npm', 'install', '--global', '--prefix', prefix, ...flags, sources[source]);
+  await install(root, '--global', '--prefix', prefix, ...flags, sources[source]);
+  // Without a bundled library, two npm processes would write to the prefix at once; see .build/prepare.js.
+  for (const name of manifest.bundleDependencies)
+    expect(existsSync(join(prefix, 'lib/node_modules/vlog-dr/node_modules', name))).toBe(true);
   await expectDrillToHold(join(prefix, 'bin/vlog-dr'));
 });
 
 test('a global install from git fails without --install-links, and prints the correct command', async () => {
   const prefix = join(root, 'global-linked');
-  const install = run(root, 'npm', 'install', '--global', '--prefix', prefix, sources.git);
-  await expect(install).rejects.toThrow('npm install --global --install-links');
+  const attempt = run(root, 'npm', 'install', '--global', '--prefix', prefix, sources.git);
+  await expect(attempt).rejects.toThrow('npm install --global --install-links');
   expect(() => lstatSync(join(prefix, 'bin/vlog-dr'))).toThrow('ENOENT');
 });
 

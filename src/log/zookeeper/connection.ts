@@ -16,7 +16,7 @@ export interface ConnectionOptions {
   readonly tls: ZooKeeperTls | undefined;
 }
 
-/** The internals of node-zookeeper-client that this file relies on. */
+/** The internals of node-zookeeper-client that this file relies on. package.json pins its version. */
 interface ConnectionManager {
   socket: Socket;
   setState(state: number): void;

@@ -16,8 +16,8 @@ export interface S3ClientOptions extends BucketOptions {
 /** Creates a client that tries each request once. Every command must be passed through `during`. */
 export function createS3Client(url: string, options: S3ClientOptions): S3Client {
   const { endpoint, region, pathStyle = endpoint !== undefined, requestTimeoutMs = 30_000 } = options;
-  // At every start, the SDK warns that it will need a newer Node in future. The lock file pins a version that
-  // runs here.
+  // At every start, the SDK warns that it will need a newer Node in future. package.json pins a version that
+  // runs on Node 20, and npm chooses the SDK's other packages by the Node version that they declare.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
   const client = new S3Client({
     ...(endpoint === undefined ? {} : { endpoint, region: region ?? process.env.AWS_REGION ?? 'us-east-1' }),
