@@ -49,6 +49,13 @@ const MEASURE = `(() => {
   };
 })()`;
 
+interface Photograph {
+  readonly png: Buffer;
+  readonly text: string;
+}
+
+const MARGIN = 28;
+
 /** Shows pages in a real browser. */
 export class Reader {
   readonly #browser: Browser;
@@ -71,6 +78,21 @@ export class Reader {
     const page = await this.#browser.newPage({ viewport: { width, height: 800 }, colorScheme });
     try {
       return await this.#see(page, pathToFileURL(file).href);
+    } finally {
+      await page.close();
+    }
+  }
+
+  /** Returns a PNG of the page down to the first element that matches `last`, and the text of the whole page. */
+  async photograph(html: string, { width, last }: { width: number; last: string }): Promise<Photograph> {
+    const page = await this.#browser.newPage({ viewport: { width, height: 200 }, colorScheme: 'light' });
+    try {
+      await page.setContent(html);
+      const box = await page.locator(last).first().boundingBox();
+      if (box === null) throw new Error(`${last} is not visible`);
+      const clip = { x: 0, y: 0, width, height: box.y + box.height + MARGIN };
+      const png = await page.screenshot({ fullPage: true, clip });
+      return { png, text: await page.evaluate<string>('document.body.innerText') };
     } finally {
       await page.close();
     }

@@ -7,17 +7,21 @@ const run = promisify(execFile);
 /** Guards against a hang and is not an expected duration. A test that times out should show the screen. */
 const PATIENCE_MS = 180_000;
 
-/** Runs a shell command in an 80x24 terminal on a private tmux server. */
+/** Runs a shell command in a terminal on a private tmux server. */
 export class TmuxTerminal {
   readonly #socket = `vlog-dr-test-${randomBytes(6).toString('hex')}`;
 
-  static async start(command: string, env: Readonly<Record<string, string>> = {}): Promise<TmuxTerminal> {
+  static async start(
+    command: string,
+    env: Readonly<Record<string, string>> = {},
+    { columns = 80, rows = 24 } = {},
+  ): Promise<TmuxTerminal> {
     const terminal = new TmuxTerminal();
     const settings = { LANG: 'C.UTF-8', TERM: 'screen', ...env };
     const words = Object.entries(settings).map(([name, value]) => `${name}=${value}`);
     // The terminal stays open after the command exits, so that its final output can be read.
     const line = `env -u CI -u LC_ALL ${words.join(' ')} ${command}; echo "exit $?"; exec sleep 600`;
-    await terminal.#tmux('-f', '/dev/null', 'new-session', '-d', '-x', '80', '-y', '24', line);
+    await terminal.#tmux('-f', '/dev/null', 'new-session', '-d', '-x', `${columns}`, '-y', `${rows}`, line);
     return terminal;
   }
 
@@ -26,13 +30,18 @@ export class TmuxTerminal {
     return await this.#tmux('capture-pane', '-p', '-J', '-S', '-2000');
   }
 
+  /** Returns the screen and the scrollback as they are displayed, with the escape codes for their colours. */
+  async colouredText(): Promise<string> {
+    return await this.#tmux('capture-pane', '-p', '-e', '-S', '-2000');
+  }
+
   async screen(): Promise<string> {
     return await this.#tmux('capture-pane', '-p');
   }
 
   /** Resolves with the screen once it matches `expected`. */
-  shows(expected: RegExp): Promise<string> {
-    return this.#until(expected, () => this.screen());
+  shows(expected: RegExp, patienceMs = PATIENCE_MS): Promise<string> {
+    return this.#until(expected, () => this.screen(), patienceMs);
   }
 
   /**
@@ -43,8 +52,8 @@ export class TmuxTerminal {
     return this.#until(expected, () => this.text());
   }
 
-  async #until(expected: RegExp, read: () => Promise<string>): Promise<string> {
-    for (const deadline = Date.now() + PATIENCE_MS; ; ) {
+  async #until(expected: RegExp, read: () => Promise<string>, patienceMs = PATIENCE_MS): Promise<string> {
+    for (const deadline = Date.now() + patienceMs; ; ) {
       const screen = await read();
       if (expected.test(screen)) return screen;
       await this.#readOn();

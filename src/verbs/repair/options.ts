@@ -41,7 +41,7 @@ export const repair = [
         "Restate: rebuild these nodes' partition stores from snapshots and logs",
         'repeat',
       ],
-      ['--bandwidth <MIB>', 'copy at most this many MiB per second'],
+      ['--bandwidth <MIB>', 'copy at most this many MiB per second, or at a rate such as 50MB/s'],
       ...PLAN_OPTIONS,
     ],
     load: async () => (await import('./command.ts')).repairCommand,

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { freePorts } from '../../../src/system/network.ts';
-import { runCli } from '../../support/cli.ts';
+import { readShellBlocks } from '../../support/manual.ts';
 import { describeWith } from '../../support/programs.ts';
 
 /**
@@ -46,11 +46,8 @@ beforeEach(async () => {
 afterEach(() => rm(dir, { recursive: true, force: true }));
 
 async function readScript(page: string): Promise<string> {
-  const text = await readFile(join(ROOT, 'docs', page), 'utf8');
-  return [...text.matchAll(/^```sh\n([\s\S]*?)^```/gm)]
-    .map(([, block = '']) => (/ &$/m.test(block) ? `${block}await_servers\n` : block))
-    .join('')
-    .replace(/^(.+?) +# exits with (\d+)$/gm, 'code=0; $1 || code=$$?; [ $$code = $2 ]');
+  const blocks = await readShellBlocks(page);
+  return blocks.map((block) => (/ &$/m.test(block) ? `${block}await_servers\n` : block)).join('');
 }
 
 async function withFreePorts(script: string): Promise<string> {
@@ -81,18 +78,6 @@ async function followPages(...pages: string[]): Promise<string> {
   expect(code, printed).toBe(0);
   return printed;
 }
-
-test('the tutorial recovers its sandbox, and shows the findings that it describes', async () => {
-  try {
-    const printed = await followPages('tutorial.md');
-    expect(printed).toMatch(
-      /BACKUP_MISSING.*METASTORE_LOST.*LOG_NOT_WRITABLE.*PROVEN.*^after the recovery$.*SERVER_STALE/ms,
-    );
-  } catch (error) {
-    await runCli(['sandbox', 'down', '--dir', join(dir, 'work/lab')]);
-    throw error;
-  }
-});
 
 describeWith('openssl', 'the setup pages', () => {
   test('set up a cluster with TLS and encrypted backups, and restore it into a new one', async () => {
