@@ -1,6 +1,5 @@
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
 import type { AnyConfig, CredentialFiles } from '../config/config.ts';
@@ -9,6 +8,7 @@ import type { CertificateValidity } from '../core/certificates.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { listOf } from '../core/text.ts';
 import { formatServer, isZooKeeperUrl, parseZooKeeperUrl } from '../log/zookeeper/address.ts';
+import { readSecretFile } from '../system/secretFile.ts';
 import { credentialsIn } from './credentials.ts';
 
 /** A group of servers, and the files with which this machine connects to them. */
@@ -68,14 +68,12 @@ function listTlsServers(url: string): readonly Server[] {
 
 /** The first certificate of the file is the client's own. */
 async function readOwnCertificate(file: string): Promise<CertificateValidity> {
-  return toValidity(file, new X509Certificate(await readFile(file)));
+  return toValidity(file, new X509Certificate(readSecretFile(file)));
 }
 
 /** While a CA is being replaced, the file also holds the old one, so the last to expire counts. */
 async function readAuthority(file: string): Promise<CertificateValidity> {
-  const texts = (await readFile(file, 'utf8')).match(
-    /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g,
-  );
+  const texts = readSecretFile(file).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
   const all = (texts ?? []).map((text) => toValidity(file, new X509Certificate(text)));
   const [last] = all.sort((a, b) => b.until - a.until);
   if (last === undefined) throw new Error(`${file} holds no certificate`);
