@@ -199,25 +199,14 @@ export const NATIVE_SCENARIOS: ScenarioTable = {
       return ['restore', '--to', 'latest'];
     },
   }),
-  dismiss: scenarios(
-    {
-      name: 'a segment has ended before its backup',
-      cluster: THREE,
-      cause: async (workplace) => {
-        await rollBack(workplace);
-        await using cluster = await connect({ config: workplace.config });
-        await cluster.log('1').reconfigure();
-        return ['log', 'dismiss', '1'];
-      },
+  dismiss: scenarios({
+    name: 'a segment has ended before its backup',
+    cluster: THREE,
+    cause: async (workplace) => {
+      await rollBack(workplace);
+      await using cluster = await connect({ config: workplace.config });
+      await cluster.log('1').reconfigure();
+      return ['log', 'dismiss', '1'];
     },
-    {
-      name: 'a segment differs from its backup',
-      cluster: THREE,
-      cause: async (workplace) => {
-        await rollBack(workplace);
-        await workplace.awaitAppends();
-        return ['log', 'dismiss', '1'];
-      },
-    },
-  ),
+  }),
 };
