@@ -40,6 +40,7 @@ export function drawTerminal(text: string, columns: number): string {
   });
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}">`,
+    '<title>A terminal session</title>',
     '<rect width="100%" height="100%" rx="8" fill="#1c2128"/>',
     `<g fill="#d1d7e0" font-size="${FONT_SIZE}" font-family="Menlo, Consolas, 'DejaVu Sans Mono', monospace">`,
     ...drawn,
