@@ -1,29 +1,14 @@
 import { isUtf8 } from 'node:buffer';
 import type { z } from 'zod';
 import type { objectValuesSchema } from '../core/restate/objectSchemas.ts';
-import { diffValues, type ObjectDifference, type ObjectId, toObjectId } from '../core/restate/objectState.ts';
+import { diffValues, type ObjectDifference } from '../core/restate/objectState.ts';
+import { escapeText, formatObject } from '../core/restate/objectText.ts';
 import type { Output } from './app.ts';
 
 /**
  * Formats an application's data. Its users control that data, so it must not act on a terminal or a
  * spreadsheet.
  */
-
-/** Control characters, line separators, and the marks that change the direction of text. */
-const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
-const ESCAPES: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
-
-export function escapeText(text: string): string {
-  return text.replace(
-    UNPRINTABLE,
-    (one) => ESCAPES[one] ?? `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
-}
-
-/** The inverse of `escapeText`. */
-function unescapeText(text: string): string {
-  return text.replace(/\\(?:[nrt]|u[0-9a-f]{4})/g, (escaped) => JSON.parse(`"${escaped}"`));
-}
 
 /** A value in JSON output. Binary values are hexadecimal, as in the results of Restate's SQL. */
 export function encodeValue(value: Uint8Array): { readonly utf8: string } | { readonly hex: string } {
@@ -97,17 +82,6 @@ export function formatCsvLine(cells: readonly (string | number | bigint | boolea
     return `"${FORMULA.test(cell) ? "'" : ''}${cell.replaceAll('"', '""')}"`;
   });
   return `${fields.join(',')}\r\n`;
-}
-
-/** The name of an object in a table. Unlike its label, it keeps letters of any script readable. */
-export function formatObject({ key, scope }: ObjectId): string {
-  return `${escapeText(key) || '""'}${scope === undefined ? '' : ` (scope ${escapeText(scope)})`}`;
-}
-
-/** The inverse of `formatObject`. */
-export function parseObject(text: string): ObjectId {
-  const [, key = text, scope] = /^(.*) \(scope (.*)\)$/.exec(text) ?? [];
-  return toObjectId(key === '""' ? '' : unescapeText(key), scope && unescapeText(scope));
 }
 
 /** A table with one row for each value that differs. */

@@ -1,9 +1,9 @@
-import { escapeText, parseObject } from '../cli/valueText.ts';
 import { findCloseNames } from '../core/closeNames.ts';
 import { shellText } from '../core/commandLine.ts';
 import { grouped } from '../core/compare.ts';
 import type { Change } from '../core/restate/objectHistory.ts';
 import { labelObject, listObjects, type ObjectId, parseLabel } from '../core/restate/objectState.ts';
+import { escapeText, parseObject } from '../core/restate/objectText.ts';
 import { type DamageCriteria, mayBeDamage, namesWriter } from '../core/restate/stateRepair.ts';
 import { listOf } from '../core/text.ts';
 

@@ -1,10 +1,11 @@
 import type { Command } from '../../cli/app.ts';
-import { escapeText, formatCell, formatCsvLine, formatLongTable } from '../../cli/valueText.ts';
+import { formatCell, formatCsvLine, formatLongTable } from '../../cli/valueText.ts';
 import { toJson } from '../../core/codec/common.ts';
 import { chunked } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
 import { formatTime } from '../../core/moment.ts';
+import { escapeText } from '../../core/restate/objectText.ts';
 import { plural } from '../../core/text.ts';
 import { type OpenMoment, openMoment } from '../../engines/restate/history/pastMoment.ts';
 import { type QueryResult, runQuery } from '../../engines/restate/history/query.ts';

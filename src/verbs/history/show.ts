@@ -1,5 +1,5 @@
 import type { Command, Output } from '../../cli/app.ts';
-import { encodeValue, escapeText, formatLongTable, formatValues } from '../../cli/valueText.ts';
+import { encodeValue, formatLongTable, formatValues } from '../../cli/valueText.ts';
 import { findCloseNames } from '../../core/closeNames.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
@@ -7,6 +7,7 @@ import { DrError, usageError } from '../../core/errors.ts';
 import { formatTime } from '../../core/moment.ts';
 import type { History } from '../../core/restate/history.ts';
 import { type ObjectId, toObjectId } from '../../core/restate/objectState.ts';
+import { escapeText } from '../../core/restate/objectText.ts';
 import { listOf } from '../../core/text.ts';
 import { requireBackups } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';

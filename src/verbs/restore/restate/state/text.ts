@@ -1,10 +1,11 @@
 import type { Output } from '../../../../cli/app.ts';
-import { formatDifferences, formatLongTable, formatObject } from '../../../../cli/valueText.ts';
+import { formatDifferences, formatLongTable } from '../../../../cli/valueText.ts';
 import type { NextCommand } from '../../../../core/commandLine.ts';
 import { grouped } from '../../../../core/compare.ts';
 import { missingFlags } from '../../../../core/consent.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { labelObject, listObjects, type ObjectDifference } from '../../../../core/restate/objectState.ts';
+import { formatObject } from '../../../../core/restate/objectText.ts';
 import type { Outcome } from '../../../../core/restate/stateRepair.ts';
 import { listOf, plural } from '../../../../core/text.ts';
 import { actionsText, titleOf } from '../../../../plans/text.ts';

@@ -1,0 +1,30 @@
+import { type ObjectId, toObjectId } from './objectState.ts';
+
+/** Prints the names that an application's users have chosen so that they cannot act on a terminal, and reads them back. */
+
+/** Control characters, line separators, and the marks that change the direction of text. */
+const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
+const ESCAPES: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
+
+export function escapeText(text: string): string {
+  return text.replace(
+    UNPRINTABLE,
+    (one) => ESCAPES[one] ?? `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
+/** The inverse of `escapeText`. */
+function unescapeText(text: string): string {
+  return text.replace(/\\(?:[nrt]|u[0-9a-f]{4})/g, (escaped) => JSON.parse(`"${escaped}"`));
+}
+
+/** The name of an object in a table. Unlike its label, it keeps letters of any script readable. */
+export function formatObject({ key, scope }: ObjectId): string {
+  return `${escapeText(key) || '""'}${scope === undefined ? '' : ` (scope ${escapeText(scope)})`}`;
+}
+
+/** The inverse of `formatObject`. */
+export function parseObject(text: string): ObjectId {
+  const [, key = text, scope] = /^(.*) \(scope (.*)\)$/.exec(text) ?? [];
+  return toObjectId(key === '""' ? '' : unescapeText(key), scope && unescapeText(scope));
+}
