@@ -42,6 +42,7 @@ interface RestateRun
   readonly connection: RestateConnection;
   readonly evidence: EvidenceOptions;
   readonly journal: Journal;
+  readonly runs: Pick<RunStore, 'show'>;
   readonly keep: RegisterKeep;
   /** Controls the processes of the cluster's etcd members. It is opened on demand. */
   readonly registerStoreAdmin: () => Promise<RegisterStoreAdmin | undefined>;
@@ -73,7 +74,10 @@ export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: R
       if (connection.engine === 'native') await assertOneCluster(connection.cluster);
     },
     openContext: async (saved, run) =>
-      await openRun(drivers, connection, saved.evidence, await journalFor(runs, saved, run)),
+      await openRun(drivers, connection, saved.evidence, {
+        runs,
+        journal: await journalFor(runs, saved, run),
+      }),
   };
 }
 
@@ -81,7 +85,7 @@ async function openRun(
   drivers: Host,
   connection: AnyConnection,
   evidence: EvidenceOptions,
-  journal: Journal,
+  { runs, journal }: Pick<RestateRun, 'runs' | 'journal'>,
 ): Promise<NativeRun | RestateRun> {
   if (connection.engine === 'native')
     return {
@@ -95,6 +99,7 @@ async function openRun(
     ...connection,
     connection,
     journal,
+    runs,
     evidence,
     keep: drivers.registerKeep(connection.config),
     connectRestateTo: drivers.connectRestateTo,

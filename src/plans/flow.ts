@@ -58,6 +58,8 @@ export interface PlanKind<P extends Plan, Context> extends Reviewable<P> {
   exitCode?(plan: P): ExitCode;
   /** Throws, without changing anything, if the plan itself says that it may not be applied. */
   refuseUnlessApplicable(plan: P): void;
+  /** The cluster may not show that the plan was applied, so `apply FILE` refuses it after a finished run. */
+  readonly isSingleUse?: true;
   apply(plan: P, context: Context): Promise<Applied>;
 }
 

@@ -1,6 +1,6 @@
 import type { ReplayResult } from '../core/restate/objectHistory.ts';
 import { labelObject, type ServiceState } from '../core/restate/objectState.ts';
-import type { DamageCriteria } from '../core/restate/stateRepair.ts';
+import { type DamageCriteria, hasCriteria } from '../core/restate/stateRepair.ts';
 import { listOf, logsText } from '../core/text.ts';
 import type { AdminClient } from '../engines/restate/history/adminClient.ts';
 import type { Changes } from '../engines/restate/history/changes.ts';
@@ -63,7 +63,9 @@ export async function compareObjects(request: ComparisonRequest): Promise<Object
       criteria,
       [...replayed.values()].flatMap((one) => one.changes),
     ),
-    incompleteLogs.length > 0 &&
+    // Without criteria, the states alone decide which objects are listed.
+    hasCriteria(criteria) &&
+      incompleteLogs.length > 0 &&
       `Some records of ${logsText(incompleteLogs.map(String))} could not be read, ` +
         'so objects may be missing from this list.',
   );

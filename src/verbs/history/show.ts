@@ -8,7 +8,7 @@ import { formatTime } from '../../core/moment.ts';
 import type { History } from '../../core/restate/history.ts';
 import { type ObjectId, toObjectId } from '../../core/restate/objectState.ts';
 import { escapeText } from '../../core/restate/objectText.ts';
-import { listOf } from '../../core/text.ts';
+import { listOf, plural } from '../../core/text.ts';
 import { requireBackups } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import {
@@ -158,7 +158,7 @@ function formatTimeline({ events, omitted }: Timeline, out: Output): string[] {
     describeActivity(event, out),
   ]);
   return listOf(
-    omitted > 0 && `${omitted} earlier events are not listed. Raise --limit, or pass --to.`,
+    omitted > 0 && `The list omits ${plural(omitted, 'earlier event')}. Raise --limit, or pass --to.`,
     `${formatLongTable(out, ['TIME', 'HANDLER', 'EVENT'], rows)}\n`,
     shown.some(({ activity, call }) => activity.kind !== 'edit' && call === undefined) &&
       'A "?" marks a call that was made before this range. ' +

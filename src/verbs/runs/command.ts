@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import type { Command, Output } from '../../cli/app.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, refusal } from '../../core/errors.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import type { SavedPlan } from '../../plans/file.ts';
 import { applyPlan, resumeRun } from '../../plans/flow.ts';
@@ -90,8 +90,15 @@ const CONSENTED = {
 export const applyCommand: Command<App> = async (app, [file = '']) => {
   const saved = decodePlanFile(file, await app.readText(file));
   const earlier = await findRun(app, saved.plan.planId);
+  const kind = await loadKind(saved.plan);
+  if (earlier?.isDone && kind.isSingleUse)
+    throw refusal('E_PLAN_OUT_OF_DATE', {
+      message: `Run ${earlier.runId} has already applied this plan, and a second run could undo later work.`,
+      hint: `\`vlog-dr runs show ${earlier.runId}\` shows that run. If work remains, make a new plan.`,
+      context: { planId: saved.plan.planId, runId: earlier.runId },
+    });
   const begun = earlier?.isDone === false ? { begun: earlier.runId } : {};
-  return applyPlan(app, await app.connectAny(), { ...saved, ...begun }, await loadKind(saved.plan));
+  return applyPlan(app, await app.connectAny(), { ...saved, ...begun }, kind);
 };
 
 export const runsResultSchema = z.object({ runs: z.array(runSummarySchema) });

@@ -168,6 +168,8 @@ test('a killed restore is resumed, reports the objects that were written meanwhi
   const others = outcomes.filter(({ outcome }: { outcome: string }) => outcome !== 'restored');
   expect(others).toEqual(['busy', 'written'].map((key) => ({ key, outcome: 'changed' })));
   const repaired = await shop.read();
+  const { error } = JSON.parse((await shop.must(4, 'apply', 'plan.json', '--yes', '--json')).stdout);
+  expect(error).toMatchObject({ code: 'E_PLAN_OUT_OF_DATE', context: { runId } });
   const items = (key: string) =>
     JSON.parse(Buffer.from(repaired.get(` ${key}`)?.items ?? '', 'hex').toString());
   expect(['written', 'busy', '=1+1'].map(items)).toEqual([

@@ -29,6 +29,10 @@ export class AdminClient {
     this.#addresses = addresses;
   }
 
+  get addressCount(): number {
+    return this.#addresses.length;
+  }
+
   /** Throws `PortError` if no admin API of the cluster is reachable. */
   static async open(cluster: RestateCluster): Promise<AdminClient> {
     const admins = await cluster.admins();

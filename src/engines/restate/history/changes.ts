@@ -1,6 +1,7 @@
 import type { Call } from '../../../core/restate/objectCalls.ts';
 import { type ReplayRequest, type ReplayResult, StateReplay } from '../../../core/restate/objectHistory.ts';
 import type { Selection } from '../../../core/restate/selection.ts';
+import { plural } from '../../../core/text.ts';
 import type { RestateConnection } from '../../connection.ts';
 import type { ClusterView } from '../archive/clusterWatch.ts';
 import type { PastNode } from '../load/pastNode.ts';
@@ -41,7 +42,9 @@ export async function findChanges(
   const stage = connection.reporter.stage('reading the later changes');
   const replayAfter = async (earlierCalls: readonly Call[]) => {
     const replay = new StateReplay({ ...request, earlierCalls });
-    const read = await replayRecords(connection, replay, later, (count) => stage.update(`${count} records`));
+    const read = await replayRecords(connection, replay, later, (count) =>
+      stage.update(plural(count, 'record')),
+    );
     return { replay, read };
   };
   const admin = connectToPast(moment.node);

@@ -1,8 +1,7 @@
-import { ignorePortError, PortError } from '../../../core/errors.ts';
+import { ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { LogPosition } from '../../../core/restate/objectCalls.ts';
 import { findState, hashState, labelObject, type ObjectId } from '../../../core/restate/objectState.ts';
 import { judgeWrite, type Outcome } from '../../../core/restate/stateRepair.ts';
-import { logsText } from '../../../core/text.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type { RestateConnection } from '../../connection.ts';
@@ -25,61 +24,84 @@ const WRITES_AT_A_TIME = 8;
 /** Longer than the election of a new leader. */
 const RETRYING = { forMs: 30_000, everyMs: 500 };
 
+interface Sender extends Pick<AdminConnection, 'admin' | 'clock' | 'reporter'> {
+  /** Replays the records since the objects had the replaced states. */
+  readonly readChanges: () => Promise<Pick<Changes, 'replayed' | 'incompleteLogs'>>;
+}
+
+export interface Unwritten {
+  readonly rejected: readonly { readonly id: ObjectId; readonly status: number }[];
+  /** The writes that were not sent, because an earlier attempt may be among the unreadable records. */
+  readonly withheld: readonly ObjectId[];
+}
+
+class LogsIncomplete extends PortError {
+  constructor() {
+    super('unavailable', { subject: 'read the logs', message: 'some records are unreachable or trimmed' });
+  }
+}
+
 /**
- * Sends each write, conditional on the state before it. Returns the objects whose write Restate rejected.
+ * Sends each write, conditional on the state before it. Failures are retried until no write has succeeded for
+ * a while, and each admin address has been tried.
  *
  * The condition alone does not make a repeated write harmless. If a repair refills an emptied cart and its
  * owner checks out, the cart is empty again, and the same write would refill it a second time. So a write is
  * sent only if the log has neither that write nor another change of its object.
  */
 export async function sendWrites(
-  connection: AdminConnection,
-  writes: Writes,
+  { admin, clock, reporter, readChanges }: Sender,
+  { service, replacements }: Omit<Writes, 'positions'>,
   { mayHaveSent }: { readonly mayHaveSent: boolean },
-): Promise<{ readonly id: ObjectId; readonly status: number }[]> {
-  const { admin, clock, reporter } = connection;
-  const { service, replacements } = writes;
+): Promise<Unwritten> {
   const stage = reporter.stage('writing the state');
   const rejected: { readonly id: ObjectId; readonly status: number }[] = [];
-  const unanswered = new Set(replacements);
+  const missing = new Set(replacements);
   let needsLog = mayHaveSent;
+  let sent = 0;
+  let waitingSince = clock.now();
+  let failedAddresses = 0;
+  const settle = (write: Replacement): void => {
+    missing.delete(write);
+    [waitingSince, failedAddresses] = [clock.now(), 0];
+    stage.update(`${replacements.length - missing.size} of ${replacements.length}`);
+  };
   const send = async (write: Replacement): Promise<void> => {
     const { id, before, after } = write;
     needsLog = true;
     const reply = await admin.writeState(service, id, { version: hashState(before), state: after });
     if (reply !== 'accepted') rejected.push({ id, status: reply.rejectedWith });
-    unanswered.delete(write);
-    stage.update(`${replacements.length - unanswered.size} of ${replacements.length}`);
+    sent += 1;
+    settle(write);
   };
   const sendMissing = async (): Promise<void> => {
-    const { replayed, incompleteLogs } = await findChangesSince(connection, writes);
-    if (needsLog && incompleteLogs.length > 0) throw logsUnreadable(incompleteLogs);
-    const missing = [...unanswered].filter(({ id, after }) => {
-      const { changes = [], requestedVersions = [] } = replayed.get(labelObject(id)) ?? {};
-      return changes.length === 0 && !requestedVersions.includes(hashState(after));
-    });
+    const { replayed, incompleteLogs } = await readChanges();
+    for (const write of missing) {
+      const { changes = [], requestedVersions = [] } = replayed.get(labelObject(write.id)) ?? {};
+      if (changes.length > 0 || requestedVersions.includes(hashState(write.after))) settle(write);
+    }
+    if (needsLog && missing.size > 0 && incompleteLogs.length > 0) throw new LogsIncomplete();
     // Every request must have ended before the next attempt reads the log.
     const failures: unknown[] = [];
-    await TaskPool.each(missing, WRITES_AT_A_TIME, async (write) => {
+    await TaskPool.each([...missing], WRITES_AT_A_TIME, async (write) => {
       if (failures.length === 0) await send(write).catch((error: unknown) => failures.push(error));
     });
-    if (failures.length > 0) throw failures[0];
+    if (failures.length === 0) return;
+    // The timeout of one hung node must not use up the time of the next address.
+    failedAddresses += 1;
+    if (failedAddresses <= admin.addressCount) waitingSince = clock.now();
+    throw failures[0];
   };
+  const isRetryable = (error: unknown) => isPortError(error) && clock.now() <= waitingSince + RETRYING.forMs;
   try {
-    await retry(clock, RETRYING, sendMissing);
-    stage.done(`${replacements.length - unanswered.size} sent`);
-    return rejected;
+    await retry(clock, { everyMs: RETRYING.everyMs }, sendMissing, isRetryable);
+    stage.done(`${sent} sent`);
   } catch (error) {
     stage.failed('not all were sent');
-    throw error;
+    // Trimmed records never return, so a resumed run would fail in the same way.
+    if (!(error instanceof LogsIncomplete)) throw error;
   }
-}
-
-function logsUnreadable(logs: readonly number[]): PortError {
-  return new PortError('unavailable', {
-    subject: `read ${logsText(logs.map(String))}`,
-    message: 'the records that show which objects were already written are unreachable or trimmed',
-  });
+  return { rejected, withheld: [...missing].map(({ id }) => id) };
 }
 
 /** Replays the records since the positions on top of the replaced states. */

@@ -159,8 +159,10 @@ export class Incident {
     const missed = repairable.filter((key) => used.includes(key));
     const reported = (result.outcomes ?? []).filter(({ outcome }) => outcome !== 'restored');
     expect(reported.map(({ key }) => key).sort(), context).toEqual(missed.toSorted());
+    const hidden = [...truths.values()].filter(({ hidesLoss }) => hidesLoss);
     const isComplete =
-      skipped.length + missed.length === 0 && this.#app.history.some((one) => this.#isDamage(one));
+      skipped.length + missed.length + hidden.length === 0 &&
+      this.#app.history.some((one) => this.#isDamage(one));
     expect(result.code, context).toBe(isComplete ? 0 : 3);
     return result;
   }

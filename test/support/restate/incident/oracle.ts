@@ -7,6 +7,8 @@ export interface Truth {
   readonly undamaged?: readonly string[];
   /** A change that is not damage follows that damage. */
   readonly hasGoodWrite: boolean;
+  /** The cart has the items from before that damage, but only because later damage followed a good write. */
+  readonly hidesLoss?: boolean;
 }
 
 export function judgeCart(
@@ -26,5 +28,6 @@ export function judgeCart(
   if (first === undefined) return { items, hasGoodWrite: false };
   const undamaged = own[first - 1]?.items ?? [];
   const hasGoodWrite = !own.slice(first).every(isDamage);
-  return undamaged.join() === items.join() ? { items, hasGoodWrite } : { items, undamaged, hasGoodWrite };
+  if (undamaged.join() !== items.join()) return { items, undamaged, hasGoodWrite };
+  return { items, hasGoodWrite, hidesLoss: !own.slice(first, own.findLastIndex(isDamage)).every(isDamage) };
 }

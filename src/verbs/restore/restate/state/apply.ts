@@ -18,13 +18,14 @@ import { AdminClient } from '../../../../engines/restate/history/adminClient.ts'
 import { findChanges } from '../../../../engines/restate/history/changes.ts';
 import { readAppliedPositions, viewCluster } from '../../../../engines/restate/history/laterRecords.ts';
 import { connectToPast } from '../../../../engines/restate/history/pastMoment.ts';
-import { readBack, sendWrites } from '../../../../engines/restate/history/replaceState.ts';
+import { findChangesSince, readBack, sendWrites } from '../../../../engines/restate/history/replaceState.ts';
 import { loadState, savedStatePath, saveState } from '../../../../engines/restate/history/savedState.ts';
 import { matchSelection, readServiceState } from '../../../../engines/restate/history/serviceState.ts';
 import { type NodeOpener, preparePastNode } from '../../../../engines/restate/load/pastNode.ts';
 import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
 import { exitByDecision, nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
+import type { JournalRecord } from '../../../../plans/runs/journal.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
 import { draftRestoreState } from './plan.ts';
 import {
@@ -34,7 +35,7 @@ import {
   positionsSchema,
   type RestoreStatePlan,
 } from './schema.ts';
-import { describeIrreversible, restoredStateText, restoreStateText } from './text.ts';
+import { describeIrreversible, describeWithheld, restoredStateText, restoreStateText } from './text.ts';
 
 export const STEPS = { save: 'save the values', write: 'write the state', readBack: 'read back' } as const;
 
@@ -43,6 +44,18 @@ interface Repairing extends RestateConnection, RestateApplying<RestoreStatePlan>
   /** The file of this run that holds the replaced and the restored values. */
   readonly file: string;
   readonly readPast: () => Promise<ServiceState>;
+  /** An earlier process of this run began the write step. */
+  readonly mayHaveSent: boolean;
+}
+
+interface Repaired {
+  readonly outcomes: readonly ObjectOutcome[];
+  /** The objects that are not restored, and whose write could not safely be sent again. */
+  readonly withheld: readonly ObjectOutcome[];
+}
+
+export function hasBegunWriting(records: readonly JournalRecord[]): boolean {
+  return records.some((one) => one.type === 'begin' && one.step === STEPS.write);
 }
 
 function listRestored({ objects }: Draft<RestoreStatePlan>): PlannedObject[] {
@@ -54,37 +67,38 @@ function listRestored({ objects }: Draft<RestoreStatePlan>): PlannedObject[] {
  * repository. Every write is conditional on the version that the operator reviewed, and a resumed run
  * sends only the writes that the log does not have.
  */
-function restoreStateSteps(plan: Draft<RestoreStatePlan>): Procedure<Repairing, readonly ObjectOutcome[]> {
-  const [positions, rejected] = [stepResult(positionsSchema), stepResult(outcomesSchema)];
+function restoreStateSteps(plan: Draft<RestoreStatePlan>): Procedure<Repairing, Repaired> {
+  const [positions, unwritten] = [stepResult(positionsSchema), stepResult(outcomesSchema)];
   const outcomes = stepResult(outcomesSchema);
-  // Only the process that saves the values knows that no write has been sent.
-  let mayHaveSent = true;
   return {
     steps: [
       positions.from({
         name: STEPS.save,
         describe: 'Save the current values in the directory of the run, so that the run can be undone.',
         isReadOnly: true,
-        run: (input: Repairing) => {
-          mayHaveSent = false;
-          return saveValues(input);
-        },
+        run: saveValues,
       }),
-      rejected.from({
+      unwritten.from({
         name: STEPS.write,
         describe:
           `Replace the state of ${plural(listRestored(plan).length, 'object')}, ` +
           'except for any that changes after this plan was made.',
-        run: (input: Repairing) => writeValues(input, positions.value, mayHaveSent),
+        run: (input: Repairing) => writeValues(input, positions.value),
       }),
       outcomes.from({
         name: STEPS.readBack,
         describe: 'Read every object back, because Restate also acknowledges the writes that it ignores.',
         isReadOnly: true,
-        run: (input: Repairing) => checkValues(input, positions.value, rejected.value),
+        run: (input: Repairing) => checkValues(input, positions.value, unwritten.value),
       }),
     ],
-    result: () => outcomes.value,
+    result: () => {
+      const unsent = new Set(unwritten.value.map(labelObject));
+      const withheld = outcomes.value.filter(
+        (one) => one.outcome === 'pending' && unsent.has(labelObject(one)),
+      );
+      return { outcomes: outcomes.value, withheld };
+    },
   };
 }
 
@@ -110,22 +124,25 @@ async function saveValues(input: Repairing): Promise<readonly LogPosition[]> {
   return positions;
 }
 
-async function writeValues(
-  input: Repairing,
-  positions: readonly LogPosition[],
-  mayHaveSent: boolean,
-): Promise<ObjectOutcome[]> {
+/** Returns the rejected writes, and as `pending` the withheld ones, which only the read-back can judge. */
+async function writeValues(input: Repairing, positions: readonly LogPosition[]): Promise<ObjectOutcome[]> {
   const writes = { service: input.plan.service, replacements: await loadState(input.file), positions };
-  const rejected = await sendWrites(input, writes, { mayHaveSent });
-  return rejected.map(({ id, status }) => ({ ...id, outcome: 'rejected', status }));
+  const readChanges = () => findChangesSince(input, writes);
+  const { mayHaveSent } = input;
+  const { rejected, withheld } = await sendWrites({ ...input, readChanges }, writes, { mayHaveSent });
+  return [
+    ...rejected.map(({ id, status }) => ({ ...id, outcome: 'rejected' as const, status })),
+    ...withheld.map((id) => ({ ...id, outcome: 'pending' as const })),
+  ];
 }
 
 async function checkValues(
   input: Repairing,
   positions: readonly LogPosition[],
-  rejected: readonly ObjectOutcome[],
+  unwritten: readonly ObjectOutcome[],
 ): Promise<ObjectOutcome[]> {
   const { plan, file } = input;
+  const rejected = unwritten.filter(({ outcome }) => outcome === 'rejected');
   const refusals = new Map(rejected.map((one) => [labelObject(one), one]));
   const sent = (await loadState(file)).filter(({ id }) => !refusals.has(labelObject(id)));
   const { service, waitMs } = plan;
@@ -191,6 +208,7 @@ export const planRestoreState = planner(draftRestoreState, restoreStateSteps);
 export function createRestoreStateKind(past?: ServiceState): RestatePlanKind<RestoreStatePlan> {
   return {
     steps: restoreStateSteps,
+    isSingleUse: true,
     text: restoreStateText,
     recap: (plan) => [
       `Loss: the current state of ${plural(listRestored(plan).length, 'object')} of ` +
@@ -224,13 +242,15 @@ export function createRestoreStateKind(past?: ServiceState): RestatePlanKind<Res
       const admin = await AdminClient.open(connection.cluster);
       const file = savedStatePath(connection.config.stateDir, journal.runId);
       const readPast = async () => past ?? (await readOrigin(deps, connection, plan));
-      const input = { ...connection, plan, journal, admin, file, readPast };
-      const outcomes = await runProcedure(restoreStateSteps(plan), input);
+      const mayHaveSent = hasBegunWriting((await deps.runs.show(journal.runId)).records);
+      const input = { ...connection, plan, journal, admin, file, readPast, mayHaveSent };
+      const { outcomes, withheld } = await runProcedure(restoreStateSteps(plan), input);
       const undo = nextCommand('restore', '--undo', journal.runId, '--apply');
       const isOpen = isPartial(plan) || outcomes.some(({ outcome }) => outcome !== 'restored');
+      const unresolved = [...(plan.unresolved ?? []), ...describeWithheld(withheld)];
       return {
-        results: { outcomes, savedTo: file, undo },
-        text: restoredStateText(plan, outcomes, undo),
+        results: { outcomes, savedTo: file, undo, ...(unresolved.length > 0 && { unresolved }) },
+        text: restoredStateText({ ...plan, unresolved }, { outcomes, withheld }, undo),
         next: isOpen
           ? 'Review each remaining object with `history show`, and repair it through your application.'
           : 'Check the restored objects through your application.',

@@ -1,6 +1,6 @@
 import { ascending, omitUndefined } from '../../../../core/compare.ts';
 import type { Call } from '../../../../core/restate/objectCalls.ts';
-import { type ReplayResult, withoutChanges } from '../../../../core/restate/objectHistory.ts';
+import { type Change, type ReplayResult, withoutChanges } from '../../../../core/restate/objectHistory.ts';
 import { describeChange } from '../../../../core/restate/objectSchemas.ts';
 import {
   findState,
@@ -8,6 +8,7 @@ import {
   labelObject,
   listObjects,
   type ObjectDifference,
+  type ObjectId,
   type ObjectState,
   type ServiceState,
 } from '../../../../core/restate/objectState.ts';
@@ -19,6 +20,7 @@ import {
   matchesCriteria,
   namesWriter,
 } from '../../../../core/restate/stateRepair.ts';
+import { listOf } from '../../../../core/text.ts';
 import { isWritable } from '../../../../engines/restate/history/adminClient.ts';
 import type { PlannedObject, RestoreStatePlan } from './schema.ts';
 
@@ -39,6 +41,8 @@ export interface Candidates {
 /** The candidates with their values: `from` is the state to restore, and `to` the current one. */
 export interface ValuedCandidates extends Candidates {
   readonly differences: readonly ObjectDifference[];
+  /** Full sentences about the objects that need attention although they are not candidates. */
+  readonly unresolved: readonly string[];
 }
 
 interface Comparison {
@@ -59,6 +63,7 @@ export function chooseCandidates(
   const leftOut = { unchanged: 0, undamaged: 0, created: 0 };
   const candidates: Candidate[] = [];
   const differences: ObjectDifference[] = [];
+  const overwritten: ObjectId[] = [];
   const running = listRunningWorkflows(openCalls);
   const all = [...new Map([...before, ...after, ...replayed])].sort(([a], [b]) => ascending(a, b));
   for (const [label, { id }] of all) {
@@ -68,8 +73,9 @@ export function chooseCandidates(
     const [first] = damage;
     const from = first?.before ?? findState(before, label);
     const isUndamaged = hasCriteria(criteria) && first === undefined && status !== 'unexplained';
-    if (hashState(from) === hashState(to) || (isUndamaged && wasRepaired(history, criteria)))
-      leftOut.unchanged += 1;
+    const hasPastState = hashState(from) === hashState(to);
+    if (hasPastState && isDamagedAfterOthers(history, damage)) overwritten.push(id);
+    else if (hasPastState || (isUndamaged && wasRepaired(history, criteria))) leftOut.unchanged += 1;
     else if (!areNamed && isUndamaged) leftOut.undamaged += 1;
     else if (!areNamed && from.size === 0 && !(namesWriter(criteria) && (first || status === 'unexplained')))
       leftOut.created += 1;
@@ -91,7 +97,20 @@ export function chooseCandidates(
       });
     }
   }
-  return { candidates, leftOut, differences };
+  const unresolved = listOf(
+    overwritten.length > 0 &&
+      'These objects have the same state as before their first damage, but later damage may have erased ' +
+        `other changes: ${listObjects(overwritten)}. Review each with \`history show\`, ` +
+        'and restore it from a moment just before the later damage.',
+  );
+  return { candidates, leftOut, differences, unresolved };
+}
+
+/** Whether another change lies between the first damage and the last. */
+function isDamagedAfterOthers({ changes }: ReplayResult, damage: readonly Change[]): boolean {
+  const [first, last] = [damage[0], damage.at(-1)];
+  if (first === undefined || last === undefined) return false;
+  return changes.indexOf(last) - changes.indexOf(first) >= damage.length;
 }
 
 /**

@@ -29,7 +29,7 @@ export async function restoreObjects(
   const live = { connection, view, admin: await AdminClient.open(connection.cluster) };
   const observed =
     job.kind === 'undo' ? await observeRun(app, live, job.runId) : await observeMoment(app, live, options);
-  const { service, origin, unresolved = [], positions, differences, resolved = {} } = observed;
+  const { service, origin, unresolved, positions, differences, resolved = {} } = observed;
   const plan = planRestoreState(observed, {
     cluster: { id: String(view.nodes.fingerprint), name: connection.config.cluster.name },
     service,

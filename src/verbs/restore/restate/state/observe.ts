@@ -36,21 +36,20 @@ interface Live {
   readonly admin: AdminClient;
 }
 
-export interface Observed
-  extends ValuedCandidates,
-    Pick<StateRequest, 'service' | 'origin' | 'unresolved' | 'positions'> {
+export interface Observed extends ValuedCandidates, Pick<StateRequest, 'service' | 'origin' | 'positions'> {
   /** The moments of the command line as absolute times, by flag. */
   readonly resolved?: Readonly<Record<string, string>>;
 }
 
 /** Compares the running cluster with a moment of the repository. */
 export async function observeMoment(app: App, live: Live, options: Options<'restore'>): Promise<Observed> {
-  const { connection, view, admin } = live;
+  const { view, admin } = live;
+  const connection = await nameRestoredCluster(live);
   const selected = await selectObjects(app, options);
   const { service } = selected;
   const criteria = await readCriteria(connection, options);
   const { until } = criteria;
-  const wanted = await chooseMoment(live, options.text('to'), criteria);
+  const wanted = await chooseMoment({ ...live, connection }, options.text('to'), criteria);
   const moment = await openMoment(app, connection, { wanted, nearestProven: options.flag('nearestProven') });
   const { at, proof, point, source, logs } = moment.selection;
   if (until !== undefined && until <= at)
@@ -79,8 +78,9 @@ export async function observeMoment(app: App, live: Live, options: Options<'rest
   const edited = moment.queuedEdits.filter((one) => one.service === service);
   const doubtful = new Set(edited.map(({ object }) => labelObject(object)));
   const evidence = { ...comparison, doubtful, openCalls };
+  const chosen = chooseCandidates(evidence, { criteria, areNamed: selected.objects !== undefined });
   return {
-    ...chooseCandidates(evidence, { criteria, areNamed: selected.objects !== undefined }),
+    ...chosen,
     service,
     origin: {
       at,
@@ -89,13 +89,29 @@ export async function observeMoment(app: App, live: Live, options: Options<'rest
       source,
       logs,
     },
-    unresolved: listOf(...comparison.problems, describeUnfinishedDamage(evidence, criteria)),
+    unresolved: listOf(
+      ...comparison.problems,
+      ...chosen.unresolved,
+      describeUnfinishedDamage(evidence, criteria),
+    ),
     positions: choosePositions(comparison, readAt),
     resolved: {
       '--to': wanted === 'latest' ? (point?.id ?? formatTime(at)) : wanted,
       ...(until !== undefined && { '--damaged-until': formatTime(until) }),
     },
   };
+}
+
+/**
+ * After a restore, the repository holds several clusters. If the configuration names none of them, the running
+ * cluster is the one whose past is meant.
+ */
+async function nameRestoredCluster({ connection, view }: Live): Promise<RestateConnection> {
+  const { config } = connection;
+  const { fingerprint } = view.nodes;
+  if (config.cluster.fingerprint !== undefined) return connection;
+  if ((await listStretches(connection, fingerprint)).length === 1) return connection;
+  return { ...connection, fingerprint, config: { ...config, cluster: { ...config.cluster, fingerprint } } };
 }
 
 async function readCriteria(

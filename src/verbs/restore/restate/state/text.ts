@@ -131,12 +131,23 @@ const EXPLANATIONS: Readonly<Record<Exclude<Outcome, 'restored'>, string>> = {
   rejected: 'Restate rejected the writes of these objects',
 };
 
+export function describeWithheld(objects: readonly ObjectOutcome[]): string[] {
+  return listOf(
+    objects.length > 0 &&
+      'The run cannot read the records that show whether it had already written these objects, so it did ' +
+        `not send their writes again: ${listObjects(objects)}. They do not have the past state. ` +
+        'Make a new plan for them.',
+  );
+}
+
+/** The `withheld` objects are left to `unresolved`, because no handler is known to delay their writes. */
 export function restoredStateText(
   { service, objects, unresolved = [] }: RestoreStatePlan,
-  outcomes: readonly ObjectOutcome[],
+  { outcomes, withheld }: Readonly<Record<'outcomes' | 'withheld', readonly ObjectOutcome[]>>,
   undo: NextCommand,
 ): string {
-  const byOutcome = grouped(outcomes, ({ outcome }) => outcome);
+  const unsent = new Set(withheld);
+  const byOutcome = grouped(outcomes, (one) => (unsent.has(one) ? undefined : one.outcome));
   const restored = byOutcome.get('restored')?.length ?? 0;
   const skipped = objects.filter(({ action }) => action === 'skip');
   const running = objects.filter(({ action, isRunning }) => action === 'restore' && isRunning);

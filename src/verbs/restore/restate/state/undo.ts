@@ -18,7 +18,7 @@ import type { Writes } from '../../../../engines/restate/history/replaceState.ts
 import { loadState, savedStatePath } from '../../../../engines/restate/history/savedState.ts';
 import { decodeSavedPlan } from '../../../../plans/file.ts';
 import type { App } from '../../../app.ts';
-import { STEPS } from './apply.ts';
+import { hasBegunWriting, STEPS } from './apply.ts';
 import { type Candidate, describeStates, listRunningWorkflows, type ValuedCandidates } from './candidates.ts';
 import { outcomesSchema, positionsSchema, restoreStatePlanSchema } from './schema.ts';
 
@@ -47,11 +47,10 @@ export async function readEarlierRun(
     records.flatMap((one) => (one.type === 'done' && one.step === step ? [one.result] : []));
   const outcomes = listResults(STEPS.readBack).flatMap((result) => outcomesSchema.parse(result));
   const unwritten = outcomes.filter(({ outcome }) => outcome === 'changed' || outcome === 'rejected');
-  const hasWritten = records.some((one) => one.type === 'begin' && one.step === STEPS.write);
   return {
     service,
     clusterId: cluster.id,
-    replacements: hasWritten ? await loadState(savedStatePath(config.stateDir, runId)) : [],
+    replacements: hasBegunWriting(records) ? await loadState(savedStatePath(config.stateDir, runId)) : [],
     positions: positionsSchema.parse(listResults(STEPS.save).at(-1) ?? []),
     notWritten: new Set(unwritten.map(labelObject)),
   };
@@ -68,7 +67,7 @@ interface SinceRun extends Pick<Changes, 'replayed'> {
 export function compareWithRun(
   { replacements, notWritten }: EarlierRun,
   { current, replayed, openCalls, isComplete }: SinceRun,
-): ValuedCandidates & { readonly unresolved: readonly string[] } {
+): ValuedCandidates {
   const leftOut = { unchanged: 0, undamaged: 0, created: 0 };
   const candidates: Candidate[] = [];
   const differences: ObjectDifference[] = [];
@@ -87,7 +86,8 @@ export function compareWithRun(
     const { changes = [], hasUnknownWriter = false } = history ?? {};
     const own = changes.findIndex(({ version, replaced }) => version === after && replaced === before);
     const isKnown = isComplete && !hasUnknownWriter;
-    if (own < 0 && (isKnown || notWritten.has(label))) leftOut.undamaged += 1;
+    // A replay that lacks some writes can apply an edit that Restate ignored, so the run's report decides.
+    if (isKnown ? own < 0 : notWritten.has(label)) leftOut.undamaged += 1;
     else if (found !== before) {
       const others = own < 0 ? [] : changes.slice(own + 1);
       const isChanged = found !== after || others.length > 0;
