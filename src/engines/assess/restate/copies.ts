@@ -28,7 +28,7 @@ export async function assessCopies(context: RestateContext, observed: ObservedCl
   const trimmed = new Map(rebuilt.logs.map((log) => [log.logId, lastTrimmedLsn(log)]));
   const [partitionCopies, snapshots] = await Promise.all([
     countReplicas(context, observed, running, trimmed),
-    checkSnapshots(context, trimmed, observation.nodes.map(cachedNodes).find(Boolean)?.fingerprint),
+    checkSnapshots(context, trimmed, observation),
   ]);
   const ofLogs = newestCopy(CHAINS, sets)?.set.chains?.defaultReplication;
   const ofPartitions = newestCopy(PARTITIONS, sets)?.set.table?.replication;
@@ -75,14 +75,17 @@ async function countReplicas(
 async function checkSnapshots(
   { partitionSnapshots: repository }: RestateContext,
   trimmed: ReadonlyMap<number, bigint>,
-  fingerprint: bigint | undefined,
+  { nodes, evidence: { partitions = [] } }: RestateObservation,
 ): Promise<CopyInfo['snapshots']> {
   if (repository === undefined) return { state: 'not examined' };
   const { url } = repository;
+  const fingerprint = nodes.map(cachedNodes).find(Boolean)?.fingerprint;
+  // A partition that has never started has no log yet.
+  const partitionIds = [...new Set([...trimmed.keys(), ...partitions.map(({ partitionId }) => partitionId)])];
   const found = await attempt(async () => {
     const [defects, foreign] = await Promise.all([
       findSnapshotDefects(repository, trimmed),
-      fingerprint ? findForeignSnapshots(repository, [...trimmed.keys()], fingerprint) : [],
+      fingerprint ? findForeignSnapshots(repository, partitionIds, fingerprint) : [],
     ]);
     return { defects, foreign };
   });
