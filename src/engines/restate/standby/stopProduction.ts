@@ -4,6 +4,8 @@ import { findExtent } from '../../../core/restate/history.ts';
 import { versionAbove } from '../../../core/restate/sets.ts';
 import { hasReached, isStopped, type SwitchoverMark } from '../../../core/restate/standby.ts';
 import { CHAINS, EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import { durationText } from '../../../core/text.ts';
+import { waitAtMost } from '../../../system/hedge.ts';
 import { orInterrupted, pollUntil, retry } from '../../../system/retry.ts';
 import { requireBackups } from '../../backups.ts';
 import type { RestateConnection } from '../../connection.ts';
@@ -32,6 +34,11 @@ export interface PauseGuard {
 const ARRIVING = { forMs: 30_000, everyMs: 100 };
 /** Production's follower normally archives the last records within this time. */
 const FOLLOWER_MS = 2_000;
+/**
+ * The longest handover, during which production is paused. The limits of its steps add up to about 90 s, but
+ * they do not end a request that waits for a throttling store.
+ */
+const HANDOVER_MS = 120_000;
 
 /**
  * Ends production's logs for a switchover. They are first paused, as for a restore point. Only when the
@@ -67,12 +74,13 @@ export async function stopProduction(
       signal.throwIfAborted();
       // The pause is not cut short, because one of its requests could otherwise arrive after the release.
       const ends = await pause(production);
-      const handOver = async (): Promise<void> => {
+      const handOver = async (): Promise<true> => {
         await awaitArchived(standby, production, ends);
         await awaitApplied(standby, ends);
         await assertNotFinal(standby);
+        return true;
       };
-      await orInterrupted(guard, handOver());
+      if (!(await waitAtMost(clock, HANDOVER_MS, orInterrupted(guard, handOver())))) throw handoverTimedOut();
       await sealPermanently(production, ends);
     } catch (error) {
       // The reply to the last write may have been lost.
@@ -130,6 +138,13 @@ export async function markReplaced(
 ): Promise<void> {
   const mark = await readMark(production.cluster);
   if (mark !== undefined) await writeMark(production, { ...mark, finished });
+}
+
+function handoverTimedOut(): DrError {
+  return new DrError('E_STANDBY', {
+    message: `The last records of production did not reach the standby within ${durationText(HANDOVER_MS)}.`,
+    hint: 'Check whether the repository is slow or throttling requests, and run `vlog-dr standby status`.',
+  });
 }
 
 async function assertNotFinal({ cluster }: Standby): Promise<void> {
