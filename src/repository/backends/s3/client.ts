@@ -32,7 +32,10 @@ export function createS3Client(url: string, options: S3ClientOptions): S3Client 
     responseChecksumValidation: 'WHEN_REQUIRED',
     // `HttpProxyAgent` sends the headers twice if the request asks for `100 Continue`.
     ...(hasProxyVariable() && { expectContinueHeader: false }),
-    requestHandler: { connectionTimeout: Math.min(requestTimeoutMs, 5_000), ...selectAgents() },
+    requestHandler: {
+      connectionTimeout: Math.min(requestTimeoutMs, 5_000),
+      ...selectAgents(requestTimeoutMs),
+    },
   });
   // This middleware copies every request and response for a log that we do not use.
   client.middlewareStack.remove('loggerMiddleware');
@@ -49,8 +52,9 @@ export function during<Command extends object>(attempt: Attempt, command: Comman
   return Object.assign(command, { attempt });
 }
 
-function selectAgents() {
-  return hasProxyVariable() ? { httpAgent: new EnvironmentAgent(), httpsAgent: new EnvironmentAgent() } : {};
+function selectAgents(timeoutMs: number) {
+  if (!hasProxyVariable()) return {};
+  return { httpAgent: new EnvironmentAgent(timeoutMs), httpsAgent: new EnvironmentAgent(timeoutMs) };
 }
 
 /** The client passes this to its provider chain, which otherwise reads each file only once per process. */

@@ -15,14 +15,17 @@ const POOL = { keepAlive: true, maxSockets: 50 } as const;
  */
 export class EnvironmentAgent extends Agent {
   readonly #agents = new Map<string, HttpAgent>();
+  readonly #timeoutMs: number;
 
-  constructor() {
+  /** `timeoutMs` limits the wait for a proxy's response to CONNECT. */
+  constructor(timeoutMs: number) {
     super({ keepAlive: true });
+    this.#timeoutMs = timeoutMs;
   }
 
   override connect(request: ClientRequest, { secureEndpoint }: AgentConnectOpts): HttpAgent {
     const origin = `${secureEndpoint ? 'https' : 'http'}://${request.getHeader('host')}`;
-    const agent = this.#agents.get(origin) ?? createAgent(findProxy(origin), secureEndpoint);
+    const agent = this.#agents.get(origin) ?? createAgent(findProxy(origin), secureEndpoint, this.#timeoutMs);
     this.#agents.set(origin, agent);
     return agent;
   }
@@ -33,23 +36,55 @@ export class EnvironmentAgent extends Agent {
   }
 }
 
-function createAgent(proxy: URL | undefined, usesTls: boolean): HttpAgent {
+function createAgent(proxy: URL | undefined, usesTls: boolean, timeoutMs: number): HttpAgent {
   if (proxy === undefined) return usesTls ? new HttpsAgent(POOL) : new HttpAgent(POOL);
   // `HttpProxyAgent` rewrites a buffered request for the proxy only on a new connection, so it has no pool.
-  return usesTls ? new TunnelAgent(proxy, POOL) : new HttpProxyAgent(proxy);
+  return usesTls ? new TunnelAgent(proxy, timeoutMs) : new HttpProxyAgent(proxy);
 }
 
-/** The library passes off a proxy's refusal as the store's response. A 404 would then mean a missing object. */
 class TunnelAgent extends HttpsProxyAgent<string> {
+  readonly #timeoutMs: number;
+  /** The tunnels that the proxy has not confirmed yet. Their sockets belong to no request and to no pool. */
+  readonly #opening = new Set<AbortController>();
+
+  constructor(proxy: URL, timeoutMs: number) {
+    super(proxy, POOL);
+    this.#timeoutMs = timeoutMs;
+  }
+
+  override destroy(): void {
+    for (const tunnel of this.#opening) tunnel.abort();
+    super.destroy();
+  }
+
+  /** The library passes off a proxy's refusal as the store's response. A 404 would then mean a missing object. */
   override async connect(request: ClientRequest, options: AgentConnectOpts): Promise<Socket> {
     let status = 0;
     request.once('proxyConnect', ({ statusCode }: { statusCode: number }) => {
       status = statusCode;
     });
-    const socket = await super.connect(request, options);
+    const socket = await this.#openTunnel(request, options);
     if (status === 200) return socket;
     socket.destroy();
     const message = `the proxy ${this.proxy.host} refused the connection to ${options.host} with status ${status}`;
     throw Object.assign(new Error(message), { code: 'ECONNREFUSED' });
+  }
+
+  async #openTunnel(request: ClientRequest, options: AgentConnectOpts): Promise<Socket> {
+    const tunnel = new AbortController();
+    const message = `the proxy ${this.proxy.host} did not answer within ${this.#timeoutMs} ms`;
+    const timedOut = Object.assign(new Error(message), { code: 'ETIMEDOUT' });
+    const timer = setTimeout(() => tunnel.abort(timedOut), this.#timeoutMs);
+    this.#opening.add(tunnel);
+    // The library creates its socket from these options before it first yields, so each gets its own signal.
+    Object.assign(this.connectOpts, { signal: tunnel.signal });
+    try {
+      return await super.connect(request, options);
+    } catch (error) {
+      throw tunnel.signal.reason === timedOut ? timedOut : error;
+    } finally {
+      clearTimeout(timer);
+      this.#opening.delete(tunnel);
+    }
   }
 }
