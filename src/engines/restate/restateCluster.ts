@@ -131,6 +131,10 @@ export class GrpcRestateCluster implements RestateCluster {
         if (one.answer.kind === 'answered')
           for (const address of addressesIn(one.answer.caches)) found.add(address);
       }
+      // The remembered nodes may have been down when this process started.
+      if ([...seen.values()].every(({ answer }) => answer.kind !== 'answered'))
+        for (const address of (await this.#addressBook?.findMembers(this.client, found)) ?? [])
+          found.add(address);
       asked = [...found].filter((address) => !seen.has(address));
     }
     const nodes = withoutFormerAddresses(onceEach([...seen.values()]), this.#names);

@@ -29,11 +29,16 @@ export class AddressBook {
 
   /** Returns the remembered addresses at which members answer, unless a configured address answers. */
   async recall(client: RestateClient, configured: readonly string[]): Promise<readonly string[]> {
-    const remembered = await this.#read();
-    if (remembered.length === 0) return [];
+    if ((await this.#read()).length === 0) return [];
     const idents = configured.map((address) => readIdent(client, address));
     if (await succeeds(Promise.any(idents))) return [];
-    return this.#selectMembers(await Promise.all(remembered.map((address) => observeNode(client, address))));
+    return await this.findMembers(client, new Set());
+  }
+
+  /** Returns the remembered addresses at which members answer. It skips those that the caller has tried. */
+  async findMembers(client: RestateClient, tried: ReadonlySet<string>): Promise<readonly string[]> {
+    const others = (await this.#read()).filter((address) => !tried.has(address));
+    return this.#selectMembers(await Promise.all(others.map((address) => observeNode(client, address))));
   }
 
   async #read(): Promise<readonly string[]> {

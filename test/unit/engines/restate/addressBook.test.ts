@@ -1,10 +1,12 @@
 import { readdir } from 'node:fs/promises';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
+import { listAnswered } from '../../../../src/core/restate/evidence.ts';
 import type { Call, RestateClient } from '../../../../src/engines/restate/client/client.ts';
 import { observeNode } from '../../../../src/engines/restate/client/nodes.ts';
 import { encodeNodes } from '../../../../src/engines/restate/format/encode.ts';
 import { AddressBook } from '../../../../src/engines/restate/nodes/addressBook.ts';
+import { GrpcRestateCluster } from '../../../../src/engines/restate/restateCluster.ts';
 import { directoryForTest } from '../../../support/loopback.ts';
 import { FINGERPRINT, node } from '../../../support/restate/evidence.ts';
 
@@ -49,4 +51,18 @@ test('writes nothing if the configuration lists every node', async () => {
   const stateDir = await directoryForTest();
   await observe(new AddressBook(stateDir, FINGERPRINT), ALL, ['a']);
   expect(await readdir(stateDir)).toEqual([]);
+});
+
+test('finds a remembered node that starts after the first attempt to recall it', async () => {
+  const addressBook = new AddressBook(await directoryForTest(), FINGERPRINT);
+  await observe(addressBook, ALL);
+  const running: Record<string, bigint> = {};
+  const addresses = ['http://127.0.0.1:1'];
+  const cluster = new GrpcRestateCluster({ addresses, requestTimeoutMs: 1_000, addressBook });
+  onTestFinished(() => cluster.close());
+  vi.spyOn(cluster.client, 'ask').mockImplementation(clientFor(running).ask);
+  await cluster.recallAddresses();
+  expect(listAnswered(await cluster.observe())).toEqual([]);
+  running.b = FINGERPRINT;
+  expect(listAnswered(await cluster.observe())).toMatchObject([{ address: 'b' }]);
 });
