@@ -66,11 +66,12 @@ export async function createApp(
     defer(disconnect);
     return connection;
   };
+  const interrupt = io.signal;
   const connectWith = async (loaded: Config, create = false) =>
-    connected(await connect(loaded, { ...context, version, create }));
+    connected(await connect(loaded, { ...context, version, create, interrupt }));
   const connectRestateWith = async (loaded: AnyConfig, create = false) => {
     const { connectRestate } = await import('./engines/restate/connect.ts');
-    return connected(await connectRestate(restateOnly(loaded), { ...context, version, create }));
+    return connected(await connectRestate(restateOnly(loaded), { ...context, version, create, interrupt }));
   };
   const throwAwayDirectory = async () => {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-restore-'));

@@ -1,4 +1,4 @@
-import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../config/config.ts';
+import type { AnyConfig, Config, RestateConfig } from '../config/config.ts';
 import type { CertificateValidity } from '../core/certificates.ts';
 import type { ClusterId } from '../core/ids.ts';
 import type { InventoryItem, LogServer, StoppedServer } from '../log/logServer.ts';
@@ -8,6 +8,7 @@ import type { ClockReading, Metric } from '../system/ports.ts';
 import type { Exited } from '../system/subprocess.ts';
 import type { AnyConnection, Connection, RestateConnection } from './connection.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from './metastore/admin.ts';
+import type { RepositoryToOpen } from './native/connect.ts';
 import type { RegisterKeep, RestateCluster } from './restate/cluster.ts';
 import type { Discovery, DiscoveryRequest } from './restate/nodes/discoverPods.ts';
 import type { ThrowAwayRestate } from './restate/nodes/throwAway.ts';
@@ -93,7 +94,7 @@ export interface Drivers {
   /** Opens a LogServer from its address, before a configuration exists. */
   openLogServer(url: string): Promise<LogServer>;
   /** Opens a repository from its address, before a configuration exists. Never creates one. */
-  openRepository(request: RepositoryConfig): Promise<Repository>;
+  openRepository(request: RepositoryToOpen): Promise<Repository>;
   /**
    * Measures how far each configured service's clock is ahead of ours. Services that report no time are
    * omitted.

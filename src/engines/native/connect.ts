@@ -15,6 +15,7 @@ import type { MetaStore } from '../../log/metaStore.ts';
 import { cacheOfCluster, evidenceOfCluster, ofCluster } from '../../log/metastore/sameCluster.ts';
 import { rememberRepository } from '../../repository/backends/file.ts';
 import { type BackendOptions, openBackend } from '../../repository/backends/schemes.ts';
+import { withWaitLimit } from '../../repository/backends/waitLimit.ts';
 import { repositoryIdentity } from '../../repository/identity.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
@@ -39,25 +40,40 @@ export interface ConnectOptions extends Runtime {
   readonly version: string;
   /** True if the command creates things. An unused repository is then given an identity. */
   readonly create: boolean;
+  /** Aborted when the process is asked to end. */
+  readonly interrupt?: AbortSignal;
 }
 
+interface Connected {
+  readonly connection: Connection;
+  readonly disconnect: () => Promise<void>;
+}
+
+/** How long a repository that is not required may delay a connection or a reconfiguration by throttling. */
+const THROTTLED_MS = 500;
+
 /** A driver for each part of the cluster. Only those that the configuration names are loaded. */
-export async function connect(
-  config: Config,
-  context: ConnectOptions,
-): Promise<{ connection: Connection; disconnect: () => Promise<void> }> {
+export function connect(config: Config, context: ConnectOptions): Promise<Connected> {
+  return waitOnlyIfRequired(config, () => openDrivers(config, context));
+}
+
+function waitOnlyIfRequired<T>({ repository }: Config, operation: () => Promise<T>): Promise<T> {
+  return repository?.mode === 'required' ? operation() : withWaitLimit(THROTTLED_MS, operation);
+}
+
+async function openDrivers(config: Config, context: ConnectOptions): Promise<Connected> {
   const credentials = credentialsNow(config.credentials, warnOfRenewal(context.reporter));
   const [{ logServers, locations, ensemble }, metaStore, found] = await Promise.all([
     openStores(config, credentials, context),
     openMetaStore(config, credentials, context.reporter),
-    openConfiguredRepository(config, false, context.reporter),
+    openConfiguredRepository(config, false, context),
   ]);
   const { clock, random, reporter, prompter } = context;
   const writtenBy = `vlog-dr ${context.version}`;
   const clusterId = config.cluster.id;
   const isNew = context.create && found && (await mayBeMade(found, { clusterId, logServers, metaStore }));
   if (isNew) await found.close();
-  const repository = isNew ? await openConfiguredRepository(config, true, reporter) : found;
+  const repository = isNew ? await openConfiguredRepository(config, true, context) : found;
   // A log that requires its repository recognizes it by its identity, and reports an empty one more precisely.
   if (context.create && repository && config.repository?.mode !== 'required')
     await rememberRepository(repository.url, config.stateDir);
@@ -94,8 +110,10 @@ export async function connect(
         return bound;
       },
       renew: async () => {
-        if (why !== undefined) ({ bound, why } = await snapshotPolicy(config, snapshots));
+        if (why === undefined) return;
+        ({ bound, why } = await waitOnlyIfRequired(config, () => snapshotPolicy(config, snapshots)));
       },
+      withoutWaiting: (write) => withWaitLimit(THROTTLED_MS, write),
     },
     clock,
     random,
@@ -192,16 +210,17 @@ export async function openConfiguredRepository(
     stateDir,
   }: Pick<Config, 'repository' | 'stateDir'> & Pick<RestateConfig, 'timeouts'>,
   create: boolean,
-  reporter: Reporter,
+  { reporter, interrupt }: Pick<ConnectOptions, 'reporter' | 'interrupt'>,
 ): Promise<Repository | undefined> {
   const firstAnswerMs = timeouts.requestMs;
   return (
     repository &&
-    keyless(await openRepositoryAt({ ...repository, firstAnswerMs, stateDir }, create, reporter))
+    keyless(await openRepositoryAt({ ...repository, firstAnswerMs, stateDir, interrupt }, create, reporter))
   );
 }
 
-type RepositoryToOpen = RepositoryConfig & Pick<BackendOptions, 'firstAnswerMs' | 'stateDir'>;
+export type RepositoryToOpen = RepositoryConfig &
+  Pick<BackendOptions, 'firstAnswerMs' | 'stateDir' | 'isReadOnly' | 'interrupt'>;
 
 export async function openRepositoryAt(
   config: RepositoryToOpen,

@@ -34,9 +34,11 @@ export async function connectRestate(
   const cluster = openCluster(config, platform, context.reporter);
   await cluster.recallAddresses();
   const processControl = openNodeControl(config, cluster, platform, context);
-  const repository = await openConfiguredRepository(config, context.create, context.reporter);
+  const repository = await openConfiguredRepository(config, context.create, context);
   if (context.create && repository) await rememberRepository(repository.url, config.stateDir);
-  const { partitionSnapshots: destination } = config;
+  const { stateDir } = config;
+  const { interrupt } = context;
+  const destination = config.partitionSnapshots && { ...config.partitionSnapshots, stateDir, interrupt };
   const partitionSnapshots = destination && (await openRepositoryAt(destination, false, context.reporter));
   const { clock, random, reporter, prompter } = context;
   // A store copies only within itself, so the cache shares the endpoint and the account of the destination.

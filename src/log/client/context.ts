@@ -44,6 +44,11 @@ export interface LogletPolicy {
    * unavailable when this one connected.
    */
   readonly renew?: () => Promise<void>;
+  /**
+   * Runs the write of a snapshot that is not required, and limits its wait for a throttling store. The log may
+   * be sealed in the meantime.
+   */
+  readonly withoutWaiting?: (write: () => Promise<void>) => Promise<void>;
 }
 
 /** The client's timeouts and retry delay, in milliseconds. */

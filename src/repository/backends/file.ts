@@ -37,11 +37,13 @@ class FileRepository implements Repository {
   readonly url: string;
   readonly #dir: string;
   readonly #whyAbsent: string;
+  readonly #mayBeEmpty: boolean;
 
   /** Use `openFileRepository`. */
-  constructor(dir: string, whyAbsent = `${dir} does not exist`) {
+  constructor(dir: string, { whyAbsent = `${dir} does not exist`, mayBeEmpty = false } = {}) {
     this.#dir = dir;
     this.#whyAbsent = whyAbsent;
+    this.#mayBeEmpty = mayBeEmpty;
     this.url = `file://${dir}`;
   }
 
@@ -161,7 +163,7 @@ class FileRepository implements Repository {
    * for temporary files.
    */
   async #assertExists(subject: string): Promise<void> {
-    if (await holdsSomething(this.#dir)) return;
+    if (await (this.#mayBeEmpty ? exists(this.#dir) : holdsSomething(this.#dir))) return;
     throw new PortError('unavailable', { subject, message: this.#whyAbsent });
   }
 }
@@ -173,12 +175,13 @@ class FileRepository implements Repository {
  */
 export async function openFileRepository(
   url: string,
-  options: { readonly create?: boolean; readonly stateDir?: string } = {},
+  options: { readonly create?: boolean; readonly stateDir?: string; readonly isReadOnly?: boolean } = {},
 ): Promise<FileRepository> {
   const dir = directoryOf(url);
   const { stateDir } = options;
   const missingMount = stateDir === undefined ? undefined : await explainMissingMount(stateDir, dir);
-  if (missingMount !== undefined) return new FileRepository(dir, missingMount);
+  if (missingMount !== undefined) return new FileRepository(dir, { whyAbsent: missingMount });
+  if (options.isReadOnly) return new FileRepository(dir, { mayBeEmpty: true });
   try {
     const isThere = options.create !== false || (await readdir(dir).catch(() => undefined)) !== undefined;
     if (isThere) await makeDirectory(join(dir, TEMPORARY));

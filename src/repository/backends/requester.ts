@@ -6,10 +6,13 @@ import { rest, retry } from '../../system/retry.ts';
 import { type StoreFailure, toPortError } from './bucketFailures.ts';
 import { type Attempt, TimedOut, withTimeout } from './progress.ts';
 import { Throttling } from './throttling.ts';
+import { currentWaitLimit } from './waitLimit.ts';
 
 export interface RequestOptions {
   /** Receives a notice while the store is throttling. */
   readonly warn?: ((message: string) => void) | undefined;
+  /** Once this is aborted, requests no longer wait for a throttling store, so that the process can end. */
+  readonly interrupt?: AbortSignal | undefined;
   /** How long a request may make no progress. */
   readonly requestTimeoutMs?: number;
   /** The timeout for the server's first response. */
@@ -54,6 +57,8 @@ export class Requester {
   readonly #clock: Clock;
   readonly #throttling: Throttling;
   readonly #closing = new AbortController();
+  /** Aborted when the repository is closed or the process is interrupted. */
+  readonly #ending: AbortSignal;
   #hasAnswered = false;
   #silentUntil = 0;
   /** Counts the reloads that found new credentials. */
@@ -61,11 +66,12 @@ export class Requester {
   #reload: { readonly at: number; readonly done: Promise<void> } | undefined;
 
   constructor(service: Service, options: RequestOptions, clock: Clock = steadyClock(systemClock)) {
-    const { requestTimeoutMs = 30_000, firstAnswerMs = 5_000, warn = () => {} } = options;
+    const { requestTimeoutMs = 30_000, firstAnswerMs = 5_000, warn = () => {}, interrupt } = options;
     this.#clock = clock;
     this.#throttling = new Throttling(clock, warn);
+    this.#ending = interrupt ? AbortSignal.any([this.#closing.signal, interrupt]) : this.#closing.signal;
     // Every paused request listens to this signal.
-    setMaxListeners(0, this.#closing.signal);
+    setMaxListeners(0, this.#ending);
     this.#service = service;
     this.#requestTimeoutMs = requestTimeoutMs;
     this.#firstAnswerMs = Math.min(firstAnswerMs, requestTimeoutMs);
@@ -92,6 +98,7 @@ export class Requester {
   ): Promise<T> {
     const { everyMs, busyForMs, busyEveryMs } = this.#service.retries ?? RETRIES;
     const startedAt = this.#clock.now();
+    const limit = currentWaitLimit();
     /** The throttled attempts, which do not count towards the limit. */
     let pauses = 0;
     let pauseMs = everyMs;
@@ -118,11 +125,12 @@ export class Requester {
         const failure = toPortError(subject, found, { writes });
         this.#hasAnswered ||= found.status !== undefined;
         if (failure.failure === 'outcomeUnknown') unknown ??= failure;
-        const throttledMs = this.#throttling.pauseAfter(found, { startedAt, pauses });
-        if (throttledMs !== undefined) {
+        const throttledMs = this.#throttling.pauseAfter(found, { startedAt, pauses, limit });
+        // After an interrupt, a request still gets the ordinary attempts, so that the current write can finish.
+        if (throttledMs !== undefined && !this.#ending.aborted) {
           pauses += 1;
           pauseMs = 0;
-          await rest(this.#clock, throttledMs, this.#closing.signal);
+          await rest(this.#clock, throttledMs, this.#ending);
           mayRetry = !this.#closing.signal.aborted;
           throw failure;
         }
@@ -132,7 +140,7 @@ export class Requester {
           earlier - pauses + 1 < ATTEMPTS || (isBusy && this.#clock.now() - startedAt < busyForMs);
         if (failure.failure === 'denied') await this.#reloadCredentials();
         const isCorrected = found.isCorrected === true || this.#renewals !== renewals;
-        mayRetry = hasAttemptsLeft && (failure.isTransient || isCorrected);
+        mayRetry = hasAttemptsLeft && !this.#closing.signal.aborted && (failure.isTransient || isCorrected);
         throw failure;
       }
     };

@@ -11,6 +11,8 @@ export interface BackendOptions extends S3Options {
   readonly create?: boolean;
   /** The directory in which this machine records the `file://` repositories that it has used. */
   readonly stateDir?: string;
+  /** Opening a `file://` repository creates nothing, so that an empty mount point stays recognizable. */
+  readonly isReadOnly?: boolean;
 }
 
 interface Backend {

@@ -3,6 +3,7 @@ import { systemRandom } from '../../system/machine.ts';
 import type { Clock } from '../../system/ports.ts';
 import { backOffMs, jitter } from '../../system/retry.ts';
 import type { StoreFailure } from './bucketFailures.ts';
+import type { WaitLimit } from './waitLimit.ts';
 
 const SLOW_DOWN = /^(SlowDown\w*|ServerBusy|(KMS\.)?ThrottlingException|(user)?RateLimitExceeded)$/i;
 const BACK_OFF = { firstMs: 100, mostMs: 5_000 } as const;
@@ -11,6 +12,13 @@ const STALLED_MS = 60_000;
 /** The limit for one request while the store serves others. */
 const STARVED_MS = 10 * 60_000;
 const WARN_EVERY_MS = 60_000;
+
+interface ThrottledRequest {
+  /** The time of its first attempt. */
+  readonly startedAt: number;
+  readonly pauses: number;
+  readonly limit: WaitLimit | undefined;
+}
 
 /**
  * Paces the requests to a store that asks its client to slow down. The concurrent requests of a restore
@@ -36,11 +44,11 @@ export class Throttling {
 
   /**
    * Returns the pause before the next attempt. Returns `undefined` if the failure is not throttling, or if
-   * waiting no longer helps. `startedAt` is the time of the request's first attempt.
+   * waiting no longer helps.
    */
   pauseAfter(
     { name, status }: StoreFailure,
-    { startedAt, pauses }: { readonly startedAt: number; readonly pauses: number },
+    { startedAt, pauses, limit }: ThrottledRequest,
   ): number | undefined {
     const now = this.#clock.now();
     const isRecent = now - this.#throttledAt < STALLED_MS;
@@ -49,6 +57,9 @@ export class Throttling {
     this.#throttledAt = now;
     if (!isRecent || this.#stalledSince === undefined) this.#stalledSince = now;
     if (now - this.#stalledSince >= STALLED_MS || now - startedAt >= STARVED_MS) return undefined;
+    const pauseMs = jitter(this.#random, backOffMs(BACK_OFF, pauses));
+    // A limited wait is short, and its caller reports the failure.
+    if (limit !== undefined) return pauseMs <= limit.remainingMs(now) ? pauseMs : undefined;
     // A single refusal is routine, and delays nothing noticeably.
     if (pauses > 0 && now - this.#warnedAt >= WARN_EVERY_MS) {
       this.#warnedAt = now;
@@ -57,6 +68,6 @@ export class Throttling {
           `unless it serves no request for ${durationText(STALLED_MS)}.`,
       );
     }
-    return jitter(this.#random, backOffMs(BACK_OFF, pauses));
+    return pauseMs;
   }
 }

@@ -7,6 +7,7 @@ import type { Assessment } from '../../core/findings/assessment.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
+import { withWaitLimit } from '../../repository/backends/waitLimit.ts';
 import { limitProbes } from '../../repository/limited.ts';
 import type { App } from '../app.ts';
 import { assess } from './native.ts';
@@ -15,6 +16,9 @@ import { adviseResuming, withUnfinishedRun } from './unfinishedRun.ts';
 import { seenSince, type Watched, watchTexts } from './watch.ts';
 
 const DEFAULT_INTERVAL_S = 5;
+
+/** A repository that throttles for longer is reported as a finding, so that the other findings are not delayed. */
+const THROTTLED_MS = 5_000;
 
 /**
  * `assess`: a check of the whole cluster. Exits with 0 if all is well, 3 if not, and 5 if nothing
@@ -25,7 +29,7 @@ export const assessCommand: Command<App, 'assess'> = async (app, _, options) => 
   const page = options.text('html');
   if (!isWatch) options.refuse(['webhookFile'], 'requires --watch');
   if (isWatch && page !== undefined) throw usageError('--html cannot be combined with --watch.');
-  const connection = await app.connectAny();
+  const connection = await withWaitLimit(THROTTLED_MS, () => app.connectAny());
   const intervalMs = options.duration('interval', { bare: SECOND_MS }) ?? DEFAULT_INTERVAL_S * SECOND_MS;
   if (isWatch) return watch(app, connection, { intervalMs, options });
   const log = options.text('log');
@@ -44,7 +48,9 @@ export const assessCommand: Command<App, 'assess'> = async (app, _, options) => 
 };
 
 export function assessAny(connection: AnyConnection): Promise<Assessment> {
-  return connection.engine === 'restate' ? assessRestate(connection) : assess(connection.cluster);
+  return withWaitLimit(THROTTLED_MS, () =>
+    connection.engine === 'restate' ? assessRestate(connection) : assess(connection.cluster),
+  );
 }
 
 /**

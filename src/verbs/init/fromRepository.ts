@@ -144,7 +144,7 @@ async function findStoredCluster(
   // the object versions that delete markers hide.
   const versioned: RepositoryConfig = { ...access, retention: { mode: 'governance', days: 36_500 } };
   for (const config of [access, versioned]) {
-    const repository = keyless(await app.openRepository(config));
+    const repository = keyless(await app.openRepository({ ...config, isReadOnly: true }));
     const backups = new SetBackups({ repository, clock: app.clock, writtenBy: `vlog-dr ${app.version}` });
     const all = await listClusters(backups, id);
     if (all.length === 0) continue;

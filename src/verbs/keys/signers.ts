@@ -37,7 +37,8 @@ export async function openSigners(app: App): Promise<Signers> {
   const config = await app.anyConfig();
   if (config.repository === undefined) throw usageError('No repository is configured.');
   const { keys: configured, ...unsigned } = config.repository satisfies RepositoryConfig;
-  const raw = await decryptedRepository(await app.openRepository(unsigned), configured ?? {}, app.reporter);
+  const opened = await app.openRepository({ ...unsigned, stateDir: config.stateDir });
+  const raw = await decryptedRepository(opened, configured ?? {}, app.reporter);
   const keys = configured === undefined ? { trusted: [] } : await readKeys(configured);
   const { recipients = [] } = configured ?? {};
   const signed = new SignedRepository(raw, keys);

@@ -133,9 +133,11 @@ export async function snapshotInstalled(
 
 /** Tries to write the snapshot, and warns if that fails. */
 export async function snapshotBestEffort(ctx: LogContext, chain: Chain): Promise<void> {
-  if (ctx.snapshots === undefined) return;
+  const { snapshots, policy } = ctx;
+  if (snapshots === undefined) return;
+  const { withoutWaiting = (run) => run() } = policy;
   try {
-    await write(ctx, ctx.snapshots, chain);
+    await withoutWaiting(() => write(ctx, snapshots, chain));
   } catch (error) {
     if (!isFailure(error)) throw error;
     ctx.reporter.warn(
