@@ -2,8 +2,9 @@ import { ignorePortError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { secondsSince } from '../../core/quantities.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
-import { describeProblem, KnownDamage } from '../../repository/checks/knownDamage.ts';
+import { KnownDamage } from '../../repository/checks/knownDamage.ts';
 import { checkPoint } from '../../repository/checks/points.ts';
+import { describeProblem } from '../../repository/checks/problem.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
 

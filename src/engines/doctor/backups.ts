@@ -2,9 +2,10 @@ import { attempt, DrError, isFailure, isPortError, reasonOf } from '../../core/e
 import { durationText, momentText } from '../../core/text.ts';
 import { type BackendOptions, repositoryScheme } from '../../repository/backends/schemes.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
-import { describeProblem, KnownDamage, withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
+import { KnownDamage, withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { findHarmfulRules } from '../../repository/checks/lifecycle.ts';
 import { checkPoint } from '../../repository/checks/points.ts';
+import { describeProblem } from '../../repository/checks/problem.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';

@@ -1,5 +1,6 @@
 import { sha256 } from '../../core/canonical.ts';
 import type { Decoded } from '../../core/codec/chain.ts';
+import { ArchivedObject, UnknownVersion } from '../../core/errors.ts';
 import { withRoomFor } from '../../system/garbage.ts';
 import { decodeDataManifest } from '../native/data/format.ts';
 import { decodeLogDocument } from '../native/snapshots/format.ts';
@@ -62,4 +63,17 @@ export async function findDamage(repository: Repository, key: string): Promise<s
     return found?.ok === false && !('isUnknownVersion' in found) ? found.problem : undefined;
   }
   return undefined;
+}
+
+/** Like `findDamage`, but an object that a restore cannot read because it is archived also counts. */
+export async function findUnreadable(repository: Repository, key: string): Promise<string | undefined> {
+  try {
+    return await findDamage(repository, key);
+  } catch (error) {
+    // A later release wrote the object.
+    if (error instanceof UnknownVersion) return undefined;
+    if (error instanceof ArchivedObject)
+      return 'It is in an archive storage class, so a restore cannot read it. Check the lifecycle rules of the bucket.';
+    throw error;
+  }
 }

@@ -15,7 +15,7 @@ import {
 import type { LogArchive } from '../native/data/logArchive.ts';
 import { listed, type Repository, readObject } from '../repository.ts';
 import type { NativePoint } from '../restorePoint.ts';
-import { type ObjectProblem, toMissing } from './knownDamage.ts';
+import { type ObjectProblem, toMissing } from './problem.ts';
 
 /** Entries that a manifest promises. */
 export interface Promised extends Span {

@@ -1,21 +1,11 @@
-import { PortError } from '../../core/errors.ts';
+import { attempt, isPortError, PortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { withMethods } from '../../system/ports.ts';
 import { sameBytes } from '../documents.ts';
 import type { Repository } from '../repository.ts';
+import { findUnreadable } from './content.ts';
 import { type CheckedCluster, type Damage, openDamageReports } from './documents.ts';
-
-/** An object that a backup needs and that cannot be used. */
-export interface ObjectProblem {
-  readonly key: string;
-  readonly state: 'damaged' | 'missing';
-  /** A whole sentence. */
-  readonly problem: string;
-}
-
-export function describeProblem({ key, state, problem }: ObjectProblem): string {
-  return `${key} is ${state}. ${problem}`;
-}
+import type { ObjectProblem } from './problem.ts';
 
 const PARALLEL_REQUESTS = 8;
 
@@ -49,8 +39,8 @@ export class KnownDamage {
   }
 
   /**
-   * Reads the stored report unless there are unsaved changes, and forgets objects that were replaced or
-   * deleted.
+   * Reads the stored report unless there are unsaved changes, and forgets objects that were deleted, or
+   * replaced with intact content.
    */
   async load(cluster: CheckedCluster): Promise<void> {
     if (this.#isSaved) {
@@ -58,9 +48,22 @@ export class KnownDamage {
       this.#objects.clear();
       for (const object of stored) this.#objects.set(object.key, object);
     }
-    await TaskPool.each([...this.#objects.values()], PARALLEL_REQUESTS, async ({ key, storedAt }) => {
-      if ((await this.#repository.storedAt?.(key)) !== storedAt) this.forget(key);
-    });
+    await TaskPool.each([...this.#objects.values()], PARALLEL_REQUESTS, (object) =>
+      this.#checkIfReplaced(object),
+    );
+  }
+
+  /** A new time shows only that the object was written. A repair may have failed, or been archived again. */
+  async #checkIfReplaced({ key, storedAt: before }: Damage[number]): Promise<void> {
+    const storedAt = await this.#repository.storedAt?.(key);
+    if (storedAt === before) return;
+    if (storedAt === undefined) return this.forget(key);
+    const problem = await attempt(() => findUnreadable(this.#repository, key), 'denied');
+    if (problem === undefined) return this.forget(key);
+    // A refused read proves nothing, and a concurrent repair may have succeeded since the object was read.
+    if (isPortError(problem) || !this.#objects.has(key)) return;
+    this.#objects.set(key, { key, problem, storedAt });
+    this.#isSaved = false;
   }
 
   async save(cluster: CheckedCluster, now: number): Promise<void> {
@@ -122,8 +125,4 @@ export function hideObjects(repository: Repository, hidden: HiddenKeys): Reposit
       return 'created';
     },
   });
-}
-
-export function toMissing(key: string, problem: string): ObjectProblem {
-  return { key, state: 'missing', problem };
 }

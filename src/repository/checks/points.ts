@@ -1,7 +1,8 @@
 import { Bases } from '../restate/bases/bases.ts';
 import { type PointRef, RestorePoints } from '../restorePoints.ts';
 import { DataCheck, listPromised } from './dataCheck.ts';
-import type { KnownDamage, ObjectProblem } from './knownDamage.ts';
+import type { KnownDamage } from './knownDamage.ts';
+import type { ObjectProblem } from './problem.ts';
 
 /**
  * Returns the objects of a restore point that are missing or known to be damaged. It lists the data without

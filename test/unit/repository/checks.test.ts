@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest';
+import { sha256 } from '../../../src/core/canonical.ts';
+import { ArchivedObject } from '../../../src/core/errors.ts';
 import { Archiver } from '../../../src/engines/restate/archive/archiver.ts';
 import { repairArchive } from '../../../src/engines/restate/archive/repairArchive.ts';
 import { describeArchive } from '../../../src/engines/restate/archive/summary.ts';
@@ -59,6 +61,32 @@ test('a damaged object stays known if the repository keeps returning it after it
   await damage.add('k', 'It is damaged.');
   await expect(damage.intact.putIfAbsent('k', Uint8Array.of(2))).rejects.toThrow('old content');
   expect(damage.problems).toHaveLength(1);
+});
+
+test.each([
+  ['archived', 1],
+  ['damaged', 1],
+  ['intact', 0],
+  ['deleted', 0],
+])('a damaged object that was written again and is now %s counts as %i problems', async (state, count) => {
+  const bytes = Uint8Array.of(1);
+  const key = `restate-bases/7/chunks/1-${sha256(bytes)}.chunk`;
+  let storedAt: number | undefined = 1;
+  const memory = new MemoryRepository();
+  const repository = withMethods<Repository>(memory, {
+    storedAt: async () => storedAt,
+    get: async (wanted) => {
+      if (wanted !== key) return await memory.get(wanted);
+      if (state === 'archived')
+        throw new ArchivedObject('unavailable', { subject: key, message: 'archived' });
+      return state === 'intact' ? bytes : Uint8Array.of(2);
+    },
+  });
+  const damage = new KnownDamage(repository);
+  await damage.add(key, 'It is damaged.');
+  await damage.save(7n, 0);
+  storedAt = state === 'deleted' ? undefined : 2;
+  expect((await KnownDamage.read(repository, 7n)).problems).toHaveLength(count);
 });
 
 test.each([

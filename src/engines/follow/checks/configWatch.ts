@@ -1,4 +1,4 @@
-import type { ObjectProblem } from '../../../repository/checks/knownDamage.ts';
+import type { ObjectProblem } from '../../../repository/checks/problem.ts';
 import type { SavedConfig } from '../../../repository/identity.ts';
 
 interface StoredConfig {

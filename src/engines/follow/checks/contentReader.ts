@@ -1,11 +1,5 @@
-import {
-  ArchivedObject,
-  attempt,
-  isPortError,
-  type PortError,
-  UnknownVersion,
-} from '../../../core/errors.ts';
-import { findDamage } from '../../../repository/checks/content.ts';
+import { attempt, isPortError, type PortError } from '../../../core/errors.ts';
+import { findUnreadable } from '../../../repository/checks/content.ts';
 import type { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { type Clock, type Random, withMethods } from '../../../system/ports.ts';
@@ -86,24 +80,13 @@ export class ContentReader {
   async #examine(key: string): Promise<void> {
     const { damage } = this.#deps;
     // A second read rules out damage in transit.
-    const read = async () => (await this.#findDamage(key)) && (await this.#findDamage(key));
+    const read = async () =>
+      (await findUnreadable(this.#metered, key)) && (await findUnreadable(this.#metered, key));
     const problem = await attempt(read, 'denied');
     if (isPortError(problem)) return void this.#refused.set(key, problem);
     this.#refused.delete(key);
     if (problem === undefined) damage.forget(key);
     else await damage.add(key, problem);
-  }
-
-  async #findDamage(key: string): Promise<string | undefined> {
-    try {
-      return await findDamage(this.#metered, key);
-    } catch (error) {
-      // A later release wrote the object.
-      if (error instanceof UnknownVersion) return undefined;
-      if (error instanceof ArchivedObject)
-        return 'It is in an archive storage class, so a restore cannot read it. Check the lifecycle rules of the bucket.';
-      throw error;
-    }
   }
 
   /**

@@ -1,5 +1,5 @@
 import type { CheckedCluster } from '../../../repository/checks/documents.ts';
-import type { ObjectProblem } from '../../../repository/checks/knownDamage.ts';
+import type { ObjectProblem } from '../../../repository/checks/problem.ts';
 
 /** The result of listing one cluster's backups. */
 export interface Inspection {

@@ -1,4 +1,4 @@
-import type { ObjectProblem } from '../../../repository/checks/knownDamage.ts';
+import type { ObjectProblem } from '../../../repository/checks/problem.ts';
 import { padded } from '../../../repository/native/snapshots/format.ts';
 import type { RestorePoint } from '../../../repository/restorePoint.ts';
 import type { PointRef, RestorePoints } from '../../../repository/restorePoints.ts';

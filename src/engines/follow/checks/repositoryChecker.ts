@@ -1,7 +1,8 @@
 import { causeOf, isFailure } from '../../../core/errors.ts';
 import { HOUR_MS } from '../../../core/quantities.ts';
 import type { CheckedCluster } from '../../../repository/checks/documents.ts';
-import { describeProblem, KnownDamage, type ObjectProblem } from '../../../repository/checks/knownDamage.ts';
+import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import { describeProblem, type ObjectProblem } from '../../../repository/checks/problem.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { type Random, withMethods } from '../../../system/ports.ts';
 import { backOffMs } from '../../../system/retry.ts';

@@ -7,7 +7,8 @@ import {
   listPromised,
   type Promised,
 } from '../../../repository/checks/dataCheck.ts';
-import { type KnownDamage, type ObjectProblem, toMissing } from '../../../repository/checks/knownDamage.ts';
+import type { KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import { type ObjectProblem, toMissing } from '../../../repository/checks/problem.ts';
 import { rewriteSnapshot } from '../../../repository/checks/rewriteSnapshot.ts';
 import { decodeIdentity, loadConfig } from '../../../repository/identity.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';

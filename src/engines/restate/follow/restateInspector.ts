@@ -1,6 +1,7 @@
 import { findExtent, type History } from '../../../core/restate/history.ts';
 import { momentText } from '../../../core/text.ts';
-import type { KnownDamage, ObjectProblem } from '../../../repository/checks/knownDamage.ts';
+import type { KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import type { ObjectProblem } from '../../../repository/checks/problem.ts';
 import { listed } from '../../../repository/repository.ts';
 import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
 import { ArchiveCheck, type CheckedArchive } from '../../../repository/restate/records/check.ts';

@@ -8,7 +8,7 @@ import { sumBy } from '../../../core/compare.ts';
 import { UnknownVersion } from '../../../core/errors.ts';
 import type { History, Progress } from '../../../core/restate/history.ts';
 import { allocateBuffer } from '../../../system/garbage.ts';
-import type { ObjectProblem } from '../../checks/knownDamage.ts';
+import type { ObjectProblem } from '../../checks/problem.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
 import { type Repository, readObject } from '../../repository.ts';
 import {

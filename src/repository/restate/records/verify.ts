@@ -1,6 +1,6 @@
 import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { toMissing } from '../../checks/knownDamage.ts';
+import { toMissing } from '../../checks/problem.ts';
 import { RestorePoints } from '../../restorePoints.ts';
 import { type BaseItem, Bases, listChunks } from '../bases/bases.ts';
 import type { Base } from '../bases/format.ts';

@@ -1,0 +1,15 @@
+/** An object that a backup needs and that cannot be used. */
+export interface ObjectProblem {
+  readonly key: string;
+  readonly state: 'damaged' | 'missing';
+  /** A whole sentence. */
+  readonly problem: string;
+}
+
+export function describeProblem({ key, state, problem }: ObjectProblem): string {
+  return `${key} is ${state}. ${problem}`;
+}
+
+export function toMissing(key: string, problem: string): ObjectProblem {
+  return { key, state: 'missing', problem };
+}
