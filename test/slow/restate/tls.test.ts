@@ -5,8 +5,7 @@ import { join } from 'node:path';
 import { createServer, type Server } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { sha256 } from '../../../src/core/canonical.ts';
-import { makeLogletId } from '../../../src/core/restate/loglets.ts';
-import { NODES } from '../../../src/core/restate/values.ts';
+import { listLoglets, NODES } from '../../../src/core/restate/values.ts';
 import { GrpcRestateCluster } from '../../../src/engines/restate/restateCluster.ts';
 import type { EtcdTls } from '../../support/etcd.ts';
 import { makeCertificates } from '../../support/etcdTls.ts';
@@ -79,9 +78,13 @@ test('records are read over TLS with the client certificate', async () => {
   const tls = { ca: certificates.ca, ...certificates.client };
   const cluster = new GrpcRestateCluster({ addresses: [address], requestTimeoutMs: 10_000, tls });
   onTestFinished(() => cluster.close());
-  // Each record is on two of the three nodes, so this node may lack any particular one.
+  // This node may lack any particular record, and all records of the loglets that were created before it joined.
+  const ranges = listLoglets(await sandbox.chains()).map(({ logletId }) => ({
+    logletId,
+    from: 1n,
+    to: 100n,
+  }));
   const read = async ({ records }: Pick<GrpcRestateCluster, 'records'>, at: string) => {
-    const ranges = sandbox.logIds.map((logId) => ({ logletId: makeLogletId(logId, 0), from: 1n, to: 100n }));
     const batches = await Promise.all(ranges.map((range) => records.read(at, range)));
     return batches.flatMap((batch) => batch.records.map(({ body }) => sha256(body)));
   };
