@@ -6,6 +6,7 @@ import { hasReached, isStopped, type SwitchoverMark } from '../../../core/restat
 import { CHAINS, EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { durationText } from '../../../core/text.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
+import type { Clock } from '../../../system/ports.ts';
 import { orInterrupted, pollUntil, retry } from '../../../system/retry.ts';
 import { requireBackups } from '../../backups.ts';
 import type { RestateConnection } from '../../connection.ts';
@@ -74,13 +75,12 @@ export async function stopProduction(
       signal.throwIfAborted();
       // The pause is not cut short, because one of its requests could otherwise arrive after the release.
       const ends = await pause(production);
-      const handOver = async (): Promise<true> => {
+      const handOver = async (): Promise<void> => {
         await awaitArchived(standby, production, ends);
         await awaitApplied(standby, ends);
         await assertNotFinal(standby);
-        return true;
       };
-      if (!(await waitAtMost(clock, HANDOVER_MS, orInterrupted(guard, handOver())))) throw handoverTimedOut();
+      await limitHandover(clock, orInterrupted(guard, handOver()));
       await sealPermanently(production, ends);
     } catch (error) {
       // The reply to the last write may have been lost.
@@ -140,8 +140,11 @@ export async function markReplaced(
   if (mark !== undefined) await writeMark(production, { ...mark, finished });
 }
 
-function handoverTimedOut(): DrError {
-  return new DrError('E_STANDBY', {
+/** Throws if the handover keeps production paused for too long. */
+export async function limitHandover(clock: Clock, handover: Promise<void>): Promise<void> {
+  const finished = handover.then(() => true);
+  if (await waitAtMost(clock, HANDOVER_MS, finished)) return;
+  throw new DrError('E_STANDBY', {
     message: `The last records of production did not reach the standby within ${durationText(HANDOVER_MS)}.`,
     hint: 'Check whether the repository is slow or throttling requests, and run `vlog-dr standby status`.',
   });
