@@ -6,7 +6,7 @@ import type { Diagnosis, Invocation, ServerState, Service } from './driver.ts';
 export type UnitCommand = (...args: string[]) => string;
 
 const PROPERTIES = [
-  'LoadState,ActiveState,SubState,UnitFileState,MainPID,Job,InvocationID,ControlGroup',
+  'LoadState,ActiveState,SubState,UnitFileState,MainPID,ExecMainPID,Job,InvocationID,ControlGroup',
   'ExecStart,Environment,EnvironmentFiles,WorkingDirectory,User',
 ].join(',');
 
@@ -33,11 +33,16 @@ for pid in $pids; do
 done 2>/dev/null`;
 }
 
+/**
+ * journald cannot tell the invocation of lines that it reads after the unit has ended, so the output of the
+ * main process is also selected by its PID.
+ */
 export function diagnoseScript(systemctl: UnitCommand): string {
   return `${showUnit(systemctl)}
 echo "Processes=$pids"
 id=$(property InvocationID)
-[ -z "$id" ] || journalctl -q -o cat -n 100 "_SYSTEMD_INVOCATION_ID=$id" + "INVOCATION_ID=$id" | sed 's/^/Log=/'`;
+[ -z "$id" ] || journalctl -q -b -o cat -n 100 "_SYSTEMD_INVOCATION_ID=$id" + "INVOCATION_ID=$id" \\
+  + "_PID=$(property ExecMainPID)" _TRANSPORT=stdout | sed 's/^/Log=/'`;
 }
 
 export function readProperty(output: string, name: string): string {
