@@ -34,7 +34,7 @@ done 2>/dev/null`;
 }
 
 /**
- * journald cannot tell the invocation of lines that it reads after the unit has ended, so the output of the
+ * journald records no invocation id for lines that it reads after the unit has ended, so the output of the
  * main process is also selected by its PID.
  */
 export function diagnoseScript(systemctl: UnitCommand): string {
