@@ -34,15 +34,16 @@ done 2>/dev/null`;
 }
 
 /**
- * journald records no invocation id for lines that it reads after the unit has ended, so the output of the
- * main process is also selected by its PID.
+ * journald may be behind on a busy host, so the script first lets it catch up. It records no invocation id
+ * for lines that it reads after the unit has ended, so those of the main process are also selected by its PID.
  */
 export function diagnoseScript(systemctl: UnitCommand): string {
   return `${showUnit(systemctl)}
 echo "Processes=$pids"
 id=$(property InvocationID)
+timeout 5 journalctl --sync 2>/dev/null
 [ -z "$id" ] || journalctl -q -b -o cat -n 100 "_SYSTEMD_INVOCATION_ID=$id" + "INVOCATION_ID=$id" \\
-  + "_PID=$(property ExecMainPID)" _TRANSPORT=stdout | sed 's/^/Log=/'`;
+  + "_PID=$(property ExecMainPID)" | sed 's/^/Log=/'`;
 }
 
 export function readProperty(output: string, name: string): string {
