@@ -3,7 +3,7 @@ import { Incident } from '../../support/restate/incident/incident.ts';
 import { Shop } from '../../support/restate/shop.ts';
 
 /** REPAIR_SEEDS selects other seeds, for example `7` or `1-100`. */
-const [FIRST, LAST = FIRST] = (process.env.REPAIR_SEEDS ?? '1-9').split('-').map(Number);
+const [FIRST, LAST = FIRST] = (process.env.REPAIR_SEEDS ?? '1-10').split('-').map(Number);
 const SEEDS = Array.from({ length: LAST - FIRST + 1 }, (_, index) => FIRST + index);
 /** A restore of the cluster takes as long as several incidents. */
 const SEEDS_PER_RESTORE = 10;

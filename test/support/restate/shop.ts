@@ -12,7 +12,7 @@ import {
   type WorkflowContext,
   workflow,
 } from '@restatedev/restate-sdk';
-import { stringify } from 'yaml';
+import { parse, stringify } from 'yaml';
 import { LocalNodeControl } from '../../../src/engines/restate/nodes/local.ts';
 import { TaskPool } from '../../../src/system/concurrency.ts';
 import { freePorts } from '../../../src/system/network.ts';
@@ -141,6 +141,15 @@ tmp-dir = "${join(this.dir, 'tmp')}"
     await writeFile(configFile, `auto-provision = false\n${settings}`);
     await this.#control.start(this.#node);
     await eventually('the empty node', async () => (await this.run('assess')).stdout.includes('restore'));
+  }
+
+  /** After a restore, the repository holds several clusters, so the configuration must name one. */
+  async configureFingerprint(): Promise<void> {
+    const config = parse(await readFile(this.config, 'utf8'));
+    delete config.cluster.fingerprint;
+    await writeFile(this.config, stringify(config));
+    config.cluster.fingerprint = JSON.parse((await this.run('assess', '--json')).stdout).cluster.id;
+    await writeFile(this.config, stringify(config));
   }
 
   /** Kills the node and its follower. The deployments keep running. */

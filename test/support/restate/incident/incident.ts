@@ -99,6 +99,7 @@ export class Incident {
       ...needs.flatMap((need: string) => need.split(' ')),
       ...APPLY,
     );
+    await shop.configureFingerprint();
     await shop.follow();
     this.#app.history = history;
     for (const cart of this.#carts) cart.forgetCalls();
