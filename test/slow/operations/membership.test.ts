@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
+import { PortError } from '../../../src/core/errors.ts';
 import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import { applyAdmit, observeAdmit, planAdmit } from '../../../src/engines/native/admit/apply.ts';
@@ -19,6 +20,7 @@ import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, type World } from 
 import { around } from '../../support/faults.ts';
 import { aJournal, killedEverywhere } from '../../support/journals.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
+import { MemoryRepository } from '../../support/memory/repository.ts';
 import { memoryJournal } from '../../support/memoryJournal.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
@@ -150,6 +152,21 @@ describe('admit', () => {
     expect((await cluster.server('s5').status()).generation).toBeUndefined();
   });
 
+  it('keeps its plan while clients reconfigure, but not if a source of the generation falls silent', async () => {
+    const cluster = await TestCluster.start({ snapshots: 'required' });
+    const ops = operationsOn(cluster);
+    wiped(cluster, 's5');
+    const plan = await admitPlan(ops, 's5');
+    expect(plan.toldBy).toContainEqual(expect.stringMatching(/^snapshot/));
+    await cluster.client().reconfigure();
+    const apply = () => applyAdmit({ cluster: ops, plan, journal: aJournal(ops) });
+    cluster.server('s4').kill();
+    await expect(apply()).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
+    cluster.server('s4').restart();
+    await apply();
+    expect((await cluster.server('s5').status()).generation).toEqual(plan.generation);
+  });
+
   it('admits the first store of an unused cluster only if every server answers', async () => {
     const cluster = await TestCluster.empty();
     for (const id of ['s1', 's2', 's3', 's4', 's5']) wiped(cluster, id);
@@ -177,6 +194,23 @@ describe('admit', () => {
     await mkdir(join(dir, 'backups'));
     expect(await decision()).toBe('refuse');
     await rm(dir, { recursive: true });
+  });
+
+  it('admits the first store if the bucket is empty, but not if it is unreachable', async () => {
+    const cluster = await TestCluster.empty();
+    for (const id of ['s1', 's2', 's3', 's4', 's5']) wiped(cluster, id);
+    const ops = operationsOn(cluster);
+    const { clusterId, clock, random } = ops;
+    const planWith = (repository) =>
+      admitPlan({ ...ops, snapshots: new Snapshots({ repository, clusterId, clock, random, writtenBy: 'a test' }) }, 's1');
+    expect(await planWith(new MemoryRepository())).toMatchObject({ decision: 'apply' });
+    const list = () => {
+      throw new PortError('unavailable', { subject: 'list', message: 'no answer' });
+    };
+    expect(await planWith(Object.assign(new MemoryRepository(), { list }))).toMatchObject({
+      decision: 'refuse',
+      problems: [expect.stringContaining('Make the repository readable')],
+    });
   });
 });
 

@@ -1,5 +1,6 @@
 import { canonicalJson } from '../../../core/canonical.ts';
 import { refusal } from '../../../core/errors.ts';
+import type { Observation } from '../../../core/evidence.ts';
 import { describeGeneration } from '../../../core/generation.ts';
 import type { ServerId } from '../../../core/ids.ts';
 import { listKnownLogs } from '../../../core/missingLogs.ts';
@@ -45,15 +46,16 @@ export const applyAdmit = applier(admitSteps);
 
 async function assertHolds({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
   const now = draftAdmit(await observeAdmit(cluster, plan.server));
+  // Clients keep reconfiguring, so a later chain snapshot of a log counts as the same source.
+  const toSource = (name: string): string => name.replace(/^snapshot \d+/, 'snapshot');
+  const sources = new Set(now.toldBy.map(toSource));
   const isSame =
     now.storeId === plan.storeId &&
-    canonicalJson([now.generation ?? null, now.toldBy]) ===
-      canonicalJson([plan.generation ?? null, plan.toldBy]);
+    canonicalJson(now.generation ?? null) === canonicalJson(plan.generation ?? null) &&
+    plan.toldBy.every((name) => sources.has(toSource(name)));
   if (now.decision === 'nothing to do' || (now.decision === 'apply' && isSame)) return;
   throw refusal('E_PLAN_OUT_OF_DATE', {
-    message:
-      `The cluster has changed since the plan to admit ${plan.server} was made. ` +
-      `${now.problems.join(' ')}`,
+    message: [`The cluster has changed since the plan to admit ${plan.server} was made.`, ...now.problems].join(' '),
   });
 }
 
@@ -98,10 +100,20 @@ export async function observeAdmit(cluster: Cluster, server: ServerId): Promise<
   if (!cluster.logServers.has(server))
     throw refusal('E_UNKNOWN_SERVER', { message: `${server} is not in the configuration.` });
   const observation = await observe(cluster);
-  const { repository } = cluster.snapshots ?? {};
-  // An unreachable repository may hold records of an existing cluster, so this cluster must not be treated as
-  // new.
-  const repositoryKnows =
-    repository !== undefined && observation.repository === undefined && !(await isNotMade(repository.url));
+  const repositoryKnows = await mayRepositoryKnow(cluster, observation);
   return { observation, clusterName: cluster.name, server, repositoryKnows };
+}
+
+/**
+ * A repository that gave no evidence may still hold an existing cluster, if it is unreachable or if it is an
+ * empty directory, as an unmounted share would be. An empty bucket holds none.
+ */
+async function mayRepositoryKnow(
+  { snapshots }: Pick<Cluster, 'snapshots'>,
+  { repository, rejected, numberTaken }: Observation,
+): Promise<boolean> {
+  if (snapshots === undefined || repository !== undefined) return false;
+  const { url } = snapshots.repository;
+  if (/^file:/i.test(url)) return !(await isNotMade(url));
+  return numberTaken !== undefined || rejected.some(({ source }) => source === 'snapshot');
 }

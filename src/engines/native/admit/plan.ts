@@ -111,7 +111,13 @@ function hasDamagedRegister({ rejected }: Observation): boolean {
 }
 
 /** A generation is known to be the highest only if every source that could know a higher one has answered. */
-function generationProblems({ observation, server }: AdmitPlanInput, seen: GenerationsSeen): string[] {
+function generationProblems(input: AdmitPlanInput, seen: GenerationsSeen): string[] {
+  const { observation, server, repositoryKnows } = input;
+  if (repositoryKnows && founding({ ...input, repositoryKnows: false }) !== undefined)
+    return [
+      'The cluster seems to be new, but its repository may know otherwise. Make the repository readable. ' +
+        'If it is an empty directory, mount its share, or remove the directory so that it is created again.',
+    ];
   const { generation, registered } = seen;
   const silent = observation.servers.filter((one) => one.serverId !== server && one.answer.kind === 'silent');
   const isKnown = silent.length === 0 || (registered !== undefined && !hasDamagedRegister(observation));
