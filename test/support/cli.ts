@@ -23,6 +23,8 @@ export interface CliOptions {
   readonly stdin?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
+  /** Kills a command that takes longer, so that a test can show what it was waiting for. */
+  readonly timeoutMs?: number;
   /** The launcher of another build. */
   readonly bin?: string;
   /** Sends SIGKILL as soon as this many records of the run's journal are durable. */
@@ -69,6 +71,7 @@ export function startCli(args: readonly string[], options: CliOptions = {}): Run
       ...options.env,
     },
     ...(options.cwd !== undefined && { cwd: options.cwd }),
+    ...(options.timeoutMs !== undefined && { timeout: options.timeoutMs, killSignal: 'SIGKILL' }),
     stdio: ['pipe', 'pipe', 'pipe', 'pipe'],
   });
   const { stdin, stdout, stderr } = child as ChildProcessByStdio<Writable, Readable, Readable>;

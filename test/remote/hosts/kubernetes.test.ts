@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -63,12 +64,25 @@ describeWith(['remote', 'etcd', 'etcdctl'], 'etcd in a StatefulSet', () => {
   const untilServing = () =>
     Promise.all(PODS.map((pod) => until(`${pod} to serve`, () => succeeds(etcdctl(pod, 'get', 'x')))));
   const run = (...args: string[]) =>
-    sandbox.run([...args, '--config', sandbox.file('pods.yaml')], { env: plane.env });
+    sandbox.run([...args, '--config', sandbox.file('pods.yaml')], { env: plane.env, timeoutMs: 300_000 });
 
   async function must(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await run(...args);
-    expect(code, stdout + stderr).toBe(0);
+    const logs = PODS.map((pod) => readFileSync(kubelet.log(NAMESPACE, pod), 'utf8').slice(-1_000));
+    expect(code, [...logs, stdout, stderr].join('\n')).toBe(0);
     return stdout;
+  }
+
+  /**
+   * kubectl's own wait compares the uid only once. If the StatefulSet replaces the pod just after that, it
+   * waits for the deletion of the new pod.
+   */
+  async function replacePods(): Promise<void> {
+    const listUids = async () =>
+      (await plane.kubectl('-n', NAMESPACE, 'get', 'pods', '-o', 'jsonpath={..metadata.uid}')).split(' ');
+    const old = await listUids();
+    await plane.kubectl('-n', NAMESPACE, 'delete', 'pod', '--wait=false', ...PODS);
+    await until('new pods', async () => !(await listUids()).some((uid) => old.includes(uid)));
   }
 
   beforeAll(async () => {
@@ -124,7 +138,7 @@ describeWith(['remote', 'etcd', 'etcdctl'], 'etcd in a StatefulSet', () => {
       `member.${result.runId}.old`,
     );
 
-    await plane.kubectl('-n', NAMESPACE, 'delete', 'pod', ...PODS);
+    await replacePods();
     await untilServing();
     await must('reconfigure', '1', '--apply', '--yes');
     await must('verify', '--acked', sandbox.file('acked.jsonl'));
