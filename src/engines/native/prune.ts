@@ -19,6 +19,8 @@ interface NamedObject {
   readonly named: NamedData;
   /** True if its segment has an intact manifest and no manifest lists this object. */
   readonly superfluous: boolean;
+  /** The end of the positions that an intact manifest covers. */
+  readonly coversTo?: Position | undefined;
 }
 
 /**
@@ -36,18 +38,19 @@ function prunableData(
   if (retained.length === 0) return [];
   const trimmed = retained.map(({ trimPoint }) => trimPoint).reduce(smallest, pointsFrom);
   return all
-    .filter(({ named, superfluous }) => superfluous || endOf(named, retained) <= trimmed)
+    .filter((one) => one.superfluous || endOf(one, retained) <= trimmed)
     .map(({ named }) => named.key);
 }
 
 /**
  * Returns the position at which an object or a manifest ends. A partial manifest counts as ending where its
- * segment ends. If no chain lists that segment, the manifest is kept.
+ * segment ends. A trim removes that segment from the chains, and the manifest's own end then counts.
  */
-function endOf(named: NamedData, retained: readonly Chain[]): Position {
+function endOf({ named, coversTo }: NamedObject, retained: readonly Chain[]): Position {
   if (named.kind === 'object') return named.object.to;
   if (named.kind === 'segment') return named.ref.end;
-  return retained.flatMap((chain) => findSegment(chain, named.logletId) ?? [])[0]?.end ?? NEVER;
+  const [segment] = retained.flatMap((chain) => findSegment(chain, named.logletId) ?? []);
+  return (segment === undefined ? coversTo : segment.end) ?? NEVER;
 }
 
 /**
@@ -58,10 +61,12 @@ export async function namedData(archive: LogArchive, logId: LogId): Promise<Name
   const all: NamedData[] = [];
   for await (const named of archive.names(logId)) all.push(named);
   const needed = new Map<LogletId, Set<string> | 'all'>();
+  const covered = new Map<string, Position | undefined>();
   for (const named of all) {
     if (named.kind === 'object') continue;
     const digest = named.kind === 'segment' ? named.ref.digest : named.digest;
     const manifest = await archive.manifest(named.key, digest).catch(() => undefined);
+    covered.set(named.key, manifest?.end);
     const digests = manifest?.objects.map(({ sha256 }) => sha256);
     const before = needed.get(named.logletId);
     needed.set(
@@ -81,7 +86,7 @@ export async function namedData(archive: LogArchive, logId: LogId): Promise<Name
     // An object beyond the segment's end holds entries that the log lost in a rollback. It is their only
     // copy.
     const isInside = named.kind === 'object' && named.object.to <= (ends.get(named.logletId) ?? -1n);
-    return { named, superfluous: !isNamed && isInside };
+    return { named, superfluous: !isNamed && isInside, coversTo: covered.get(named.key) };
   });
 }
 

@@ -3,6 +3,7 @@ import { backupNow } from '../../../../src/engines/native/backupChains.ts';
 import { backupData } from '../../../../src/engines/native/backupData.ts';
 import { applyPrune, planPruneBackups } from '../../../../src/engines/native/prune.ts';
 import { verifyBackups } from '../../../../src/engines/native/verifyBackups.ts';
+import { objectsIn } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { LOG, payloads, TestCluster } from '../../../support/cluster.ts';
@@ -30,4 +31,28 @@ test('backup verification accepts pruned objects, but fails when an object above
   expect(await verifyBackups(deps, { archive })).toMatchObject({ ok: true });
   await archive.remove(left.at(-1)?.key ?? '');
   expect(await verifyBackups(deps, { archive })).toMatchObject({ ok: false });
+});
+
+test("a prune deletes a restore point's manifest once its segment has been trimmed away", async () => {
+  const world = await TestCluster.start();
+  const { clusterId, clock, random, repository } = world;
+  const archive = new LogArchive({ repository, clusterId });
+  const snapshots = new Snapshots({ repository, clusterId, clock, random, writtenBy: 'a test' });
+  const cluster = operationsOn(world, { archive, snapshots });
+  const deps = { ...cluster, snapshots };
+  const pruneParts = async () => {
+    await backupNow(deps);
+    await applyPrune(deps, await planPruneBackups(deps, { keep: 1 }, archive), archive);
+    return (await collect(archive.names(LOG))).filter(({ kind }) => kind === 'part').length;
+  };
+  await world.client().append(payloads('a', 'b'));
+  await backupData({ cluster, archive }, [LOG]);
+  const objects = objectsIn(await collect(archive.names(LOG)));
+  const [segment] = (await cluster.metaStore.get(LOG)).segments;
+  await archive.putPart(LOG, segment, { span: { from: 0n, to: 2n }, objects });
+  await world.client().reconfigure();
+  await world.client().append(payloads('c'));
+  expect(await pruneParts()).toBe(1);
+  await world.client().trim(3n);
+  expect(await pruneParts()).toBe(0);
 });
