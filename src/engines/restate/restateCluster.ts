@@ -48,6 +48,8 @@ import {
 import type { AdminStatus, RestateCluster } from './cluster.ts';
 import type { AddressBook } from './nodes/addressBook.ts';
 import { provisionWithoutPartitions } from './nodes/provision.ts';
+import { RemovedNodes } from './nodes/removedNodes.ts';
+import { cachedNodes } from './observe/identity.ts';
 import { findSignsOfLife, type LivenessProbe } from './observe/liveness.ts';
 import { BuiltinStore } from './registers/builtinStore.ts';
 import { askAsClient, type ClientView } from './registers/clientView.ts';
@@ -90,9 +92,9 @@ export class GrpcRestateCluster implements RestateCluster {
   readonly #query: Query = (text) => askTables(this.client, this.#addresses(), text);
   /** Addresses that were learned from the nodes. */
   readonly #found = new Set<string>();
+  readonly #removed = new RemovedNodes();
   /** Duplicate addresses: those of nodes that answer at another address. */
   #others: ReadonlySet<string> = new Set();
-
   #view: Promise<ClientView> | undefined;
 
   constructor(options: RestateClusterOptions) {
@@ -141,6 +143,8 @@ export class GrpcRestateCluster implements RestateCluster {
     // Update both sets together. Otherwise a concurrent call would count a node's second address as an
     // unreachable node.
     for (const address of found) this.#found.add(address);
+    for (const address of this.#removed.findIn(nodes.flatMap((node) => cachedNodes(node) ?? [])))
+      if (seen.get(address)?.answer.kind !== 'answered') this.#found.delete(address);
     this.#others = new Set(this.#known().filter((known) => nodes.every(({ address }) => address !== known)));
     await this.#addressBook?.update(nodes, this.#configured);
     return nodes;

@@ -13,6 +13,7 @@ import { waitAtMost } from '../../../system/hedge.ts';
 import { steadyClock } from '../../../system/ports.ts';
 import type { BackedUpRestate } from '../context.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import { RemovedNodes } from '../nodes/removedNodes.ts';
 
 /** The chains and the nodes of a cluster at one moment. */
 export interface ClusterView {
@@ -54,6 +55,7 @@ export class ClusterWatch {
   readonly #caches = new Map<string, NodeCache>();
   readonly #probes = new Map<string, Promise<void>>();
   readonly #versions = new Map<string, string>();
+  readonly #removed = new RemovedNodes();
   #revision = 0;
   #polledAt = -Infinity;
   #failure = 'no node has joined the cluster';
@@ -146,6 +148,8 @@ export class ClusterWatch {
     const reachable = new Map(own.map(({ id, address }) => [id, address]));
     for (const { id, address, storageState } of nodes.nodes)
       if (!reachable.has(id) && storageState !== 'disabled') this.#addresses.add(normalAddress(address));
+    for (const address of this.#removed.findIn([nodes]))
+      if (!this.#caches.has(address)) this.#addresses.delete(address);
     // The seal of an inspection lies far beyond the log's end, so it says nothing about which records are
     // committed.
     const logs = new Map([...chains.logs].map(([logId, segments]) => [logId, withoutHold(segments)]));

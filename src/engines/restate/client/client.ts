@@ -203,6 +203,8 @@ function openChannel({ dialled, tls }: Endpoint): Client {
     // Keep the backoff short, so that a node is reachable as soon as it comes back.
     'grpc.initial_reconnect_backoff_ms': 100,
     'grpc.max_reconnect_backoff_ms': 250,
+    // Until it is idle, the channel to a removed node keeps reconnecting.
+    'grpc.client_idle_timeout_ms': 60_000,
     ...(tls?.servername !== undefined && { 'grpc.ssl_target_name_override': tls.servername }),
   });
 }
