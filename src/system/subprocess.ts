@@ -21,7 +21,7 @@ export interface Exited {
   readonly ok: boolean;
   /** For example `exit code 1` or `SIGKILL`. */
   readonly status: string;
-  /** The last line of the output that is not empty, shortened if it is long. */
+  /** The last line of the output that is neither empty nor a `next:` hint, shortened if it is long. */
   readonly lastLine: string;
 }
 
@@ -50,7 +50,8 @@ export async function runSubprocess(launch: Subprocess): Promise<Exited> {
       const { buffer, bytesRead } = await output.read({ buffer: Buffer.alloc(TAIL_BYTES), position });
       const tail = buffer.toString('utf8', 0, bytesRead);
       launch.onOutput?.(tail);
-      const lastLine = (tail.trim().split('\n').at(-1) ?? '').trim().slice(0, LINE_LENGTH);
+      const line = tail.split('\n').findLast((one) => one.trim() !== '' && !one.startsWith('next: '));
+      const lastLine = (line ?? '').trim().slice(0, LINE_LENGTH);
       return { ok: code === 0, status: killedBy ?? `exit code ${code}`, lastLine };
     } finally {
       await output.close();

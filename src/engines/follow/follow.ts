@@ -1,3 +1,4 @@
+import { causeOf } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { Room } from '../../core/logletState.ts';
 import { inflect } from '../../core/text.ts';
@@ -164,7 +165,7 @@ export class Follower implements BackupFollower {
       this.alarms.raise(
         'metaStoreFailing',
         null,
-        `Cannot compare the registers with ${snapshots.repository.url}: ${error.message} Retrying.`,
+        `Cannot compare the registers with ${snapshots.repository.url}: ${causeOf(error)} Retrying.`,
       );
       return false;
     }
@@ -205,7 +206,7 @@ export class Follower implements BackupFollower {
       this.alarms.clear(null, 'repositoryFailing');
     } catch (error) {
       if (!mayHeal(error)) throw error;
-      const message = `Cannot list the repository: ${error.message} Retrying.`;
+      const message = `Cannot list the repository: ${causeOf(error)} Retrying.`;
       this.alarms.raise('repositoryFailing', null, message);
     }
   }

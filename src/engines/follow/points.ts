@@ -72,7 +72,11 @@ export class PointKeeper {
     await runTask(clock, signal, {
       round: () => this.#makeOne().then(() => everyMs),
       failed: (error) => {
-        alarms.raise('restorePointFailing', null, `No restore point was created: ${error.message} Retrying.`);
+        alarms.raise(
+          'restorePointFailing',
+          null,
+          `No restore point was created: ${causeOf(error)} Retrying.`,
+        );
         return Math.min(everyMs, RETRY_MS);
       },
       pause,

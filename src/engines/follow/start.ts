@@ -1,4 +1,4 @@
-import { isPortError } from '../../core/errors.ts';
+import { causeOf, isPortError } from '../../core/errors.ts';
 import type { RepositoryGuarantees } from '../../repository/repository.ts';
 import { type Random, type Runtime, silentReporter } from '../../system/ports.ts';
 import { rest } from '../../system/retry.ts';
@@ -141,7 +141,7 @@ async function whenReady<T>(
       return await begin();
     } catch (error) {
       if (!isPortError(error) || !error.isTransient) throw error;
-      context.reporter.warn(`The backup has not started yet: ${error.message} Retrying.`);
+      context.reporter.warn(`The backup has not started yet: ${causeOf(error)} Retrying.`);
       await rest(context.clock, retryPauseMs(context.random, failures, PATIENCE_MS), signal);
     }
   }

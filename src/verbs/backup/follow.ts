@@ -37,7 +37,7 @@ export async function follow(
     `--scheduled-every=${(request.tests?.everyMs ?? 0) / SECOND_MS}s`,
     '--config',
     connection.config.file,
-    ...(app.typed?.cluster.flat() ?? []),
+    ...(app.typed?.cluster.filter(([flag]) => flag !== '--config').flat() ?? []),
     ...(check === undefined ? [] : [`--check=${check}`]),
   ];
   const host: FollowerHost = {

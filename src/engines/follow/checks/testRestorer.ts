@@ -31,6 +31,8 @@ export interface TestRestoreStatus {
 const READY_POLL_MS = 1_000;
 /** Another follower or an operator may store a result meanwhile. */
 const RESULT_POLL_MS = 60_000;
+/** A failed test is repeated after this time at the latest. */
+const RETRY_MS = HOUR_MS;
 
 /** Restores the newest backup at intervals. The schedule continues from the result in the repository. */
 export class TestRestorer {
@@ -133,7 +135,7 @@ export class TestRestorer {
     const { everyMs, hasCheck } = this.#schedule;
     const [last, now] = [this.#last, this.#deps.clock.now()];
     if (last === undefined || last.startedAt > now || (hasCheck && !last.hasCheck)) return 0;
-    const waitMs = last.ok ? everyMs : Math.min(everyMs, HOUR_MS);
+    const waitMs = last.ok ? everyMs : Math.min(everyMs, RETRY_MS);
     return Math.max(0, last.startedAt + waitMs - now);
   }
 }

@@ -1,5 +1,5 @@
 import { type Chain, chainDigest, identityOf, registerState, versionsBehind } from '../../../core/chain.ts';
-import { attempt, DrError, isPortError } from '../../../core/errors.ts';
+import { attempt, causeOf, DrError, isPortError } from '../../../core/errors.ts';
 import { describeGeneration } from '../../../core/generation.ts';
 import type { SnapshotDocument } from '../../../repository/native/snapshots/format.ts';
 import { describeRef } from '../../../repository/native/snapshots/read.ts';
@@ -59,7 +59,7 @@ export class LogFollower {
       this.#failures += 1;
       const isOfMetaStore = isPortError(error) && originOf(error) === 'metaStore';
       const kind = isOfMetaStore ? 'metaStoreFailing' : 'repositoryFailing';
-      const message = `Cannot back up log ${logId} at the moment: ${error.message} Retrying.`;
+      const message = `Cannot back up log ${logId} at the moment: ${causeOf(error)} Retrying.`;
       if (this.#failures >= ALARMING) this.#alarms.raise(kind, logId, message);
       return false;
     }

@@ -108,4 +108,5 @@ test('a subprocess that is killed leaves no temporary file behind', async () => 
     lastLine: expect.stringContaining('vlog-dr-'),
   });
   expect(await run(`test ! -e '${killed.lastLine}'`)).toMatchObject({ ok: true });
+  expect(await run('echo the cause; echo next: a hint; exit 5')).toMatchObject({ lastLine: 'the cause' });
 });
