@@ -1,7 +1,7 @@
 import { type DrError, refusal } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
-import { codesIn, holds, unmet } from './conditions.ts';
+import { codesIn, holds, selectFindings, unmet } from './conditions.ts';
 import type { Playbook } from './format.ts';
 
 export const NO_ANSWERS = { answers: new Map(), files: new Map() } as const;
@@ -17,9 +17,8 @@ export function fitting(playbooks: readonly Playbook[], assessment: Assessment):
 }
 
 /** Findings that make a playbook fit, worst first. */
-export function reasonsFor({ appliesWhen }: Playbook, { findings }: Assessment): Assessment['findings'] {
-  const codes = new Set(codesIn(appliesWhen));
-  return findings.filter((finding) => codes.has(finding.code));
+export function reasonsFor({ appliesWhen }: Playbook, assessment: Assessment): Assessment['findings'] {
+  return selectFindings(codesIn(appliesWhen), assessment);
 }
 
 const WEIGHT = { critical: 0, warning: 1, planned: 2 } as const;

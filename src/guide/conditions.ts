@@ -48,9 +48,23 @@ export function holds(condition: Condition, input: ConditionInput): boolean {
  * listed.
  */
 function describeUnmet({ finding, ...rest }: Condition, { assessment }: ConditionInput): string {
-  const found = assessment.findings.find((one) => finding?.includes(one.code));
+  const [found] = selectFindings(finding ?? [], assessment);
   if (found !== undefined) return `${found.code}: ${found.message}`;
   return `These findings remain: ${Object.keys(rest).join(', ')}.`;
+}
+
+/**
+ * Returns the findings that a condition's codes select. Playbooks written for earlier releases expect
+ * `METASTORE_LOST` whenever Restate's metadata cannot be read, and `METASTORE_UNREACHABLE` only for etcd.
+ */
+export function selectFindings(codes: readonly string[], assessment: Assessment): Assessment['findings'] {
+  const { cluster, metaStore, findings } = assessment;
+  const mayBeLost = codes.includes('METASTORE_LOST') && findings.every(({ code }) => code !== 'CLUSTER_LOST');
+  return findings.filter(({ code }) =>
+    cluster.engine === 'restate' && code === 'METASTORE_UNREACHABLE'
+      ? mayBeLost || (metaStore.kind === 'etcd' && codes.includes(code))
+      : codes.includes(code),
+  );
 }
 
 type Atoms = Omit<Condition, 'any' | 'not'>;
@@ -66,10 +80,7 @@ const CHECKS: {
   ) => readonly string[];
 } = {
   finding: (codes, { assessment }) =>
-    unless(
-      assessment.findings.some(({ code }) => codes.includes(code)),
-      `There is no finding ${codes.join(' or ')}.`,
-    ),
+    unless(selectFindings(codes, assessment).length > 0, `There is no finding ${codes.join(' or ')}.`),
 
   // All registers of a Restate cluster are backed up together, so a backup may exist even if the list of logs
   // is unknown.

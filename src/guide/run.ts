@@ -4,7 +4,15 @@ import type { Assessment } from '../core/findings/assessment.ts';
 import { applyPlanned, assertSucceeded, nameOf, resumeEarlierRun } from './applyPlanned.ts';
 import { answerTo } from './ask.ts';
 import { unfit } from './choose.ts';
-import { addressIn, type ConditionInput, filled, holds, placeholdersIn, unmet } from './conditions.ts';
+import {
+  addressIn,
+  type ConditionInput,
+  filled,
+  holds,
+  placeholdersIn,
+  selectFindings,
+  unmet,
+} from './conditions.ts';
 import { type Context, gatherInput, type Work } from './context.ts';
 import type { Condition, Each, ManualStep, RunStep } from './format.ts';
 import { type EventOf, stepEvents } from './progress.ts';
@@ -50,8 +58,7 @@ async function findUnfinished(context: Context, step: RunStep): Promise<string |
   );
   const hasActed = didSomething(context, step);
   if (failed === undefined && hasActed) return undefined;
-  const { findings } = await runner.observe();
-  const left = findings.find(({ code }) => step.when?.finding?.includes(code));
+  const [left] = selectFindings(step.when?.finding ?? [], await runner.observe());
   if (left !== undefined) return `${left.code} remains: ${left.message}`;
   if (failed === undefined || hasActed) return undefined;
   return `\`vlog-dr ${shellText(failed.command)}\` changed nothing, and ended with exit code ${failed.exit}.`;

@@ -193,7 +193,10 @@ const TOLD_OF_RESTATE: Partial<typeof TOLD> = {
     'The metadata store is gone.',
     'Do not restart a running node, do not run `restatectl provision`, and do not reconfigure a log.',
   ],
-  METASTORE_UNREACHABLE: ['etcd does not answer.', 'Do not restart a node, and do not reconfigure a log.'],
+  METASTORE_UNREACHABLE: [
+    'The metadata store does not answer.',
+    'Do not restart a node, and do not reconfigure a log.',
+  ],
   METASTORE_DEGRADED: ['The metadata store works without some of its members.', 'Do not restart a node.'],
   LOGLET_UNSEALABLE: [
     'Only unreachable log-servers know where a log ends.',

@@ -123,6 +123,11 @@ export function nextAfterAssess(assessment: Assessment): string {
     return 'use the configuration of the promoted cluster.';
   if (next === null && findings.some(({ code }) => code === 'SWITCHOVER_UNFINISHED'))
     return 'finish the switchover, with the configuration of the standby.';
+  if (verdict === 'unreachable' && next?.command.verb === 'assess')
+    return (
+      `ask the standby whether ${cluster.name} has stopped: \`${next.command}\`. ` +
+      'If it has not, `vlog-dr doctor` checks the addresses and the network.'
+    );
   if (verdict === 'unreachable')
     return (
       `check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.` +

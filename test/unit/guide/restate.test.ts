@@ -66,12 +66,12 @@ describe('the playbook chosen for a Restate cluster', () => {
     ],
     [
       'when etcd is unreachable and no node is joined',
-      { kind: 'etcd', health: 'lost', findings: ['METASTORE_LOST', 'METASTORE_UNREACHABLE'], joined: 0 },
+      { kind: 'etcd', health: 'lost', findings: ['METASTORE_UNREACHABLE'], joined: 0 },
       ['restate-etcd-lost'],
     ],
     [
       'when every node is lost',
-      { health: 'lost', findings: ['METASTORE_LOST', 'SERVER_UNREACHABLE'], joined: 0 },
+      { health: 'lost', findings: ['METASTORE_UNREACHABLE', 'SERVER_UNREACHABLE'], joined: 0 },
       ['restate-awaiting-provisioning', 'restate-cluster-lost', 'restate-point-in-time'],
     ],
     [

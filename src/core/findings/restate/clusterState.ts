@@ -17,6 +17,8 @@ export interface RestateState
   readonly archivedPredecessor?: { readonly fingerprint: string; readonly wasStandby: boolean } | undefined;
   /** Present if etcd refused this machine. Its contents are then unknown, not lost. */
   readonly storeAccessFailure: AccessFailure | undefined;
+  /** The configuration file of the standby. */
+  readonly standbyConfig?: string | undefined;
   /** Why the store is out of date, if it is. */
   readonly outdated: string | undefined;
   /** Contradictions in the evidence. */

@@ -72,6 +72,7 @@ export async function assessOnce(
       state.archive || saved.problem
         ? undefined
         : await findArchivedPredecessor(context, observation, fingerprint),
+    standbyConfig: context.standbyConfig,
     storeAccessFailure: store.accessFailure,
     evidence,
     rebuilt,

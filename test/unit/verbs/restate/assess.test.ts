@@ -9,6 +9,7 @@ import { examineRestate } from '../../../../src/engines/doctor/restate.ts';
 import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { assessmentPage } from '../../../../src/verbs/assess/page/page.ts';
+import { nextAfterAssess } from '../../../../src/verbs/assess/text.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { realClock } from '../../../support/realClock.ts';
 import { FINGERPRINT, REPLICATION } from '../../../support/restate/evidence.ts';
@@ -86,6 +87,17 @@ describe('assess on a Restate cluster', () => {
     const messages = findings.map(({ message }) => message).join(' ');
     expect(messages).toContain('No node answers, so the metadata store cannot be read');
     expect(messages).not.toContain('store is lost');
+    expect(findings.map(({ code }) => code).filter((code) => code.startsWith('METASTORE'))).toEqual([
+      'METASTORE_UNREACHABLE',
+    ]);
+  });
+
+  test('refers to the standby if no node answers', async () => {
+    const cluster = standingCluster({ store: 'lost', held: {}, tail: 10n });
+    const context = { name: 'lab', cluster, processControl, clock: new VirtualClock() };
+    const assessment = await assessRestate({ ...context, standbyConfig: 'standby.yaml' });
+    expect(nextAfterAssess(assessment)).toMatch(/^ask the standby .*`vlog-dr assess --config standby.yaml`/);
+    expect(nextAfterAssess(await assessRestate(context))).toMatch(/^check the addresses/);
   });
 
   test('reports a lost metadata store first, and lists the registers that each node has cached', async () => {

@@ -9,7 +9,6 @@ const PLAYBOOK = 'restate-all-disks-lost';
  * The findings that still matter once the data is known to be lost. All others advise on logs that are gone.
  */
 const STILL_RELEVANT: ReadonlySet<string> = new Set<FindingCode>([
-  'METASTORE_UNREACHABLE',
   'CREDENTIALS_REFUSED',
   'TLS_FAILED',
   'ARCHIVE_DAMAGED',
@@ -68,7 +67,11 @@ export function withRemains(
           `A restore needs empty nodes, but there is data on ${listed(serverIds)}. ` +
           '`vlog-dr empty-nodes` shows what each node holds, and moves it aside if you consent.',
       },
-    ...findings.filter(({ code }) => STILL_RELEVANT.has(code)),
+    // A restore needs a working etcd.
+    ...findings.filter(
+      ({ code, playbook }) =>
+        STILL_RELEVANT.has(code) || (code === 'METASTORE_UNREACHABLE' && playbook === 'restate-etcd-lost'),
+    ),
   );
 }
 

@@ -24,16 +24,7 @@ const metaStoreLost: Check<RestateState> = (state) => {
         'Never run `restatectl provision`, because it creates a new cluster that overwrites your logs.',
       next: REBUILD,
     };
-  if (metaStore.kind !== 'etcd' && logServers.every((server) => server.state === 'unreachable'))
-    return {
-      code: 'METASTORE_LOST',
-      ...playbookFor(metaStore.kind, false),
-      message:
-        'No node answers, so the metadata store cannot be read. It may be intact. Check the network, start ' +
-        'the nodes, and if the cluster has other nodes, add one of them to `addresses`. Never run ' +
-        '`restatectl provision`, because it creates a new cluster that overwrites your logs.',
-      next: REBUILD,
-    };
+  if (isStoreSilent(state)) return [];
   const from =
     remembering.length === 0
       ? 'No reachable node has its registers in memory. They can be rebuilt from the log-servers and a backup.'
@@ -62,17 +53,30 @@ const metaStoreStale: Check<RestateState> = ({ outdated }) =>
         next: REBUILD,
       };
 
-const metaStoreUnreachable: Check<RestateState> = ({ metaStore, storeAccessFailure }) => {
-  if (storeAccessFailure !== undefined) return [];
-  const silent = metaStore.members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
-  if (metaStore.health !== 'lost' || metaStore.kind !== 'etcd' || silent.length === 0) return [];
+const metaStoreUnreachable: Check<RestateState> = (state) => {
+  const { metaStore, standbyConfig } = state;
+  if (metaStore.health !== 'lost' || isStoreHidden(state) || !isStoreSilent(state)) return [];
+  if (metaStore.kind !== 'etcd')
+    return {
+      code: 'METASTORE_UNREACHABLE',
+      ...playbookFor(metaStore.kind, false),
+      message:
+        'No node answers, so the metadata store cannot be read. It may be intact. Check the network, start ' +
+        'the nodes, and if the cluster has other nodes, add one of them to `addresses`. Never run ' +
+        '`restatectl provision`, because it creates a new cluster that overwrites your logs.',
+      // A standby sees whether the archive still grows, and knows of an unfinished promotion.
+      next: standbyConfig ? nextCommand('assess', '--config', standbyConfig) : nextCommand('doctor'),
+    };
+  const silent = metaStore.members.filter((member) => member.state !== 'ok').map(({ id }) => id);
   return {
     code: 'METASTORE_UNREACHABLE',
     playbook: 'restate-etcd-lost',
     message:
       `etcd ${inflect(silent.length, 'member')} ${listed(silent)} ` +
       `${inflect(silent.length, 'does', 'do')} not answer. ` +
-      'Nothing can be written to etcd, and a node that is restarted now will crash.',
+      'Nothing can be written to etcd, and a node that is restarted now will crash. ' +
+      'If etcd is permanently lost, the command rebuilds the metadata.',
+    next: REBUILD,
   };
 };
 
@@ -154,6 +158,12 @@ function isStoreHidden({ storeAccessFailure, logServers, metaStore }: RestateSta
   if (metaStore.kind === 'etcd') return storeAccessFailure !== undefined;
   const isRefused = logServers.some(({ node }) => node?.accessFailure !== undefined);
   return isRefused && logServers.every(({ state }) => state === 'unreachable');
+}
+
+/** Whether the store could not be read because its servers do not answer. It may then be intact. */
+function isStoreSilent({ logServers, metaStore }: RestateState): boolean {
+  if (metaStore.kind === 'etcd') return metaStore.members.some(({ state }) => state !== 'ok');
+  return logServers.every(({ state }) => state === 'unreachable');
 }
 
 function serves({ state, isServing, isVoter }: RestateState['metaStore']['members'][number]): boolean {
