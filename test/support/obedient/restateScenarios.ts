@@ -12,6 +12,8 @@ import type { RestateWorkplace } from './restateWorkplace.ts';
 import type { Scenario, ScenarioTable } from './scenario.ts';
 
 const REBUILD = ['rebuild-metastore', '--from-loglets'];
+/** Restate stamps records from a cached clock, so a cut may hold a payment that began just after it. */
+const STAMP_LAG_MS = 100;
 
 function scenarios(...situations: Situation[]): Scenario[] {
   return situations.map((situation) => new RestateScenario(situation));
@@ -36,8 +38,7 @@ async function loseAllNodes(workplace: RestateWorkplace) {
   await sandbox.cli.must(0, 'sandbox', 'wipe', ...sandbox.names);
   await sandbox.stopLoad();
   const { at } = await workplace.ask('restore', '--to', 'latest');
-  // Restate stamps records from a cached clock, so the cut may also hold a payment that began just after it.
-  return { restorePoint: { at, newestAt: Infinity, until: Date.now() } };
+  return { restorePoint: { at, newestAt: at + STAMP_LAG_MS, until: Date.now() } };
 }
 
 /** Starts the empty nodes as Restate's defaults would, so that they form a new cluster. */

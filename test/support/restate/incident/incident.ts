@@ -157,7 +157,11 @@ export class Incident {
       repairable.toSorted(),
       skipped.toSorted(),
     ]);
-    const missed = repairable.filter((key) => used.includes(key));
+    // A checkout may have given a cart the undamaged state, which leaves nothing to report.
+    const isUndamaged = (key: string) =>
+      this.#app.history.findLast((one) => one.key === key)?.items.join() ===
+      truths.get(key)?.undamaged?.join();
+    const missed = repairable.filter((key) => used.includes(key) && !isUndamaged(key));
     const reported = (result.outcomes ?? []).filter(({ outcome }) => outcome !== 'restored');
     expect(reported.map(({ key }) => key).sort(), context).toEqual(missed.toSorted());
     const hidden = [...truths.values()].filter(({ hidesLoss }) => hidesLoss);
