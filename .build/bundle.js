@@ -9,15 +9,17 @@ import { standalonePackages } from './standalone.js';
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const DIST = join(ROOT, 'dist', 'bundle');
 const MAIN = join(ROOT, 'src/main.ts');
+const unchanged = (_path, text) => text;
 
 /**
  * Bundles the CLI into one file and the client library into a few, because a command starts much faster if
  * Node does not have to find and read hundreds of files. A bundled module runs only if the command uses it.
  *
  * `packages` decides where the libraries come from: from `node_modules` in the npm package (installed.js), or
- * from the bundle in the standalone archives (standalone.js). Returns the paths of the bundled files.
+ * from the bundle in the standalone archives (standalone.js). `edit` can change the text of a source file.
+ * Returns the paths of the bundled files.
  */
-export async function writeBundles(outdir, packages) {
+export async function writeBundles(outdir, packages, edit = unchanged) {
   rmSync(outdir, { recursive: true, force: true });
   const shared = {
     absWorkingDir: ROOT,
@@ -37,20 +39,20 @@ export async function writeBundles(outdir, packages) {
     logLevel: 'warning',
     metafile: true,
   };
-  const builds = [await writeProgram(shared, packages), await writeLibrary(shared, packages)];
+  const builds = [await writeProgram(shared, packages, edit), await writeLibrary(shared, packages, edit)];
   builds.push(...((await packages.writeSdks?.(outdir)) ?? []));
   return builds.flatMap(({ metafile }) => Object.keys(metafile.inputs));
 }
 
 /** The CLI is CommonJS, because only that format can start from V8's code cache on every Node version. */
-async function writeProgram(shared, packages) {
-  const { plugins, rewrite } = await packages.forProgram(MAIN);
+async function writeProgram(shared, packages, edit) {
+  const { plugins, rewrite = unchanged } = await packages.forProgram(MAIN);
   const result = await build({
     ...shared,
     entryPoints: { main: MAIN },
     format: 'cjs',
     outExtension: { '.js': '.cjs' },
-    plugins: [ownModules(rewrite), undiciSubset, ...plugins],
+    plugins: [ownModules((path, text) => edit(path, rewrite(path, text))), undiciSubset, ...plugins],
     define: { 'import.meta.url': 'bundledUrl' },
     supported: { 'dynamic-import': false },
     // The bundle is one function, which bin/vlog-dr.js calls. Its first line is replaced by its digest.
@@ -71,7 +73,7 @@ const bundledUrl = require('node:url').pathToFileURL(__filename).href;`,
   return result;
 }
 
-async function writeLibrary(shared, { forLibrary }) {
+async function writeLibrary(shared, { forLibrary }, edit) {
   const result = await build({
     ...shared,
     ...forLibrary,
@@ -80,7 +82,7 @@ async function writeLibrary(shared, { forLibrary }) {
       restateService: join(ROOT, 'src/lab/sandbox/restate/service.ts'),
     },
     format: 'esm',
-    plugins: [ownModules(), undiciSubset, ...(forLibrary.plugins ?? [])],
+    plugins: [ownModules(edit), undiciSubset, ...(forLibrary.plugins ?? [])],
     banner: {
       js: `import { createRequire as bundledRequire } from 'node:module';
 const require = bundledRequire(import.meta.url);`,
@@ -98,7 +100,7 @@ const require = bundledRequire(import.meta.url);`,
  * Rewrites `import.meta.url` to each module's unbundled location in `dist`, so that relative paths resolve as
  * they would without a bundle.
  */
-function ownModules(rewrite = (_, text) => text) {
+function ownModules(rewrite) {
   return {
     name: 'own-modules',
     setup({ onLoad }) {

@@ -26,5 +26,6 @@ test('the workflow calls .ci/run and .ci/nightly', () => {
   const commands = Object.values<{ steps: { run?: string }[] }>(jobs).flatMap(({ steps }) =>
     steps.map(({ run }) => run),
   );
-  expect(commands).toEqual(expect.arrayContaining(['.ci/run', '.ci/nightly']));
+  expect(commands).toEqual(expect.arrayContaining(['.ci/run', expect.stringMatching(/^\.ci\/nightly /)]));
+  expect(jobs.nightly.strategy.matrix.part).toEqual(read('.ci/nightly').match(/(?<=^part )\w+$/gm));
 });

@@ -4,7 +4,15 @@ import { readdirSync } from 'node:fs';
  * The suites that have a folder of their own under `test/`. `npm run test:NAME` runs one, and
  * CONTRIBUTING.md describes them. Every other test file belongs to `quick`, which `npm test` runs.
  */
-export const SLOWER_SUITES = ['slow', 'remote', 'upgrade', 'extended', 'releases', 'install'] as const;
+export const SLOWER_SUITES = [
+  'slow',
+  'remote',
+  'upgrade',
+  'extended',
+  'soak',
+  'releases',
+  'install',
+] as const;
 
 export const SUITES = ['quick', ...SLOWER_SUITES] as const;
 

@@ -73,6 +73,10 @@ jobs:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 350
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [suites, sweep, soak]
     container:
       image: node:20-bookworm
       options: --privileged --init
@@ -85,4 +89,4 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: .ci/nightly
+      - run: .ci/nightly ${{ matrix.part }}

@@ -27,13 +27,15 @@ export class Etcd {
   readonly dir: string;
   readonly #members: readonly Member[];
   readonly #tls: EtcdTls | undefined;
+  readonly #flags: readonly string[];
   readonly #agent: Agent;
   readonly #processes = new Map<string, ChildProcess>();
   #stores: EtcdMetaStore[] = [];
   #prefixes = 0;
 
-  private constructor(dir: string, members: readonly Member[], tls: EtcdTls | undefined) {
+  private constructor(dir: string, members: readonly Member[], tls: EtcdTls | undefined, flags: string[]) {
     this.dir = dir;
+    this.#flags = flags;
     this.#members = members;
     this.#tls = tls;
     this.#agent = new Agent(tls === undefined ? {} : { connect: { ca: tls.ca, ...tls.client } });
@@ -43,11 +45,14 @@ export class Etcd {
     members = 3,
     tls,
     peerTls = false,
+    flags = [],
     wait = true,
   }: {
     members?: number;
     tls?: EtcdTls;
     peerTls?: boolean;
+    /** Passed to every member at every start. */
+    flags?: string[];
     wait?: boolean;
   } = {}): Promise<Etcd> {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-etcd-'));
@@ -62,6 +67,7 @@ export class Etcd {
         dataDir: join(dir, `m${index + 1}`),
       })),
       tls,
+      flags,
     );
     await Promise.all(etcd.#members.map(({ name }) => etcd.begin(name, { wait })));
     return etcd;
@@ -127,7 +133,7 @@ export class Etcd {
         ...['--listen-client-urls', endpoint, '--advertise-client-urls', endpoint],
         ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
         ...['--initial-cluster', this.#initialCluster],
-        ...['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'error', ...flags],
+        ...['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'error', ...this.#flags, ...flags],
       ],
       { stdio: ['ignore', 'ignore', 'pipe'] },
     );

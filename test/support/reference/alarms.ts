@@ -24,7 +24,7 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
   metaStoreFailing:
     "The registers cannot be read. The follower retries. On Restate it backs up the nodes' caches instead, which lack the leader epochs and the rules.",
   metaStoreDegraded:
-    'The MetaStore is not fully healthy, for example because a member does not answer. This alarm does not affect `/health`.',
+    'The MetaStore of a native cluster is not fully healthy, for example because a member does not answer. This alarm does not affect `/health`.',
   wrongCluster: 'The Restate metadata store belongs to another cluster. Nothing is written.',
   restorePointFailing:
     'A scheduled restore point could not be created. The follower retries within a minute.',

@@ -17,8 +17,15 @@ export function findRemotePrograms(): string | undefined {
   return process.getuid?.() === 0 && existsSync(join(REMOTE_BIN, '../complete')) ? REMOTE_BIN : undefined;
 }
 
-export async function output(program: string, args: readonly string[], env = process.env): Promise<string> {
-  return (await promisify(execFile)(program, args, { env })).stdout;
+export async function output(
+  program: string,
+  args: readonly string[],
+  env = process.env,
+  input?: string,
+): Promise<string> {
+  const running = promisify(execFile)(program, args, { env });
+  if (input !== undefined) running.child.stdin?.end(`${input}\n`);
+  return (await running).stdout;
 }
 
 /** Starts a server whose output is appended to a file. */

@@ -1,6 +1,7 @@
 import { appendFile } from 'node:fs/promises';
 import { vi } from 'vitest';
 import { stringify } from 'yaml';
+import type { Connection } from '../s3/gateway.ts';
 import { startS3 } from '../s3/s3.ts';
 
 /**
@@ -10,6 +11,12 @@ import { startS3 } from '../s3/s3.ts';
 export async function keepSnapshotsInS3(): Promise<string> {
   const s3 = await startS3();
   const destination = `s3://${await s3.newBucket()}/partitions`;
+  stubSnapshotSettings(s3, destination);
+  return destination;
+}
+
+/** Sets the variables from which a node takes the destination of its partition snapshots. */
+export function stubSnapshotSettings(s3: Connection, destination: string): void {
   const settings = {
     DESTINATION: destination,
     AWS_REGION: s3.region,
@@ -20,7 +27,6 @@ export async function keepSnapshotsInS3(): Promise<string> {
   };
   for (const [name, value] of Object.entries(settings))
     vi.stubEnv(`RESTATE_WORKER__SNAPSHOTS__${name}`, value);
-  return destination;
 }
 
 /**

@@ -21,6 +21,12 @@ export class FaultProxy {
   refusing: string | undefined;
   /** Denies every write, as a bucket does for read-only keys. */
   isReadOnly = false;
+  /** The percentage of requests that are answered with `SlowDown`. */
+  throttledPercent = 0;
+  /** Drops every connection. */
+  isDown = false;
+  /** Called for every request. */
+  onRequest: (request: IncomingMessage) => void = () => {};
   faults = 0;
   requests = 0;
   #stalled: Promise<void> | undefined;
@@ -34,7 +40,9 @@ export class FaultProxy {
     this.#random = new SeededRandom(seed);
     this.endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
     server.on('request', (incoming, outgoing) => {
-      if (this.#stalled === undefined) this.#pass(incoming, outgoing);
+      this.onRequest(incoming);
+      if (this.isDown) outgoing.destroy();
+      else if (this.#stalled === undefined) this.#pass(incoming, outgoing);
       else void this.#stalled.then(() => outgoing.destroy());
     });
   }
@@ -80,6 +88,10 @@ export class FaultProxy {
       incoming
         .resume()
         .on('end', () => outgoing.writeHead(403).end('<Error><Code>AccessDenied</Code></Error>'));
+      return;
+    }
+    if (this.throttledPercent > 0 && this.#random.below(100) < this.throttledPercent) {
+      incoming.resume().on('end', () => outgoing.writeHead(503).end('<Error><Code>SlowDown</Code></Error>'));
       return;
     }
     if (fate === 'refused') {

@@ -20,6 +20,8 @@ export interface Connection {
 
 export interface Gateway {
   connection: Connection;
+  /** Runs `radosgw-admin` for the gateway's only user. */
+  administer(...args: string[]): Promise<unknown>;
   /** Kills the server and deletes all its data. */
   stop(): Promise<void>;
 }
@@ -54,7 +56,8 @@ async function launch(packages: GatewayPackages): Promise<Gateway> {
   // If the test run is killed, a worker keeps running until its test ends. Its server must stop at once.
   process.once('disconnect', stop);
   try {
-    return { connection: await bringUp(packages, { name, dir, daemons }), stop };
+    const connection = await bringUp(packages, { name, dir, daemons });
+    return { connection, administer: (...args) => administer(packages, name, args), stop };
   } catch (cause) {
     const logs = await logTails(dir);
     await stop();
@@ -93,14 +96,19 @@ async function bringUp(packages: GatewayPackages, { name, dir, daemons }: Run): 
   start('ceph-osd', '-i', '0');
 
   const [accessKeyId, secretAccessKey] = [randomBytes(10).toString('hex'), randomBytes(20).toString('hex')];
-  const user = ['--uid=test', '--display-name=test', '--max-buckets=0'];
+  const user = ['--display-name=test', '--max-buckets=0'];
   const keys = [`--access-key=${accessKeyId}`, `--secret=${secretAccessKey}`];
-  await exec('radosgw-admin', '-n', 'client.rgw', 'user', 'create', ...user, ...keys);
+  await administer(packages, name, ['user', 'create', ...user, ...keys]);
   start('radosgw', '-n', 'client.rgw');
 
   const endpoint = `http://127.0.0.1:${gatewayPort}`;
   await answers(endpoint, daemons);
   return { endpoint, region: 'us-east-1', accessKeyId, secretAccessKey, suite: packages.suite };
+}
+
+function administer(packages: GatewayPackages, name: string, args: readonly string[]): Promise<unknown> {
+  const place = ['-c', `/s/${name}/c.conf`, '-n', 'client.rgw', '--uid=test'];
+  return runConfined(packages, ['radosgw-admin', ...place, ...args]);
 }
 
 async function answers(endpoint: string, daemons: readonly Daemon[]): Promise<void> {

@@ -1,0 +1,44 @@
+import { cp, mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { join, relative } from 'node:path';
+import { onTestFinished } from 'vitest';
+import { writeBundles } from '../../../.build/bundle.js';
+import { installedPackages } from '../../../.build/installed.js';
+
+const ROOT = new URL('../../..', import.meta.url).pathname;
+
+/** The intervals and cache sizes that no flag sets, by source file, with their values in the soak test. */
+const SHORTENED: Readonly<Record<string, Readonly<Record<string, number>>>> = {
+  'core/codec/chain.ts': { SEGMENTS_REMEMBERED: 8 },
+  'core/codec/descriptor.ts': { NEIGHBOURS: 8 },
+  'core/codec/remembered.ts': { REMEMBERED: 8, USES_BEFORE_COMPILING: 1 },
+  'log/http/httpLogServer.ts': { LOGLETS_REMEMBERED: 8 },
+  'log/http/sharedReplies.ts': { DESCRIPTORS_REMEMBERED: 8 },
+  'engines/follow/checks/testRestorer.ts': { RETRY_MS: 20_000 },
+  'engines/restate/archive/compactor.ts': { COMPACT_EVERY_MS: 10_000 },
+  'engines/restate/follow/restoreForecast.ts': { REFRESH_MS: 10_000 },
+  'engines/restate/follow/setFollower.ts': { SETTINGS_CHECK_MS: 20_000 },
+  'repository/restate/records/expiredSets.ts': { SETS_KEPT: 3 },
+  'repository/restate/records/historyWriter.ts': { KEEP_REPLACED_MS: 30_000 },
+  'repository/restate/records/prune.ts': { ORPHAN_AFTER_MS: 90_000 },
+  'repository/restate/records/retention.ts': { GRACE_MS: 60_000 },
+};
+
+/** Builds vlog-dr with those values, and returns its launcher. The build ends with the test. */
+export async function buildShortened(): Promise<string> {
+  // Inside the checkout, the bundle finds the libraries.
+  await mkdir(join(ROOT, '.cache'), { recursive: true });
+  const dir = await mkdtemp(join(ROOT, '.cache', 'soak-'));
+  onTestFinished(() => rm(dir, { recursive: true }));
+  for (const part of ['bin', 'dist', 'playbooks', 'package.json'])
+    await cp(join(ROOT, part), join(dir, part), { recursive: true });
+  await writeBundles(join(dir, 'dist/bundle'), installedPackages, shorten);
+  return join(dir, 'bin/vlog-dr.js');
+}
+
+function shorten(path: string, source: string): string {
+  return Object.entries(SHORTENED[relative(join(ROOT, 'src'), path)] ?? {}).reduce((text, [name, value]) => {
+    const definition = new RegExp(`(?<=const ${name} = ).*(?=;)`);
+    if (!definition.test(text)) throw new Error(`${path} no longer defines ${name}`);
+    return text.replace(definition, String(value));
+  }, source);
+}
