@@ -1,5 +1,5 @@
 import { lastSegment } from '../../core/chain.ts';
-import { attempt, isPortError, PortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
 import type { AccessFailure, Observation } from '../../core/evidence.ts';
 import type { Finding } from '../../core/findings/finding.ts';
 import {
@@ -59,15 +59,40 @@ export async function observeCluster(
 const MAX_OBSERVATIONS = 3;
 
 /**
- * Observes the cluster again if a loglet seems to be lost. Servers and registers are read concurrently, so a
- * register can name a loglet that was created after its servers answered.
+ * Observes the cluster again if a loglet seems to be lost, or a register seems to be outdated. All sources are
+ * read concurrently, so a register can be newer or older than the other replies.
  */
 async function observeSteadily(cluster: Cluster, metaStore: Registers): Promise<Observation> {
   for (let count = 1; ; count += 1) {
     const observation = await observe(cluster, {}, metaStore);
-    const isDoubtful = isAheadOfServers(observation) || isTrimmedBeyondTail(observation);
+    const isDoubtful =
+      isAheadOfServers(observation) ||
+      isTrimmedBeyondTail(observation) ||
+      (await wasReadTooEarly(observation, metaStore));
     if (count === MAX_OBSERVATIONS || !isDoubtful) return observation;
   }
+}
+
+/** A register that is behind the repository or a server's trim point has gone backwards only if it stays so. */
+async function wasReadTooEarly(
+  { chains, servers, registers }: Observation,
+  metaStore: Registers,
+): Promise<boolean> {
+  const read = new Map(registers.map(({ logId, chain }) => [logId, chain]));
+  const trims = servers.flatMap(({ answer }) => (answer.kind === 'answered' ? answer.trims : []));
+  const behind = new Set([
+    ...chains.flatMap(({ chain }) =>
+      chain.version > (read.get(chain.logId)?.version ?? Infinity) ? chain.logId : [],
+    ),
+    ...trims.flatMap(({ logId, trimPoint }) =>
+      trimPoint > (read.get(logId)?.trimPoint ?? trimPoint) ? logId : [],
+    ),
+  ]);
+  for (const logId of behind) {
+    const again = await ignorePortError(() => metaStore.get(logId));
+    if (again !== undefined && again.version !== read.get(logId)?.version) return true;
+  }
+  return false;
 }
 
 /** A loglet is on every store of its nodeset before any chain names it. */

@@ -327,3 +327,22 @@ function forge(server: MemoryLogServer, logletId: Parameters<MemoryLogServer['di
   server.disk.loglets.set(logletId, { ...record, localTail: 2n });
   server.restart();
 }
+
+it('repair does not take a register for an old copy because a client changed it while it was read', async () => {
+  const cluster = await TestCluster.start({ snapshots: 'required' });
+  const ops = operationsOn(cluster);
+  await cluster.client().append(payloads('a', 'b'));
+  const early = await ops.metaStore.get(LOG);
+  await cluster.client().reconfigure();
+  const planWith = (earlyReads: number) => {
+    let left = earlyReads;
+    const metaStore = around(ops.metaStore, (name, call) => {
+      if (name !== 'get' || left === 0) return call();
+      left -= 1;
+      return Promise.resolve(early);
+    });
+    return planned({ ...ops, metaStore });
+  };
+  expect((await planWith(1)).problems).toEqual([]);
+  expect((await planWith(Infinity)).decision).toBe('refuse');
+});
