@@ -289,6 +289,8 @@ tmp-dir = "${join(this.dir, 'tmp')}"
   async awaitArchived(): Promise<void> {
     const now = Date.now();
     await eventually('the archive', async () => {
+      // The listing reads every recent batch, so it is not repeated faster than the follower writes.
+      await realClock.sleep(700);
       const { stdout } = await this.run('backups', 'list', '--json');
       return JSON.parse(stdout).archive?.restorable.at(-1)?.until >= now;
     });

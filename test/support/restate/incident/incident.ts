@@ -211,7 +211,7 @@ export class Incident {
     const load = this.#bystanders.map(async (cart) => {
       for (let turn = 1; isRunning; turn += 1) {
         await (turn % 5 === 0 ? cart.call('checkout') : cart.add());
-        await realClock.sleep(100);
+        await realClock.sleep(400);
       }
     });
     try {
