@@ -202,7 +202,10 @@ describe('admit', () => {
     const ops = operationsOn(cluster);
     const { clusterId, clock, random } = ops;
     const planWith = (repository) =>
-      admitPlan({ ...ops, snapshots: new Snapshots({ repository, clusterId, clock, random, writtenBy: 'a test' }) }, 's1');
+      admitPlan(
+        { ...ops, snapshots: new Snapshots({ repository, clusterId, clock, random, writtenBy: 'a test' }) },
+        's1',
+      );
     expect(await planWith(new MemoryRepository())).toMatchObject({ decision: 'apply' });
     const list = () => {
       throw new PortError('unavailable', { subject: 'list', message: 'no answer' });

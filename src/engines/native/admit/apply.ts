@@ -55,7 +55,10 @@ async function assertHolds({ cluster, plan }: Applying<AdmitPlan>): Promise<void
     plan.toldBy.every((name) => sources.has(toSource(name)));
   if (now.decision === 'nothing to do' || (now.decision === 'apply' && isSame)) return;
   throw refusal('E_PLAN_OUT_OF_DATE', {
-    message: [`The cluster has changed since the plan to admit ${plan.server} was made.`, ...now.problems].join(' '),
+    message: [
+      `The cluster has changed since the plan to admit ${plan.server} was made.`,
+      ...now.problems,
+    ].join(' '),
   });
 }
 
