@@ -47,9 +47,8 @@ import {
 } from './client/sql.ts';
 import type { AdminStatus, RestateCluster } from './cluster.ts';
 import type { AddressBook } from './nodes/addressBook.ts';
+import { KnownAddresses } from './nodes/knownAddresses.ts';
 import { provisionWithoutPartitions } from './nodes/provision.ts';
-import { RemovedNodes } from './nodes/removedNodes.ts';
-import { cachedNodes } from './observe/identity.ts';
 import { findSignsOfLife, type LivenessProbe } from './observe/liveness.ts';
 import { BuiltinStore } from './registers/builtinStore.ts';
 import { askAsClient, type ClientView } from './registers/clientView.ts';
@@ -85,16 +84,11 @@ export class GrpcRestateCluster implements RestateCluster {
   lastChains: RegisterValue | undefined;
   /** The connections to the nodes. They are closed with the cluster. */
   readonly client: RestateClient;
-  readonly #configured: readonly string[];
+  readonly #known: KnownAddresses;
   readonly #names: ReadonlyMap<string, string>;
   readonly #requestTimeoutMs: number;
   readonly #addressBook: AddressBook | undefined;
-  readonly #query: Query = (text) => askTables(this.client, this.#addresses(), text);
-  /** Addresses that were learned from the nodes. */
-  readonly #found = new Set<string>();
-  readonly #removed = new RemovedNodes();
-  /** Duplicate addresses: those of nodes that answer at another address. */
-  #others: ReadonlySet<string> = new Set();
+  readonly #query: Query = (text) => askTables(this.client, this.#known.distinct(), text);
   #view: Promise<ClientView> | undefined;
 
   constructor(options: RestateClusterOptions) {
@@ -102,12 +96,12 @@ export class GrpcRestateCluster implements RestateCluster {
     this.records = new Fabric(this.client, CONTROL_TIMEOUT_MS);
     this.#requestTimeoutMs = options.requestTimeoutMs;
     this.#addressBook = options.addressBook;
-    this.#configured = options.addresses.map(normalAddress);
+    this.#known = new KnownAddresses(options.addresses.map(normalAddress));
     this.#names = new Map(options.nodes?.map(({ name, address }) => [normalAddress(address), name]));
     const throughNodes = () =>
       options.keepsObjects === true
-        ? new NodeRegisters(this.client, () => this.#addresses(), 'object-store')
-        : new BuiltinStore(this.client, () => this.#addresses());
+        ? new NodeRegisters(this.client, () => this.#known.distinct(), 'object-store')
+        : new BuiltinStore(this.client, () => this.#known.distinct());
     const registers = options.registers ?? throughNodes();
     this.registers = withMethods(registers, {
       get: async (key) => {
@@ -125,7 +119,7 @@ export class GrpcRestateCluster implements RestateCluster {
 
   async observe(): Promise<readonly NodeEvidence[]> {
     const seen = new Map<string, NodeEvidence>();
-    const found = new Set(this.#known());
+    const found = new Set(this.#known.all());
     let asked = [...found];
     while (asked.length > 0) {
       for (const one of await Promise.all(asked.map((address) => observeNode(this.client, address)))) {
@@ -140,20 +134,15 @@ export class GrpcRestateCluster implements RestateCluster {
       asked = [...found].filter((address) => !seen.has(address));
     }
     const nodes = withoutFormerAddresses(onceEach([...seen.values()]), this.#names);
-    // Update both sets together. Otherwise a concurrent call would count a node's second address as an
-    // unreachable node.
-    for (const address of found) this.#found.add(address);
-    for (const address of this.#removed.findIn(nodes.flatMap((node) => cachedNodes(node) ?? [])))
-      if (seen.get(address)?.answer.kind !== 'answered') this.#found.delete(address);
-    this.#others = new Set(this.#known().filter((known) => nodes.every(({ address }) => address !== known)));
-    await this.#addressBook?.update(nodes, this.#configured);
+    this.#known.learn(seen, nodes);
+    await this.#addressBook?.update(nodes, this.#known.configured);
     return nodes;
   }
 
   /** Looks for the cluster at the addresses that earlier commands discovered, if no configured one answers. */
   async recallAddresses(): Promise<void> {
-    const recalled = (await this.#addressBook?.recall(this.client, this.#configured)) ?? [];
-    for (const address of recalled) this.#found.add(address);
+    const recalled = (await this.#addressBook?.recall(this.client, this.#known.configured)) ?? [];
+    this.#known.add(recalled);
   }
 
   identify(address: string): Promise<NodeIdent> {
@@ -210,7 +199,7 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   async admins(): Promise<readonly AdminStatus[]> {
-    const addresses = await adminAddresses(this.client, this.#addresses());
+    const addresses = await adminAddresses(this.client, this.#known.distinct());
     return await checkAdmins(this.client.dialer, addresses, this.#requestTimeoutMs);
   }
 
@@ -235,7 +224,7 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   defaultFeatures(): Promise<readonly string[] | undefined> {
-    return askDefaultFeatures(this.client, this.#addresses());
+    return askDefaultFeatures(this.client, this.#known.distinct());
   }
 
   sequencers(): Promise<readonly SequencerStatus[] | undefined> {
@@ -317,7 +306,7 @@ export class GrpcRestateCluster implements RestateCluster {
   async rereadEpochs(): Promise<void> {
     const call = { method: `${CONTROL}/SyncEpochMetadata`, request: {}, timeoutMs: this.#requestTimeoutMs };
     // Only the leading controller accepts the call, and the others do not forward it.
-    await Promise.any(this.#addresses().map((address) => this.client.ask(address, call))).catch(
+    await Promise.any(this.#known.distinct().map((address) => this.client.ask(address, call))).catch(
       ({ errors }: AggregateError) => Promise.reject(errors[0]),
     );
   }
@@ -377,20 +366,12 @@ export class GrpcRestateCluster implements RestateCluster {
     timeoutMs = CONTROL_TIMEOUT_MS,
   ): Promise<Reply> {
     const call = { method: `${CONTROL}/${verb}`, request, timeoutMs, changes };
-    return await askFirstAble<Reply>(this.client, this.#addresses(), [call]);
+    return await askFirstAble<Reply>(this.client, this.#known.distinct(), [call]);
   }
 
   async #viewOfClients(): Promise<ClientView> {
     const [partitions, admins] = await Promise.all([this.#query('SELECT * FROM partitions'), this.admins()]);
     return { dialer: this.client.dialer, partitions, admins };
-  }
-
-  #addresses(): string[] {
-    return this.#known().filter((address) => !this.#others.has(address));
-  }
-
-  #known(): string[] {
-    return [...new Set([...this.#configured, ...this.#found])];
   }
 }
 

@@ -152,7 +152,7 @@ describe('admit', () => {
     expect((await cluster.server('s5').status()).generation).toBeUndefined();
   });
 
-  it('keeps its plan while clients reconfigure, but not if a source of the generation falls silent', async () => {
+  it('keeps its plan while clients reconfigure, but not if a source of the generation becomes unreachable', async () => {
     const cluster = await TestCluster.start({ snapshots: 'required' });
     const ops = operationsOn(cluster);
     wiped(cluster, 's5');
