@@ -47,8 +47,8 @@ import {
 } from './client/sql.ts';
 import type { AdminStatus, RestateCluster } from './cluster.ts';
 import type { AddressBook } from './nodes/addressBook.ts';
-import { KnownAddresses } from './nodes/knownAddresses.ts';
 import { provisionWithoutPartitions } from './nodes/provision.ts';
+import { KnownAddresses } from './observe/knownAddresses.ts';
 import { findSignsOfLife, type LivenessProbe } from './observe/liveness.ts';
 import { BuiltinStore } from './registers/builtinStore.ts';
 import { askAsClient, type ClientView } from './registers/clientView.ts';

@@ -1,6 +1,6 @@
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
-import { cachedNodes } from '../observe/identity.ts';
-import { RemovedNodes } from './removedNodes.ts';
+import { RemovedNodes } from '../nodes/removedNodes.ts';
+import { cachedNodes } from './identity.ts';
 
 /** The addresses of a cluster: the configured ones, and those that were learned from its nodes. */
 export class KnownAddresses {
