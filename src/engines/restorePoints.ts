@@ -1,6 +1,7 @@
 import { clusterIdIn } from '../config/config.ts';
+import { smallest } from '../core/compare.ts';
 import { refusal } from '../core/errors.ts';
-import type { LogId, Position } from '../core/ids.ts';
+import type { LogId, LogletId, Position } from '../core/ids.ts';
 import type { LogArchive } from '../repository/native/data/logArchive.ts';
 import type { Repository } from '../repository/repository.ts';
 import type { NativePoint, RestatePoint, RestorePoint } from '../repository/restorePoint.ts';
@@ -50,22 +51,40 @@ export async function restatePoint(connection: RestateConnection, wanted: string
   });
 }
 
-/**
- * Returns, for each log, the first position that any restore point needs. Returns `undefined` if a point is
- * damaged, because its needs are then unknown.
- */
+/** What the restore points of a cluster need of one log's backups. */
+export interface PointNeeds {
+  /** The first position that any point holds. */
+  readonly from: Position;
+  /** The keys of the manifests that the points name. */
+  readonly manifests: ReadonlySet<string>;
+  /**
+   * How far each loglet reaches in the oldest unnamed point, if there is a newer one too. A point that is
+   * still being written reaches at least as far.
+   */
+  readonly reached: ReadonlyMap<LogletId, Position>;
+}
+
+/** Returns `undefined` if a point is damaged, because its needs are then unknown. */
 export async function neededByPoints({
   repository,
   clusterId,
-}: LogArchive): Promise<ReadonlyMap<LogId, Position> | undefined> {
+}: LogArchive): Promise<ReadonlyMap<LogId, PointNeeds> | undefined> {
   const points = new RestorePoints(repository);
-  const needed = new Map<LogId, Position>();
-  for (const ref of await points.list(clusterId)) {
+  const refs = await points.list(clusterId);
+  const unnamed = refs.filter(({ name }) => name === undefined);
+  const needed = new Map<LogId, PointNeeds & { manifests: Set<string>; reached: Map<LogletId, Position> }>();
+  for (const ref of refs) {
     const item = await points.read(ref);
     if (!('point' in item)) return undefined;
     if (item.point.engine !== 'native') continue;
-    for (const { logId, from } of item.point.logs)
-      if (from < (needed.get(logId) ?? from + 1n)) needed.set(logId, from);
+    for (const { logId, from, segments } of item.point.logs) {
+      const needs = needed.get(logId) ?? { from, manifests: new Set(), reached: new Map() };
+      needed.set(logId, { ...needs, from: smallest(needs.from, from) });
+      for (const { logletId, to, manifest } of segments) {
+        needs.manifests.add(manifest.key);
+        if (ref === unnamed[0] && unnamed.length > 1) needs.reached.set(logletId, to);
+      }
+    }
   }
   return needed;
 }

@@ -2,7 +2,7 @@ import { type Chain, findSegment } from '../../core/chain.ts';
 import { omitUndefined, smallest } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
-import type { NamedData } from '../../repository/native/data/format.ts';
+import type { DataManifest, NamedData } from '../../repository/native/data/format.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { SnapshotRef } from '../../repository/native/snapshots/format.ts';
 import { filterUnlocked } from '../../repository/repository.ts';
@@ -10,7 +10,7 @@ import { findRetentionClock } from '../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { BackupsPruneResult } from '../backupReports.ts';
 import { type ChainBackups, formatId, mapLogs } from '../backups.ts';
-import { neededByPoints } from '../restorePoints.ts';
+import { neededByPoints, type PointNeeds } from '../restorePoints.ts';
 
 const NEVER = 1n << 63n;
 
@@ -19,38 +19,48 @@ interface NamedObject {
   readonly named: NamedData;
   /** True if its segment has an intact manifest and no manifest lists this object. */
   readonly superfluous: boolean;
-  /** The end of the positions that an intact manifest covers. */
-  readonly coversTo?: Position | undefined;
+  /** The positions that the object covers, if it is an intact manifest. */
+  readonly covers?: Pick<DataManifest, 'end' | 'spans'> | undefined;
 }
 
 /**
- * Returns the keys that no retained chain needs: everything below the trim points of all retained chains, and
- * the objects of a segment that has a manifest if no manifest lists them. The retained chains are the
- * register's chain and those of the remaining snapshots. `pointsFrom` is the first position that a restore
- * point needs. Pure.
+ * Returns the keys that no retained chain or restore point needs: everything below their trim points, the
+ * objects of a segment that has a manifest if no manifest lists them, and the manifests of expired points.
+ * The retained chains are the register's chain and those of the remaining snapshots. Pure.
  */
 function prunableData(
   all: readonly NamedObject[],
   retained: readonly Chain[],
-  pointsFrom: Position = NEVER,
+  points: PointNeeds | undefined,
 ): string[] {
   // Without a chain, there is no way to know what is needed.
   if (retained.length === 0) return [];
-  const trimmed = retained.map(({ trimPoint }) => trimPoint).reduce(smallest, pointsFrom);
+  const trimmed = retained.map(({ trimPoint }) => trimPoint).reduce(smallest, points?.from ?? NEVER);
   return all
-    .filter((one) => one.superfluous || endOf(one, retained) <= trimmed)
+    .filter((one) => one.superfluous || endOf(one, retained) <= trimmed || isOfExpiredPoint(one, points))
     .map(({ named }) => named.key);
+}
+
+/**
+ * A partial manifest without a gap at its end was written for a restore point. No chain can refer to it,
+ * because an archive of that shape is looked up under the key of a whole segment.
+ */
+function isOfExpiredPoint({ named, covers }: NamedObject, points: PointNeeds | undefined): boolean {
+  if (named.kind !== 'part' || covers === undefined || points === undefined) return false;
+  const { spans, end } = covers;
+  const isOvertaken = end < (points.reached.get(named.logletId) ?? 0n);
+  return spans[0]?.to === end && isOvertaken && !points.manifests.has(named.key);
 }
 
 /**
  * Returns the position at which an object or a manifest ends. A partial manifest counts as ending where its
  * segment ends. A trim removes that segment from the chains, and the manifest's own end then counts.
  */
-function endOf({ named, coversTo }: NamedObject, retained: readonly Chain[]): Position {
+function endOf({ named, covers }: NamedObject, retained: readonly Chain[]): Position {
   if (named.kind === 'object') return named.object.to;
   if (named.kind === 'segment') return named.ref.end;
   const [segment] = retained.flatMap((chain) => findSegment(chain, named.logletId) ?? []);
-  return (segment === undefined ? coversTo : segment.end) ?? NEVER;
+  return (segment === undefined ? covers?.end : segment.end) ?? NEVER;
 }
 
 /**
@@ -61,12 +71,12 @@ export async function namedData(archive: LogArchive, logId: LogId): Promise<Name
   const all: NamedData[] = [];
   for await (const named of archive.names(logId)) all.push(named);
   const needed = new Map<LogletId, Set<string> | 'all'>();
-  const covered = new Map<string, Position | undefined>();
+  const covered = new Map<string, NamedObject['covers']>();
   for (const named of all) {
     if (named.kind === 'object') continue;
     const digest = named.kind === 'segment' ? named.ref.digest : named.digest;
     const manifest = await archive.manifest(named.key, digest).catch(() => undefined);
-    covered.set(named.key, manifest?.end);
+    covered.set(named.key, manifest && { end: manifest.end, spans: manifest.spans });
     const digests = manifest?.objects.map(({ sha256 }) => sha256);
     const before = needed.get(named.logletId);
     needed.set(
@@ -86,7 +96,7 @@ export async function namedData(archive: LogArchive, logId: LogId): Promise<Name
     // An object beyond the segment's end holds entries that the log lost in a rollback. It is their only
     // copy.
     const isInside = named.kind === 'object' && named.object.to <= (ends.get(named.logletId) ?? -1n);
-    return { named, superfluous: !isNamed && isInside, coversTo: covered.get(named.key) };
+    return { named, superfluous: !isNamed && isInside, covers: covered.get(named.key) };
   });
 }
 

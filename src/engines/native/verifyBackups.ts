@@ -8,7 +8,7 @@ import type { LogDocument, SnapshotDocument, SnapshotRef } from '../../repositor
 import { Semaphore } from '../../system/concurrency.ts';
 import type { BackupsVerifyResult, HistoryProblem, LogVerdict } from '../backupReports.ts';
 import { type ChainBackups, formatId, mapLogs } from '../backups.ts';
-import { neededByPoints } from '../restorePoints.ts';
+import { neededByPoints, type PointNeeds } from '../restorePoints.ts';
 
 /**
  * Reads every document in the repository, and checks the documents against each other and against the
@@ -44,7 +44,7 @@ async function verifyLog(
   data:
     | {
         readonly archive: LogArchive;
-        readonly points: ReadonlyMap<LogId, Position> | undefined;
+        readonly points: ReadonlyMap<LogId, PointNeeds> | undefined;
         readonly turns: Semaphore;
       }
     | undefined,
@@ -59,7 +59,7 @@ async function verifyLog(
   const register = await attempt(() => deps.metaStore.get(logId));
   const chain = isPortError(register) ? newest?.chain : register;
   const trimPoint = chain?.trimPoint ?? 0n;
-  const ofPoints = data?.points === undefined ? 0n : (data.points.get(logId) ?? trimPoint);
+  const ofPoints = data?.points === undefined ? 0n : (data.points.get(logId)?.from ?? trimPoint);
   const from = ofPoints < trimPoint ? ofPoints : trimPoint;
   const read = data && (await data.turns.take(() => verifyData(data.archive, logId, { chain, from })));
   const standing = isPortError(register) ? 'unknown' : REPORTED[registerState(register, newest?.chain)];
