@@ -2,7 +2,7 @@ import { type ArchiveRef, holds } from '../../core/archive.ts';
 import type { Entry, Segment } from '../../core/chain.ts';
 import { type DrError, isPortError, type PortError, refusal } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
-import type { LogArchive } from '../../repository/native/data/logArchive.ts';
+import { type LogArchive, OBJECTS_AHEAD } from '../../repository/native/data/logArchive.ts';
 import { NativeLoglet } from './native.ts';
 import type { LogletRead, ReadRequest } from './readCopy.ts';
 import type { Servers } from './stores.ts';
@@ -50,10 +50,12 @@ export class ArchiveLoglet extends NativeLoglet {
     if (object === undefined || span === undefined)
       throw new Error(`no object of the manifest holds ${from}`);
     const reading = archive.readObject(logId, this.segment.logletId, object);
-    // A read that starts at an object's first entry is sequential, so prefetch the next object. If the
+    // A read that starts at an object's first entry is sequential, so prefetch the next objects. If a
     // prefetch fails, the read that needs the object reports the error.
-    const next = from === object.from && manifest.objects.find((one) => one.from === object.to);
-    if (next) archive.readObject(logId, this.segment.logletId, next).catch(() => {});
+    const later =
+      from === object.from ? manifest.objects.filter((one) => one.from > from && one.from < to) : [];
+    for (const next of later.slice(0, OBJECTS_AHEAD))
+      archive.readObject(logId, this.segment.logletId, next).catch(() => {});
     const entries = await reading;
     const last = [object.to, span.to, to].reduce((a, b) => (b < a ? b : a));
     return entries.slice(Number(from - object.from), Number(last - object.from));

@@ -1,15 +1,7 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import {
-  Decrypter,
-  Encrypter,
-  generateIdentity,
-  identityToRecipient,
-  type ReadableStreamWithSize,
-} from 'age-encryption';
-import { sumBy } from '../../core/compare.ts';
-import { allocateBuffer } from '../../system/garbage.ts';
-
-const SLICE_BYTES = 1024 * 1024;
+import { Decrypter, Encrypter, generateIdentity, identityToRecipient } from 'age-encryption';
+import { toBuffer } from '../../core/codec/common.ts';
+import { joinBuffers } from '../../system/garbage.ts';
+import { decryptPayload, encryptPayload, hasNativeCipher } from './agePayload.ts';
 
 /** The functions with which one machine encrypts and decrypts objects. */
 export interface AgeKeys {
@@ -55,17 +47,15 @@ export function isRecipient(text: string): boolean {
 }
 
 export function ageKeys(recipients: readonly string[], identities: readonly AgeIdentity[]): AgeKeys {
-  const encrypter = new Encrypter();
-  for (const recipient of recipients) encrypter.addRecipient(recipient);
   const decrypter = new Decrypter();
   for (const { identity } of identities) decrypter.addIdentity(identity);
   return {
-    ...(recipients.length > 0 && {
-      encrypt: (...pieces) => convertInSlices(pieces, (input) => encrypter.encrypt(input)),
-    }),
+    ...(recipients.length > 0 && { encrypt: (...pieces) => encrypt(recipients, pieces) }),
     decrypt: async (bytes) => {
       try {
-        return await convertInSlices([bytes], (input) => decrypter.decrypt(input));
+        if (!hasNativeCipher) return await decrypter.decrypt(bytes);
+        const header = findHeader(bytes);
+        return await decryptPayload(await decrypter.decryptHeader(header), bytes.subarray(header.length));
       } catch (error) {
         const isForOthers = error instanceof Error && error.message.startsWith('no identity matched');
         return isForOthers
@@ -76,24 +66,26 @@ export function ageKeys(recipients: readonly string[], identities: readonly AgeI
   };
 }
 
-/** Given a whole object, the library holds its result several times over, and blocks the event loop. */
-async function convertInSlices(
-  pieces: readonly Uint8Array[],
-  convert: (input: ReadableStream<Uint8Array>) => Promise<ReadableStreamWithSize>,
-): Promise<Uint8Array> {
-  async function* slices(): AsyncIterable<Uint8Array> {
-    for (const piece of pieces)
-      for (let from = 0; from < piece.length; from += SLICE_BYTES) {
-        if (from > 0) await nextTurn();
-        yield piece.subarray(from, from + SLICE_BYTES);
-      }
-  }
-  const output = await convert(ReadableStream.from(slices()));
-  const result = allocateBuffer(output.size(sumBy(pieces, ({ length }) => length)));
-  let end = 0;
-  for await (const piece of output) {
-    result.set(piece, end);
-    end += piece.length;
-  }
-  return new Uint8Array(result.buffer, result.byteOffset, end);
+/** The library chooses the file key and writes the header. A recipient without a stanza receives the key. */
+async function encrypt(recipients: readonly string[], pieces: readonly Uint8Array[]): Promise<Uint8Array> {
+  const encrypter = new Encrypter();
+  for (const recipient of recipients) encrypter.addRecipient(recipient);
+  if (!hasNativeCipher) return await encrypter.encrypt(joinBuffers(pieces));
+  let fileKey: Uint8Array | undefined;
+  encrypter.addRecipient({
+    wrapFileKey: (key) => {
+      fileKey = Uint8Array.from(key);
+      return [];
+    },
+  });
+  const header = findHeader(await encrypter.encrypt(''));
+  if (fileKey === undefined) throw new Error('the age library did not pass on the file key');
+  return await encryptPayload(fileKey, header, pieces);
+}
+
+/** The header ends with the line of its MAC. */
+function findHeader(file: Uint8Array): Uint8Array {
+  const bytes = toBuffer(file);
+  const mac = bytes.indexOf('\n--- ');
+  return file.subarray(0, mac < 0 ? 0 : bytes.indexOf('\n', mac + 1) + 1);
 }

@@ -20,6 +20,7 @@ import {
 import { sha256 } from '../../../core/canonical.ts';
 import { PortError } from '../../../core/errors.ts';
 import { joinBuffers } from '../../../system/garbage.ts';
+import { sha256InBackground } from '../../../system/hashing.ts';
 import { errorCodes } from '../../../system/network.ts';
 import type { ByteRange, ObjectLocation, TaggedObject } from '../../repository.ts';
 import type { StoreFailure } from '../bucketFailures.ts';
@@ -116,14 +117,14 @@ export class S3Bucket implements BucketClient {
    */
   async putVersion(
     name: string,
-    { bytes, digest = sha256(bytes) }: Content,
+    { bytes, digest }: Content,
     attempt: Attempt,
     headers: Partial<PutObjectCommandInput>,
   ): Promise<string | undefined> {
     const command = new PutObjectCommand({
       ...this.#object(name),
       Body: bytes,
-      ...checksum(digest),
+      ...checksum(digest ?? (await sha256InBackground(bytes))),
       ContentType: 'application/json',
       ...this.#encryption,
       ...headers,

@@ -202,9 +202,15 @@ export function encodeDataObject(head: DataHead, entries: readonly Entry[]): Buf
   return bytes;
 }
 
-/** Throws `PortError` `corrupt` unless the bytes are exactly the expected object, complete and intact. */
-export function decodeDataObject(bytes: Buffer, expected: DataHead & { readonly sha256: string }): Entry[] {
-  const found = sha256(bytes);
+/**
+ * Throws `PortError` `corrupt` unless the bytes are exactly the expected object, complete and intact. `found`
+ * is their SHA-256.
+ */
+export function decodeDataObject(
+  bytes: Buffer,
+  expected: DataHead & { readonly sha256: string },
+  found: string = sha256(bytes),
+): Entry[] {
   if (found !== expected.sha256) throw broken(`its SHA-256 is ${found}`);
   const text = headText(expected);
   const start = HEAD_BYTES + text.length;

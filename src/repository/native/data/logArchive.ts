@@ -6,6 +6,7 @@ import { largest } from '../../../core/compare.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import type { BackedUpLoglet } from '../../../core/evidence.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../core/ids.ts';
+import { sha256InBackground } from '../../../system/hashing.ts';
 import { listed, type Repository } from '../../repository.ts';
 import { encodeDocument, withDigest } from '../snapshots/format.ts';
 import {
@@ -31,8 +32,9 @@ import {
 
 /** How often a write is attempted before its unknown outcome is reported. */
 const TRIES = 3;
-/** The number of decoded objects to cache: enough for those being read, and the next one. */
-const CACHED_OBJECTS = 3;
+/** The number of objects that a sequential reader prefetches, so that downloads and hashing overlap. */
+export const OBJECTS_AHEAD = 3;
+const CACHED_OBJECTS = OBJECTS_AHEAD + 2;
 const CACHED_MANIFESTS = 8;
 
 type EndedSegment = Pick<Segment, 'index' | 'logletId' | 'start'> & { readonly end: Position };
@@ -136,7 +138,7 @@ export class LogArchive {
   async putObject(logId: LogId, logletId: LogletId, entries: readonly Entry[]): Promise<DataObject> {
     const span = spanOf(entries);
     const bytes = encodeDataObject({ clusterId: this.clusterId, logId, logletId, ...span }, entries);
-    const object = { ...span, sizeBytes: bytes.length, sha256: sha256(bytes) };
+    const object = { ...span, sizeBytes: bytes.length, sha256: await sha256InBackground(bytes) };
     await this.#create(objectKey(this.clusterId, logId, logletId, object), bytes, object.sha256);
     return object;
   }
@@ -147,9 +149,10 @@ export class LogArchive {
     return await this.#objects.get(key, async () => {
       const bytes = await this.repository.get(key);
       if (bytes === undefined) throw gone(key);
-      const { clusterId } = this;
+      const expected = { clusterId: this.clusterId, logId, logletId, ...object };
+      const digest = await sha256InBackground(bytes);
       try {
-        return decodeDataObject(toBuffer(bytes), { clusterId, logId, logletId, ...object });
+        return decodeDataObject(toBuffer(bytes), expected, digest);
       } catch (error) {
         if (!isPortError(error)) throw error;
         throw new PortError(error.failure, { subject: `read ${key}`, message: error.message, cause: error });

@@ -406,7 +406,7 @@ test('verifies an object before using it in a restore, even if it was added afte
   expect(await read(scene, { to: 6n })).toEqual(scene.all.slice(0, 6));
 });
 
-test('prefetches the next object while one is being read', async () => {
+test('prefetches the next objects while one is being read', async () => {
   const scene = await twoSegments();
   await backupData(scene.deps, [LOG]);
   kill(scene, 's1', 's2', 's3');
@@ -426,7 +426,7 @@ test('prefetches the next object while one is being read', async () => {
   });
   const log = scene.world.client({ archive: new LogArchive({ repository: counted, clusterId: CLUSTER_ID }) });
   expect(await texts(log, { to: 6n })).toEqual(scene.all.slice(0, 6));
-  expect({ gets, besideTheFirst }).toEqual({ gets: 4, besideTheFirst: 1 });
+  expect({ gets, besideTheFirst }).toEqual({ gets: 4, besideTheFirst: 2 });
 });
 
 test('reports an unreachable repository as unavailable, not as data loss', async () => {
