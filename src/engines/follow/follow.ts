@@ -152,9 +152,10 @@ export class Follower implements BackupFollower {
       const pool = new TaskPool(LOGS_AT_A_TIME);
       let isWhole = true;
       for (const [logId, follower] of this.#followers)
-        if (which === 'all' || this.#marks.get(logId) !== before.get(logId))
+        if (which === 'all' || this.#marks.get(logId) !== before.get(logId) || follower.isDue)
           await pool.begin(async () => {
-            if (!signal.aborted) isWhole = (await follower.check(signal)) && isWhole;
+            if (!signal.aborted)
+              isWhole = (await follower.check(signal, { hasMoved: which === 'moved' })) && isWhole;
           });
       await pool.end();
       if (which === 'all') await this.#checkHealth();

@@ -13,6 +13,8 @@ import { PastVersions, saveBeside, versionsInHistory } from './versions.ts';
 
 /** The number of consecutive failures that raises an alarm. Fewer are normal on a network. */
 const ALARMING = 3;
+/** While a log keeps changing, its register is compared with the repository and the cache only this often. */
+const COMPARE_EVERY_MS = 2_000;
 
 /**
  * Follows one log. Each check compares the register with the repository, and writes every later version in
@@ -34,6 +36,9 @@ export class LogFollower {
   #isFirst = false;
   #isResumed = false;
   #failures = 0;
+  /** When a comparison last found nothing wrong, unless anything has failed since. */
+  #comparedAt: number | undefined;
+  #hasSkippedComparison = false;
 
   constructor(deps: FollowerSetup, options: { status: LogStatus; alarms: Alarms; isUnsafe: boolean }) {
     this.#deps = deps;
@@ -42,19 +47,26 @@ export class LogFollower {
     this.#isUnsafe = options.isUnsafe;
   }
 
+  /** Whether the log needs a check even if its register has not changed. */
+  get isDue(): boolean {
+    return this.#hasSkippedComparison && !this.#isRecentlyCompared();
+  }
+
   /**
    * Returns whether the check succeeded. The next check retries whatever failed. Ends early if it is told to
-   * stop.
+   * stop. `hasMoved` means that the only reason for the check is a change of the register.
    */
-  async check(signal: AbortSignal): Promise<boolean> {
+  async check(signal: AbortSignal, { hasMoved = false } = {}): Promise<boolean> {
     const { logId } = this.status;
     try {
-      await this.#follow(signal);
+      this.#hasSkippedComparison = hasMoved && this.#isRecentlyCompared() && (await this.#continue(signal));
+      if (!this.#hasSkippedComparison) await this.#follow(signal);
       this.#failures = 0;
       this.#alarms.clear(logId, 'repositoryFailing', 'metaStoreFailing');
       return true;
     } catch (error) {
       if (!mayHeal(error)) throw error;
+      this.#comparedAt = undefined;
       this.status.failures += 1;
       this.#failures += 1;
       const isOfMetaStore = isPortError(error) && originOf(error) === 'metaStore';
@@ -65,6 +77,26 @@ export class LogFollower {
     }
   }
 
+  #isRecentlyCompared(): boolean {
+    const age = this.#deps.cluster.clock.now() - (this.#comparedAt ?? Number.NEGATIVE_INFINITY);
+    return age >= 0 && age < COMPARE_EVERY_MS;
+  }
+
+  /** Writes the versions after the newest snapshot. Returns false unless there are some, and all continue it. */
+  async #continue(signal: AbortSignal): Promise<boolean> {
+    const { status } = this;
+    const before = status.held?.chain;
+    if (before === undefined) return false;
+    for await (const chain of this.#deps.cluster.metaStore.history(status.logId, identityOf(before))) {
+      if (registerState(chain, status.held?.chain) !== 'newer') return false;
+      this.#count(chain);
+      await this.#keep(chain);
+      if (signal.aborted) return true;
+      if (registerState(chain, status.held?.chain) !== 'same') return false;
+    }
+    return status.held?.chain !== before;
+  }
+
   /**
    * The repository's chain and this machine's cached chain are taken *before* the register is read. A
    * register that is older than either has then certainly gone backwards, whatever happened in between.
@@ -72,6 +104,7 @@ export class LogFollower {
   async #follow(signal: AbortSignal): Promise<void> {
     const { status } = this;
     const { cluster, snapshots } = this.#deps;
+    this.#comparedAt = undefined;
     if (!this.#isResumed) await this.#resume();
     if (this.#isUnsafe) await detectSecondWriter(snapshots, this.#alarms, status);
     const held = status.held?.chain;
@@ -97,6 +130,7 @@ export class LogFollower {
       }
     // Cache the chain, so that this machine still has it if the repository is lost too.
     if (machine.state === 'newer') await this.#remember(register);
+    if (other === undefined && !this.#isUnsafe) this.#comparedAt = cluster.clock.now();
   }
 
   /** Resumes from the newest snapshot. Throws if it is damaged, because its chain is then unknown. */

@@ -29,16 +29,16 @@ async function following() {
   const alarms = new Alarms(() => {});
   const parts = { alarms, isUnsafe: false, status: newLogStatus(LOG) };
   const follower = new LogFollower(deps, parts);
-  const check = async (version: number): Promise<Alarm['kind'][]> => {
+  const check = async (version: number, options = {}): Promise<Alarm['kind'][]> => {
     metaStore.lose();
     for (const [at, chain] of chains.slice(0, version).entries()) {
       const before = chains[at - 1];
       await metaStore.compareAndSet(LOG, before && identityOf(before), chain);
     }
-    expect(await follower.check(new AbortController().signal)).toBe(true);
+    expect(await follower.check(new AbortController().signal, options)).toBe(true);
     return alarms.all().map(({ kind }) => kind);
   };
-  return { check, chainCache };
+  return { check, chainCache, follower, clock: cluster.clock };
 }
 
 test('a follower caches the chain locally, and uses it to detect a MetaStore rollback', async () => {
@@ -49,6 +49,22 @@ test('a follower caches the chain locally, and uses it to detect a MetaStore rol
   expect(await check(4)).toEqual(['backwards']);
   expect(await chainCache.load(LOG)).toEqual(chains[4]);
   expect(await check(6)).toEqual([]);
+});
+
+test('a log that keeps changing is cached a little later, but its rollback is detected at once', async () => {
+  const { check, chainCache, follower, clock } = await following();
+  const moved = { hasMoved: true };
+  await check(1);
+  expect(await check(3, moved)).toEqual([]);
+  expect(follower.status).toMatchObject({ snapshots: 3, behind: 0, registerVersion: 3 });
+  expect([await chainCache.load(LOG), follower.isDue]).toEqual([chains[0], false]);
+  await clock.sleep(2_000);
+  expect(follower.isDue).toBe(true);
+  await check(3, moved);
+  expect([await chainCache.load(LOG), follower.isDue]).toEqual([chains[2], false]);
+  expect(await check(5, moved)).toEqual([]);
+  expect(await check(4, moved)).toEqual(['backwards']);
+  expect(await check(6, moved)).toEqual([]);
 });
 
 test("a failed restore point appears as an alarm in the follower's metrics", async () => {
