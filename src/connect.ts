@@ -8,7 +8,7 @@ import { type LogId, serverId } from './core/ids.ts';
 import { openLog } from './engines/connection.ts';
 import { newLogIn, type Cluster as Servers } from './engines/native/cluster.ts';
 import { connect as connectTo } from './engines/native/connect.ts';
-import { currentRegister } from './engines/native/currentRegister.ts';
+import { currentRegister, registerToExtend } from './engines/native/currentRegister.ts';
 import type { VirtualLog } from './log/client/virtualLog.ts';
 import { systemClock, systemRandom } from './system/machine.ts';
 import { silentReporter } from './system/ports.ts';
@@ -164,7 +164,7 @@ class ConnectedLog implements api.Log {
 
   async reconfigure({ kind, servers, exclude }: api.ReconfigureOptions = {}): Promise<void> {
     await this.#calls.run(async () => {
-      await currentRegister(this.#cluster, this.name);
+      await registerToExtend(this.#cluster, this.name);
       await this.#log.reconfigure({
         ...(kind && { kind }),
         ...(servers && { servers: servers.map(serverId) }),

@@ -12,9 +12,9 @@ export function canonicalJson(value: unknown): string {
   if (typeof value === 'number' && !Number.isSafeInteger(value))
     throw new Error(`not canonical: ${value} is not a safe integer`);
   if (value === null || typeof value !== 'object') return JSON.stringify(value);
-  if (Array.isArray(value)) return `[${value.map(canonicalJson).join(',')}]`;
   const before = textsOfParts.get(value);
   if (before !== undefined) return before;
+  if (Array.isArray(value)) return `[${value.map(canonicalJson).join(',')}]`;
   // Use `join` rather than concatenation: a cached string built by concatenation would retain all of its
   // pieces.
   const members: string[] = [];

@@ -117,8 +117,11 @@ export function segmentsAfterTrim(segments: readonly Segment[], trimPoint: Posit
   return first < 0 ? [] : segments.slice(first);
 }
 
+const wellFormed = new WeakSet<Chain>();
+
 /** Lists the reasons why a chain is malformed. The list is empty for a well-formed chain. */
 export function chainProblems(chain: Chain): string[] {
+  if (wellFormed.has(chain)) return [];
   const problems: string[] = [];
   if (chain.segments.length === 0) return ['It has no segment.'];
   if (chain.version < chain.generationStart)
@@ -140,6 +143,7 @@ export function chainProblems(chain: Chain): string[] {
   });
   const ids = new Set(chain.segments.map((segment) => segment.logletId));
   if (ids.size !== chain.segments.length) problems.push('It names a loglet twice.');
+  if (problems.length === 0) wellFormed.add(chain);
   return problems;
 }
 

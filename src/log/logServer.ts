@@ -31,7 +31,10 @@ export type Answer<T> =
  * is detected.
  */
 export type InventoryItem = Frozen<z.infer<typeof inventoryItemSchema>>;
-export type InventoryQuery = Frozen<z.infer<typeof inventoryQuerySchema>>;
+export interface InventoryQuery extends Frozen<z.infer<typeof inventoryQuerySchema>> {
+  /** Loglets that the caller does not need. A server may list them all the same. */
+  readonly except?: readonly LogletId[];
+}
 
 /** The outcome for one loglet of a batched `seal`. */
 export type SealedLoglet = Frozen<z.infer<typeof sealedLogletSchema>>;

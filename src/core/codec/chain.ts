@@ -17,7 +17,7 @@ import {
 } from './common.ts';
 import { packSegments, unpackSegments } from './packedSegments.ts';
 import { isPlainWithin } from './plainSize.ts';
-import { compiled, SameText, shared, sharedById } from './remembered.ts';
+import { compiled, isEqual, SameText, shared, sharedById } from './remembered.ts';
 import { chainIdentitySchema, chainSchema, segmentSchema } from './shapes.ts';
 
 /** Thousands of segments use only a few distinct placements, so the decoded values are shared. */
@@ -84,12 +84,29 @@ export function encodeRegister(logId: LogId, chain: Chain, plainBytes = PLAIN_BY
 /** Caches the packed text of each chain, so that one packing serves to measure, store and cache the chain. */
 const compactTexts = new WeakMap<Chain, string>();
 
+/** The segments of the compact register that was last encoded or decoded. */
+let recentSegments: Chain['segments'] = [];
+
+/**
+ * Replaces each segment with an equal recent one, if there is one. Successive versions then share their
+ * segments, so that the digest of the next version continues from that of the last.
+ */
+function shareWithRecent(segments: Chain['segments']): Chain['segments'] {
+  const offset = recentSegments[0]?.index ?? 0;
+  recentSegments = segments.map((segment) => {
+    const recent = recentSegments[segment.index - offset];
+    return recent !== undefined && isEqual(recent, segment) ? recent : segment;
+  });
+  return recentSegments;
+}
+
 function encodeCompact(chain: Chain): string {
   const { segments, ...head } = chain;
   const text =
     compactTexts.get(chain) ??
     toJson({ schemaVersion: 2, digest: chainDigest(chain), head, packed: packSegments(segments) });
   compactTexts.set(chain, text);
+  recentSegments = segments;
   return text;
 }
 
@@ -102,7 +119,7 @@ export function decodeRegister(logId: LogId, text: string): Decoded<Chain> {
 /** Decodes the register of any log, such as one that a client cached or that `etcdctl` printed. */
 export function decodeAnyRegister(text: string): Decoded<Chain> {
   return text.includes('"packed":')
-    ? compactRegisters.take(text, () => decodeCompact(text))
+    ? compactRegisters.take(text.trimEnd(), () => decodeCompact(text.trimEnd()))
     : registers.take(text, () => decodePlain(text));
 }
 
@@ -134,7 +151,7 @@ function decodeCompact(text: string): Decoded<Chain> {
     const isIntact = matchesOwnDigest(toJson({ digest, chain: { ...head, segments: segments.value } }));
     return isIntact ? UNKNOWN_VERSION : { ok: false, problem: firstProblem(parsed.error) };
   }
-  const chain = { ...parsed.data.head, segments: segments.value };
+  const chain = { ...parsed.data.head, segments: shareWithRecent(segments.value) };
   compactTexts.set(chain, text);
   return checkChain(chain, parsed.data.digest);
 }

@@ -1,5 +1,6 @@
 import { constants, deflateSync, inflateSync } from 'node:zlib';
 import { z } from 'zod';
+import { cachedJson, canonicalJson } from '../canonical.ts';
 import type { Segment } from '../chain.ts';
 import type { NodesetMember } from '../durability.ts';
 import { LIMITS } from '../limits.ts';
@@ -57,6 +58,9 @@ type Columns = z.infer<typeof columnsSchema>;
 const INFLATED_BYTES = 256 * 1024 * 1024;
 const EXPANDED_BYTES = 500 * 1024 * 1024;
 
+/** Columns of this size take as long to validate as a typical document. */
+const BYTES_PER_USE = 2_048;
+
 /** Collects distinct values, and numbers them in the order of their first use. */
 class Table<T extends object> {
   readonly values: T[] = [];
@@ -87,13 +91,19 @@ export function packSegments(segments: readonly Segment[]): string {
   const sequencers = new Table<NonNullable<Segment['sequencer']>>(
     (one) => `${one.serverId} ${one.incarnation} ${JSON.stringify(one.stripes)}`,
   );
-  const details = new Table<object>(toJson);
+  const details = new Table<object>(canonicalJson);
+  const nodesets = new Map<readonly NodesetMember[], number[]>();
+  const addNodeset = (nodeset: readonly NodesetMember[]): number[] => {
+    const references = nodesets.get(nodeset) ?? nodeset.map(members.add);
+    nodesets.set(nodeset, references);
+    return references;
+  };
   const json = JSON.stringify({
     firstIndex: segments[0]?.index,
     start: String(segments[0]?.start),
     logletIds: segments.map(({ logletId }) => logletId),
     lengths: segments.map(({ start, end }) => (end === undefined ? null : String(end - start))),
-    nodesets: segments.map(({ nodeset }) => nodeset.map(members.add)),
+    nodesets: segments.map(({ nodeset }) => addNodeset(nodeset)),
     copies: segments.map(({ copies = [] }) => copies.map(members.add)),
     sequencers: segments.map(({ sequencer }) => (sequencer === undefined ? null : sequencers.add(sequencer))),
     details: segments.map((segment) => details.add(pickDetails(segment))),
@@ -119,7 +129,8 @@ function pickDetails(segment: Segment): object {
 export function unpackSegments(packed: string): Segment[] | 'damaged' | 'unknown version' {
   try {
     const json = inflateSync(Buffer.from(packed, 'base64'), { maxOutputLength: INFLATED_BYTES });
-    const columns = compiled(columnsSchema).safeParse(JSON.parse(json.toString()), UNTIL_FIRST_PROBLEM);
+    const schema = compiled(columnsSchema, Math.ceil(json.length / BYTES_PER_USE));
+    const columns = schema.safeParse(JSON.parse(json.toString()), UNTIL_FIRST_PROBLEM);
     return columns.success ? toSegments(columns.data) : 'unknown version';
   } catch {
     return 'damaged';
@@ -131,10 +142,15 @@ function toSegments({ tables, ...columns }: Columns): Segment[] {
   const known = new Map<string, readonly NodesetMember[]>();
   const membersAt = (references: readonly number[]): readonly NodesetMember[] => {
     const key = references.join();
-    const members = known.get(key) ?? references.map((one) => at(tables.members, one));
+    const before = known.get(key);
+    if (before !== undefined) return before;
+    const members = references.map((one) => at(tables.members, one));
     known.set(key, members);
+    // The chain's digest includes this text once for each segment.
+    cachedJson(members);
     return members;
   };
+  for (const { durability } of tables.details) cachedJson(durability);
   let next = columns.start;
   const segments = columns.logletIds.map((logletId, row): Segment => {
     const start = next;

@@ -160,6 +160,24 @@ export function says(json: unknown, value: unknown): boolean {
   return members === Object.keys(json).length;
 }
 
+/** Compares two decoded values. It knows only plain data, which makes it faster than `isDeepStrictEqual`. */
+export function isEqual(a: unknown, b: unknown): boolean {
+  if (a === b) return true;
+  if (a === null || b === null || typeof a !== 'object' || typeof b !== 'object') return false;
+  if (Array.isArray(a) || Array.isArray(b))
+    return (
+      Array.isArray(a) &&
+      Array.isArray(b) &&
+      a.length === b.length &&
+      a.every((one, at) => isEqual(one, b[at]))
+    );
+  const keys = Object.keys(a);
+  return (
+    keys.length === Object.keys(b).length &&
+    keys.every((key) => key in b && isEqual((a as Members)[key], (b as Members)[key]))
+  );
+}
+
 type Members = Readonly<Record<string, unknown>>;
 
 /** A recovery works on hundreds of logs at a time, so their texts alternate. */

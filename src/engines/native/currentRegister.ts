@@ -2,12 +2,13 @@ import type { Chain } from '../../core/chain.ts';
 import { jsonBytes } from '../../core/codec/plainSize.ts';
 import { DrError, type Effect, refusal } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
-import { outdated } from '../../core/findings/native/outdated.ts';
+import { agreesWithEvidence, outdated } from '../../core/findings/native/outdated.ts';
 import type { LogId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { chainsOf } from '../../core/reconstruct/order.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
 import { assertRoom, measureRegister } from '../../core/registerSize.ts';
+import { listSettledLoglets } from '../../core/settledLoglets.ts';
 import { replaceChain } from '../../log/client/reconfigure/install.ts';
 import { type Cluster, logContext, requireRegister } from './cluster.ts';
 import { snapshotChain } from './finish.ts';
@@ -19,7 +20,11 @@ import { observe } from './observe.ts';
  * chain hides acknowledged entries.
  */
 export async function currentRegister(cluster: Cluster, logId: LogId): Promise<Chain> {
-  const chain = await requireRegister(cluster, logId);
+  return await assertNotOutdated(cluster, await requireRegister(cluster, logId));
+}
+
+async function assertNotOutdated(cluster: Cluster, chain: Chain): Promise<Chain> {
+  const { logId } = chain;
   const seen = await observe(cluster, { only: logId });
   if (findProblem(chain, seen) === undefined) return chain;
   // Another client may have changed the chain between the two reads. If the register is still older when it
@@ -28,6 +33,18 @@ export async function currentRegister(cluster: Cluster, logId: LogId): Promise<C
   const problem = findProblem(again, seen);
   if (problem !== undefined) throw problem;
   return again;
+}
+
+/**
+ * Like `currentRegister`, for a caller that will only add a segment. If the chain is long, its settled loglets
+ * are examined only when the other evidence gives a reason.
+ */
+export async function registerToExtend(cluster: Cluster, logId: LogId): Promise<Chain> {
+  const chain = await requireRegister(cluster, logId);
+  const except = listSettledLoglets(chain);
+  if (except.length === 0) return await assertNotOutdated(cluster, chain);
+  const isCurrent = agreesWithEvidence(chain, await observe(cluster, { only: logId, except }));
+  return isCurrent ? chain : await currentRegister(cluster, logId);
 }
 
 /**

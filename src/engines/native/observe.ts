@@ -9,7 +9,7 @@ import {
   UnknownVersion,
 } from '../../core/errors.ts';
 import type { ChainEvidence, Observation, RejectedEvidence, ServerAnswer } from '../../core/evidence.ts';
-import type { LogId, ServerId } from '../../core/ids.ts';
+import type { LogId, LogletId, ServerId } from '../../core/ids.ts';
 import { listServers } from '../../core/knownServers.ts';
 import { assertOurs } from '../../log/client/createLog.ts';
 import type { InventoryItem, LogServer } from '../../log/logServer.ts';
@@ -26,6 +26,8 @@ type Survivor = { readonly name: string; readonly metaStore: MetaStore };
 export interface ExtraEvidence {
   /** If set, only this log is queried, and the repository is not probed. */
   readonly only?: LogId;
+  /** Loglets of that log which the servers may leave out. No reconstruction may use such an observation. */
+  readonly except?: readonly LogletId[];
   /** Data directories of stopped servers, opened read-only. */
   readonly dataDirs?: readonly {
     readonly name: string;
@@ -55,8 +57,8 @@ export async function observe(
   into: Registers = cluster.metaStore,
 ): Promise<Observation> {
   const useRepository = extra.useRepository ?? true;
-  const { only, checkMs } = extra;
-  const query = omitUndefined({ checkMs, logId: only });
+  const { only, checkMs, except } = extra;
+  const query = omitUndefined({ checkMs, logId: only, except });
   // Read the cache before the registers. A register that is older than the cache has then gone backwards,
   // whatever happened in between.
   const cache = await readCache(cluster, only);

@@ -2,12 +2,13 @@ import { toJson } from '../../core/codec/common.ts';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { attempt, isPortError, NotOffered, type PortError } from '../../core/errors.ts';
-import type { LogId, ServerId } from '../../core/ids.ts';
+import type { LogId, LogletId, ServerId } from '../../core/ids.ts';
 import { TaskPool, toArray } from '../../system/concurrency.ts';
 import type { InventoryItem, InventoryQuery } from '../logServer.ts';
 import { decodeInventory, INVENTORY_TYPE } from '../wire/frames.ts';
 import { decodePagedInventory, type Pages } from '../wire/inventory/decode.ts';
 import {
+  EXCEPTED_PER_REQUEST,
   type InventoryRequest,
   KNOWN_PAGES_PER_REQUEST,
   LOGS_PER_REQUEST,
@@ -31,6 +32,7 @@ export class Inventories {
   readonly #transport: Transport;
   readonly #descriptors: Descriptors;
   readonly #paged = new OptionalCall();
+  readonly #excepting = new OptionalCall();
   #pages: Pages = new Map();
   readonly #logs = new Batcher<LogId, InventoryItem[] | PortError>({
     send: (logIds) => this.#readLogs(logIds),
@@ -48,9 +50,17 @@ export class Inventories {
    * Yields a complete inventory or throws, because an incomplete inventory cannot prove that a loglet is
    * absent.
    */
-  read(query: InventoryQuery): AsyncIterable<InventoryItem> {
+  read({ except = [], ...query }: InventoryQuery): AsyncIterable<InventoryItem> {
     const { logId, checkMs } = query;
-    return logId !== undefined && checkMs === undefined ? this.#readLog(logId) : this.#readAlone(query);
+    if (logId === undefined || checkMs !== undefined) return this.#readAlone(query);
+    return except.length === 0 ? this.#readLog(logId) : this.#readLogExcept(logId, except);
+  }
+
+  /** A server of release d245e23f or earlier cannot leave loglets out. */
+  async *#readLogExcept(logId: LogId, except: readonly LogletId[]): AsyncIterable<InventoryItem> {
+    const request = { logIds: [logId], except: except.slice(0, EXCEPTED_PER_REQUEST) };
+    const items = await this.#excepting.use(() => toArray(this.#readPaged(request, new Map(), new Map())));
+    yield* items ?? this.#readLog(logId);
   }
 
   async *#readLog(logId: LogId): AsyncIterable<InventoryItem> {

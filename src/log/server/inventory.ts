@@ -27,6 +27,7 @@ type ListedStore = Omit<LogStore, 'commit' | 'room' | 'close'>;
 interface Query {
   readonly logId?: LogId;
   readonly check?: EntryCheck;
+  readonly except?: readonly LogletId[];
 }
 
 /** Lists everything in a store except the entries. */
@@ -57,7 +58,7 @@ export function listStoredInventory(
 async function* listItems<Loglet>(
   store: ListedStore,
   status: ServerStatus,
-  { check, ...query }: Query,
+  { check, except, ...query }: Query,
   loglet: (record: CheckedRecord) => Loglet,
 ): AsyncIterable<InventoryItem | Loglet> {
   yield { item: 'server', status };
@@ -68,8 +69,10 @@ async function* listItems<Loglet>(
     if (trim !== undefined) yield { item: 'log', trim };
   }
   const budget = { bytes: CHUNK_BYTES };
+  const unwanted = new Set(except);
   let loglets = 0;
   for (const logletId of paged<LogletId>((page) => store.logletIds({ ...query, ...page }))) {
+    if (unwanted.has(logletId)) continue;
     let item: InventoryItem | Loglet | undefined;
     try {
       // The check is synchronous unless it pauses, because an asynchronous step for each loglet would cost

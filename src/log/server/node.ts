@@ -134,7 +134,10 @@ export class LogServerNode extends MachineServer implements LogServer {
     return listStoredInventory(this.#store, this.toStatus(this.#store.server()), this.#checked(query));
   }
 
-  #checked({ checkMs, ...query }: InventoryQuery): { readonly logId?: LogId; readonly check?: EntryCheck } {
+  #checked({
+    checkMs,
+    ...query
+  }: InventoryQuery): Omit<InventoryQuery, 'checkMs'> & { readonly check?: EntryCheck } {
     if (checkMs === undefined) return query;
     const until = this.#options.clock.now() + checkMs;
     const note = (logletId: LogletId, position: Position) => this.#noteCorrupt(logletId, position);

@@ -53,3 +53,14 @@ test('a damaged register fails only its own read in a batch', async () => {
     { status: 'fulfilled', value: undefined },
   ]);
 });
+
+test('an inventory leaves out the loglets that the client does not need', async () => {
+  const cluster = await HttpCluster.create();
+  onTestFinished(() => cluster.close());
+  const server = await cluster.startAdmitted('s1');
+  const first = await describeLoglet([server]);
+  const second = { ...first, logletId: logletId(random.ulid()) };
+  for (const descriptor of [first, second]) await server.provision(GENERATION, descriptor);
+  const items = await all(server.inventory({ logId: first.logId, except: [first.logletId] }));
+  expect(items.slice(1)).toMatchObject([{ state: { descriptor: second } }, { item: 'end', loglets: 1 }]);
+});

@@ -1,7 +1,13 @@
 import { type Chain, registerState } from '../../chain.ts';
 import { largest } from '../../compare.ts';
-import type { ChainEvidence, Observation } from '../../evidence.ts';
-import { compareGenerations, describeGeneration, greatestGeneration } from '../../generation.ts';
+import type { ChainEvidence, Observation, ObservedServer } from '../../evidence.ts';
+import {
+  compareGenerations,
+  describeGeneration,
+  greatestGeneration,
+  sameGeneration,
+} from '../../generation.ts';
+import type { LogletState } from '../../logletState.ts';
 import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
 import type { Reconstruction } from '../../reconstruct/reconstruct.ts';
 import { listTrims } from '../../reconstruct/trim.ts';
@@ -40,6 +46,38 @@ export function outdated(
     `The register of log ${register.logId} holds version ${register.version}, but ${newer}. The register ` +
     'may have been restored from an old backup. A reconfiguration based on it would hide entries.';
   return { how: 'older', message };
+}
+
+/**
+ * Whether nothing in the observation differs from the register: every copy belongs to one of its segments,
+ * and is linked to the same neighbours. Unlike `outdated`, this needs no reconstruction, and so no copies of
+ * the settled loglets. `false` does not mean that the register is outdated.
+ */
+export function agreesWithEvidence(register: Chain, { servers, chains }: Observation): boolean {
+  const { segments, trimPoint, generation } = register;
+  const isContinued = ({ chain }: ChainEvidence): boolean =>
+    sameGeneration(chain.generation, generation) &&
+    ['same', 'newer'].includes(registerState(register, chain));
+  const hasOnlyListed = ({ answer }: ObservedServer): boolean =>
+    answer.kind !== 'answered' ||
+    (answer.damaged.length === 0 && answer.loglets.every((state) => isListed(register, state)));
+  return (
+    (segments[0]?.start ?? 0n) <= trimPoint &&
+    lockedOut(register, servers) === undefined &&
+    trimmedAfter(register, servers) === undefined &&
+    chains.every(isContinued) &&
+    servers.every(hasOnlyListed)
+  );
+}
+
+function isListed({ segments }: Chain, { descriptor, close }: LogletState): boolean {
+  const at = descriptor.index - (segments[0]?.index ?? 0);
+  const [previous, own, next] = [segments[at - 1], segments[at], segments[at + 1]];
+  return (
+    own?.logletId === descriptor.logletId &&
+    (previous === undefined || previous.logletId === descriptor.lineage[0]?.logletId) &&
+    (close === undefined || (close.successor.logletId === next?.logletId && close.end === own.end))
+  );
 }
 
 /**

@@ -18,7 +18,7 @@ import { storesOf } from '../../../log/loglets/kinds.ts';
 import { findOutdatedServers } from '../../../log/loglets/striped.ts';
 import { readBackedUpEnd } from '../backedUp.ts';
 import { type Cluster, logContext } from '../cluster.ts';
-import { currentRegister } from '../currentRegister.ts';
+import { registerToExtend } from '../currentRegister.ts';
 import { type Placement, toPlacement } from './placement.ts';
 
 /** The operator's requirements for the successor loglet. */
@@ -49,7 +49,7 @@ export async function observeReconfigure(
   );
   if (unknown.length > 0)
     throw refusal('E_UNKNOWN_SERVER', { message: `${unknown.join(', ')} is not in the configuration.` });
-  const chain = await currentRegister(cluster, logId);
+  const chain = await registerToExtend(cluster, logId);
   const last = lastSegment(chain);
   const backedUp = await readBackedUpEnd(cluster, logId, last.logletId);
   const { copies } = await storesOf(last, cluster.logServers).states();

@@ -2,6 +2,7 @@ import { type Chain, lastSegment } from '../../../core/chain.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
 import type { ServerId, StoreId } from '../../../core/ids.ts';
 import type { LogletState, LogTrim } from '../../../core/logletState.ts';
+import { listSettledLoglets } from '../../../core/settledLoglets.ts';
 import { judgeStores, type SiblingCheck, type StoreReport } from '../../../core/siblingCheck.ts';
 import { askEach } from '../../askAll.ts';
 import type { Copy } from '../../loglets/stores.ts';
@@ -61,7 +62,7 @@ async function listOutsiders(server: LogServer, chain: Chain): Promise<StoreRepo
   let trim: LogTrim | undefined;
   let isDamaged = false;
   let isComplete = false;
-  for await (const item of server.inventory({ logId: chain.logId })) {
+  for await (const item of server.inventory({ logId: chain.logId, except: listSettledLoglets(chain) })) {
     if (item.item === 'server') storeId = item.status.storeId;
     if (item.item === 'log') trim = item.trim;
     if (item.item === 'damaged' && !inChain.has(item.logletId)) isDamaged = true;

@@ -139,7 +139,8 @@ export const ENDPOINTS = {
     url: '/v1/inventory',
     role: 'monitor',
     summary:
-      'The inventory of all logs or of several, without repeated values and without the pages in `known`.',
+      'The inventory of all logs or of several, without repeated values, the pages in `known` ' +
+      'and the loglets in `except`.',
     body: json(inventoryRequestSchema),
     reply: { [PAGED_INVENTORY_TYPE]: bytes },
   },

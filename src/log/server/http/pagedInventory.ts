@@ -14,13 +14,13 @@ const ITEMS_PER_CHUNK = 128;
 /** Streams the response to `POST /v1/inventory`. */
 export async function* pagedInventory(
   node: Pick<LogServerNode, 'storedInventory'>,
-  { logIds, checkMs, known }: InventoryRequest,
+  { logIds, checkMs, known, except }: InventoryRequest,
 ): AsyncIterable<Buffer> {
   const pages = new PageEncoder(known);
   const records: Buffer[] = [];
   let count = 0;
   for (const logId of logIds ?? [undefined])
-    for await (const item of node.storedInventory(omitUndefined({ logId, checkMs }))) {
+    for await (const item of node.storedInventory(omitUndefined({ logId, checkMs, except }))) {
       const isHeartbeat = 'item' in item && item.item === 'checking';
       if (!('item' in item)) records.push(...pages.add(item));
       // A heartbeat must not end a page, because the pages would then differ from one request to the next.

@@ -31,6 +31,7 @@ export const KNOWN_PAGE = 4;
 
 export const LOGS_PER_REQUEST = 1_000;
 export const KNOWN_PAGES_PER_REQUEST = 100_000;
+export const EXCEPTED_PER_REQUEST = 400_000;
 export const FINGERPRINT_LENGTH = 32;
 
 const fingerprintSchema = z.string().length(FINGERPRINT_LENGTH);
@@ -41,6 +42,8 @@ export const inventoryRequestSchema = z.strictObject({
   checkMs: inventoryQuerySchema.shape.checkMs,
   /** The fingerprints of the pages that the client holds. */
   known: z.array(fingerprintSchema).max(KNOWN_PAGES_PER_REQUEST).exactOptional(),
+  /** The loglets to leave out. Their records are not read. */
+  except: z.array(logletIdSchema).max(EXCEPTED_PER_REQUEST).exactOptional(),
 });
 export type InventoryRequest = z.infer<typeof inventoryRequestSchema>;
 

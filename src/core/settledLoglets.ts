@@ -1,0 +1,13 @@
+import type { Chain } from './chain.ts';
+import type { LogletId } from './ids.ts';
+
+/** The copies of this many segments cost little to read. */
+export const RECENT_SEGMENTS = 256;
+
+/**
+ * Lists the loglets of a long chain that ended many segments ago. A search for loglets outside the chain can
+ * skip them, which keeps the cost of a reconfiguration from growing with their number.
+ */
+export function listSettledLoglets({ segments }: Chain): LogletId[] {
+  return segments.slice(0, -RECENT_SEGMENTS).map(({ logletId }) => logletId);
+}
