@@ -13,15 +13,11 @@ import { statisticsOf } from './harness/measure.ts';
 import { BIN } from './harness/programs.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-/** The goal for the follower's p99 lag at the first rate in `RATES`. */
-const GOAL_MS = 1_000;
+const GOAL = { changesPerSecond: 150, lagMs: 1_000 };
 /** After a restart, the follower has caught up once a version reaches the repository within this time. */
 const CAUGHT_UP_MS = 250;
-/**
- * Chain changes per second. At the higher rate, two cores are too few for the MetaStore, the follower and the
- * S3 server.
- */
-const RATES = [50, 200];
+/** Chain changes per second. */
+const RATES = [50, GOAL.changesPerSecond];
 const LOGS = 20;
 
 /**
@@ -68,11 +64,13 @@ async function follow(setting: Setting, rate: number, repository: readonly strin
   const { steady, behind } = seen.lags(killedAt);
   const at = `${(made / seconds).toFixed(0)}/s`;
   const ours = await statisticsOf([missed], 'versions');
+  const hasGoal = rate === GOAL.changesPerSecond;
+  const isAtRate = made >= rate * seconds * 0.95;
   const lines: Line[] = [
     {
       what: `${at}, missed of ${made} versions`,
       ours,
-      ...(rate === RATES[0] && { goal: { says: '0', met: missed === 0 } }),
+      ...(hasGoal && { goal: { says: '0', met: missed === 0 } }),
     },
   ];
   const notes: string[] = [];
@@ -80,11 +78,11 @@ async function follow(setting: Setting, rate: number, repository: readonly strin
   if (steady.length === 0) notes.push(`at ${at} the follower never kept up while it ran`);
   else {
     const lag = await statisticsOf(steady);
-    const goal = { says: `≤ ${GOAL_MS} ms`, met: lag.p99 <= GOAL_MS };
+    const goal = { says: `≤ ${GOAL.lagMs} ms`, met: isAtRate && lag.p99 <= GOAL.lagMs };
     lines.push({
       what: `${at}, lag while it runs, p99`,
       ours: { ...lag, median: lag.p99, samples: [] },
-      ...(rate === RATES[0] && { goal }),
+      ...(hasGoal && { goal }),
     });
   }
   if (behind.length > 0)
@@ -92,7 +90,7 @@ async function follow(setting: Setting, rate: number, repository: readonly strin
       what: `${at}, lag from its death until it caught up`,
       ours: { ...(await statisticsOf(behind)), samples: [] },
     });
-  if (made < rate * seconds * 0.95) notes.push(`${rate} changes a second were not reached`);
+  if (!isAtRate) notes.push(`${rate} changes a second were not reached`);
   if (left > 0) notes.push(`at ${at} the follower was still ${left} versions behind when it was stopped`);
   return { lines, notes };
 }

@@ -1,142 +1,201 @@
 import { randomFillSync } from 'node:crypto';
-import { lastSegment } from '../src/core/chain.ts';
-import type { VirtualLog } from '../src/log/client/virtualLog.ts';
-import { dataPrefix } from '../src/repository/native/data/format.ts';
-import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { type Chain, identityOf } from '../src/core/chain.ts';
+import type { Benchmark, Line, Outcome, Setting } from './harness/benchmark.ts';
 import { BenchCluster, LOG } from './harness/cluster.ts';
-import { bareDownload, bareUpload, dataFile, deleteBelow, MIB, Restic } from './harness/dataPeers.ts';
-import { interleaved, perSecond, type Work } from './harness/measure.ts';
-import { HOW_TO_GET, vlogDr } from './harness/programs.ts';
-import { type S3Peer, s3Missing, startS3 } from './harness/s3Peer.ts';
+import {
+  configureRepository,
+  dataFile,
+  inBucket,
+  inDirectory,
+  MIB,
+  Restic,
+  type Storage,
+} from './harness/dataPeers.ts';
+import { interleaved, perSecond, statisticsOf, type Work } from './harness/measure.ts';
+import { findProgram, HOW_TO_GET, runProgram, vlogDr } from './harness/programs.ts';
+import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
 const ENTRY_BYTES = 4_096;
-const BATCH = 256;
+const BATCH = MIB / ENTRY_BYTES;
+const ROUNDS = 3;
+/** The rates are multiples of restic's. */
+const GOAL = { backupRate: 1.2, restoreRate: 1, restoreMb: 300 };
+const KINDS = ['plain', 'encrypted'] as const;
+const READER = fileURLToPath(new URL('harness/readLog.js', import.meta.url));
 
+/** A log whose entries are all in its first segment, and a file of the same size for restic. */
 interface Stage {
   readonly cluster: BenchCluster;
-  readonly s3: S3Peer;
-  readonly log: VirtualLog;
-  /** The total size of the entries, which are all in the first segment. */
   readonly mebibytes: number;
-  /** The key prefix of the log's entries in the bucket. */
-  readonly prefix: string;
-  readonly restic: Restic | undefined;
   readonly file: string;
+  readonly storages: readonly Storage[];
 }
 
-/** Times the whole `backup --data` command for a log that has no entries in the repository yet. */
+/** Times the whole `backup --data` command, into a repository that does not exist yet. */
 export const dataBackup: Benchmark = {
   name: 'data-backup',
   async run(setting) {
-    if (s3Missing().length > 0) return { lines: [], missing: s3Missing() };
-    const stage = await filledLog(setting);
-    const { s3, restic, file, prefix, cluster } = stage;
-    const backup = ['--config', cluster.config, 'backup', '--data', '--json'];
-    const works: Work[] = [
-      { name: 'ours', before: () => deleteBelow(s3, prefix), run: () => vlogDr(backup) },
-      {
-        name: 'bare',
-        run: () => bareUpload(s3, file, 'bare'),
-        after: () => deleteBelow(s3, 'bare'),
-      },
-    ];
-    // A quick run skips restic, which takes seconds to derive its key however little data there is.
-    if (restic !== undefined && !setting.quick)
-      works.push({ name: 'restic', before: () => restic.fresh(), run: () => restic.backup() });
-    return { ...(await compared(setting, stage, works, 'a multipart upload')), ...missing(restic) };
+    const stage = await fillLog(setting);
+    const lines: Line[] = [];
+    for (const storage of stage.storages) {
+      const works: Work[] = [];
+      for (const name of KINDS) {
+        let config = '';
+        works.push({
+          name,
+          before: async () => {
+            config = await configureRepository(stage.cluster, storage, name);
+          },
+          run: () => backUp(config, stage),
+          after: () => storage.remove(name),
+        });
+      }
+      const restic = findRestic(setting, storage);
+      if (restic !== undefined)
+        works.push({
+          name: 'restic',
+          before: () => restic.reset(),
+          run: () => restic.run('backup', stage.file),
+        });
+      lines.push(...(await compare(setting, { ...stage, storage }, works, GOAL.backupRate)));
+    }
+    return toOutcome(lines, stage, []);
   },
 };
 
 /**
- * Reads a log from the repository after all of its servers are lost. The benchmark first times the whole
- * `restore` command without `--apply`, which checks every byte against its digest. It then applies the plan,
- * and times a read of every entry in order.
+ * Times `restore --apply` after all servers of the segment are lost, and then a program that reads every
+ * entry.
  */
 export const dataRestore: Benchmark = {
   name: 'data-restore',
   async run(setting) {
-    if (s3Missing().length > 0) return { lines: [], missing: s3Missing() };
-    const stage = await filledLog(setting);
-    const { s3, prefix, cluster, log } = stage;
-    const command = (...args: string[]) => ['--config', cluster.config, ...args, '--json'];
-    setting.say('backing up, and losing the servers');
-    await vlogDr(command('backup', '--data'));
-    const [first] = (await log.chain()).segments;
-    await cluster.sandbox('wipe', ...(first?.nodeset ?? []).map(({ serverId }) => serverId));
-    const bare: Work = {
-      name: 'bare',
-      run: async () => {
-        const bytes = await bareDownload(s3, prefix);
-        if (bytes < stage.mebibytes * MIB) throw new Error(`${bytes} bytes are in the repository`);
-      },
-    };
-    const plan: Work = { name: 'ours', run: () => vlogDr(command('restore', LOG)) };
-    const planned = await compared(setting, stage, [plan, bare], 'bare GETs');
-    await vlogDr(command('restore', LOG, '--apply', '--yes'));
-    const read = { name: 'ours', run: () => readAll(cluster.log(), stage.mebibytes) };
-    const through = await compared(setting, stage, [read, bare], 'bare GETs');
-    return {
-      lines: [
-        ...planned.lines.map((line) => ({ ...line, what: `plan, ${line.what}` })),
-        ...through.lines.map((line) => ({ ...line, what: `every entry read, ${line.what}` })),
-      ],
-    };
+    const stage = await fillLog(setting);
+    const { cluster } = stage;
+    const backups = [];
+    for (const storage of stage.storages) backups.push(await backUpAll(setting, stage, storage));
+    const lost = await cluster.log().chain();
+    await cluster.sandbox('wipe', ...(lost.segments[0]?.nodeset ?? []).map(({ serverId }) => serverId));
+    const lines: Line[] = [];
+    const peaks: number[] = [];
+    const target = join(setting.dir, 'restored');
+    for (const { storage, configs, restic } of backups) {
+      const works: Work[] = configs.map(({ name, config }) => ({
+        name,
+        run: async () => void peaks.push(await restoreAndRead(config, stage)),
+        after: () => undoRestore(cluster, lost),
+      }));
+      if (restic !== undefined)
+        works.push({
+          name: 'restic',
+          run: () => restic.run('restore', 'latest', '--target', target),
+          after: () => rm(target, { recursive: true }),
+        });
+      lines.push(...(await compare(setting, { ...stage, storage }, works, GOAL.restoreRate)));
+    }
+    const ours = await statisticsOf(peaks, 'MB');
+    const goal = { says: `≤ ${GOAL.restoreMb} MB`, met: ours.max <= GOAL.restoreMb };
+    return toOutcome([...lines, { what: 'peak memory of the command or the reader', ours, goal }], stage, [
+      'vlog-dr downloads and checks the data twice, for the plan and for the reader. ' +
+        'The reader discards the entries, and restic writes a file.',
+    ]);
   },
 };
 
-async function filledLog(setting: Setting): Promise<Stage> {
+async function fillLog(setting: Setting): Promise<Stage> {
   const mebibytes = setting.sizeMib ?? (setting.quick ? 1 : 1_024);
-  const s3 = await startS3(setting);
-  const cluster = await BenchCluster.up(setting, 'one', '--servers', '6', ...s3.flags);
+  const storages = [inDirectory(setting)];
+  if (s3Missing().length === 0) storages.push(inBucket(await startS3(setting)));
+  const cluster = await BenchCluster.up(setting, 'one', '--servers', '6');
   const log = cluster.log();
   setting.say(`writing ${mebibytes} MiB`);
-  for (let written = 0; written < mebibytes; written += (BATCH * ENTRY_BYTES) / MIB)
+  for (let written = 0; written < mebibytes; written += 1)
     await log.append(Array.from({ length: BATCH }, () => randomFillSync(Buffer.alloc(ENTRY_BYTES))));
-  const before = lastSegment(await log.chain()).logletId;
-  await log.reconfigure();
-  if (lastSegment(await log.chain()).logletId === before) throw new Error('the log was not reconfigured');
-  const file = await dataFile(setting, mebibytes);
-  const prefix = `dr/${dataPrefix(cluster.connection.cluster.clusterId, LOG)}`;
-  return { cluster, s3, log, mebibytes, prefix, file, restic: Restic.find(setting, file) };
+  const [first] = (await log.chain()).segments;
+  await log.reconfigure({ exclude: first?.nodeset.map(({ serverId }) => serverId) ?? [] });
+  return { cluster, mebibytes, storages, file: await dataFile(setting, mebibytes) };
 }
 
-async function readAll(log: VirtualLog, mebibytes: number): Promise<void> {
-  let count = 0;
-  for await (const _ of log.read()) count += 1;
-  const wanted = (mebibytes * MIB) / ENTRY_BYTES;
-  if (count !== wanted) throw new Error(`${count} of ${wanted} entries were read`);
+/** A quick run skips restic, which takes seconds to choose its key, however little data there is. */
+function findRestic({ quick }: Setting, storage: Storage): Restic | undefined {
+  return quick ? undefined : Restic.find(storage);
 }
 
-function missing(restic: Restic | undefined): { missing?: string[] } {
-  return restic === undefined ? { missing: [HOW_TO_GET.restic ?? 'restic'] } : {};
+async function backUp(config: string, { mebibytes }: Stage): Promise<void> {
+  const { stdout } = await vlogDr(['backup', '--data', '--json', '--config', config]);
+  const sentBytes = Number(/"sentBytes": (\d+)/.exec(stdout)?.[1]);
+  if (!(sentBytes >= mebibytes * MIB)) throw new Error(`the backup did not send everything: ${stdout}`);
 }
 
-/** Above this size, a round takes minutes, so fewer rounds are run. */
-const LARGE_MIB = 2_048;
+async function backUpAll(setting: Setting, stage: Stage, storage: Storage) {
+  setting.say(`backing up ${storage.label}`);
+  const configs = [];
+  for (const name of KINDS) {
+    const config = await configureRepository(stage.cluster, storage, name);
+    await backUp(config, stage);
+    configs.push({ name, config });
+  }
+  const restic = findRestic(setting, storage);
+  await restic?.reset();
+  await restic?.run('backup', stage.file);
+  return { storage, configs, restic };
+}
+
+/** Returns the larger peak memory of the two processes. */
+async function restoreAndRead(config: string, { mebibytes }: Stage): Promise<number> {
+  const restore = await vlogDr(['restore', LOG, '--apply', '--yes', '--config', config]);
+  const reader = await runProgram(process.execPath, [READER, config, LOG]);
+  if (Number(reader.stdout) !== mebibytes * MIB) throw new Error(`${reader.stdout} bytes were read`);
+  return Math.max(restore.residentMb, reader.residentMb);
+}
+
+/** Takes the archive out of the chain again, so that the next round has the same work to do. */
+async function undoRestore(cluster: BenchCluster, lost: Chain): Promise<void> {
+  const { metaStore } = cluster.connection.cluster;
+  const restored = await metaStore.get(LOG);
+  if (restored?.segments[0]?.kind !== 'archive') throw new Error('the segment was not restored');
+  await metaStore.compareAndSet(LOG, identityOf(restored), { ...lost, version: restored.version + 1 });
+}
 
 /** Compares throughput, so a higher ratio is better. */
-async function compared(setting: Setting, { mebibytes }: Stage, works: Work[], bareName: string) {
-  const found = await interleaved(works, { rounds: setting.quick ? 1 : mebibytes > LARGE_MIB ? 3 : 5 });
-  const rate = (name: string) => {
-    const measured = found.get(name);
-    return measured && perSecond(measured, mebibytes, 'MiB');
-  };
-  const [ours, bare, restic] = [rate('ours'), rate('bare'), rate('restic')];
-  if (ours === undefined || bare === undefined) throw new Error('nothing was measured');
-  const what = `${mebibytes} MiB in entries of 4 KiB`;
-  const ratio = ours.median / bare.median;
-  const lines: Line[] = [
-    {
+async function compare(
+  { quick, say }: Setting,
+  { mebibytes, storage }: Stage & { readonly storage: Storage },
+  works: readonly Work[],
+  leastRatio: number,
+): Promise<Line[]> {
+  say(`measuring ${storage.label}`);
+  const found = await interleaved(works, { rounds: quick ? 1 : ROUNDS });
+  const rates = new Map([...found].map(([name, times]) => [name, perSecond(times, mebibytes, 'MiB')]));
+  const restic = rates.get('restic');
+  return KINDS.map((name): Line => {
+    const ours = rates.get(name);
+    if (ours === undefined) throw new Error('nothing was measured');
+    const what = name === 'plain' ? storage.label : `${storage.label}, signed and encrypted`;
+    if (restic === undefined) return { what, ours };
+    const ratio = ours.median / restic.median;
+    const goal = { says: `≥ ${leastRatio} ×`, met: ratio >= leastRatio };
+    return {
       what,
       ours,
-      peer: { name: bareName, measured: bare },
+      peer: { name: 'restic', measured: restic },
       ratio,
-    },
-  ];
-  if (restic !== undefined) {
-    const beside = ours.median / restic.median;
-    const peer = { name: 'restic, in a directory', measured: restic };
-    lines.push({ what, ours, peer, ratio: beside });
-  }
-  return { lines };
+      ...(name === 'plain' && { goal }),
+    };
+  });
+}
+
+function toOutcome(lines: readonly Line[], { mebibytes }: Stage, notes: readonly string[]): Outcome {
+  const noRestic = findProgram('restic') === undefined ? [HOW_TO_GET.restic ?? 'restic'] : [];
+  return {
+    lines,
+    missing: [...s3Missing(), ...noRestic],
+    notes: [
+      `The log has ${mebibytes} MiB of random entries of 4 KiB. restic gets one random file.`,
+      ...notes,
+    ],
+  };
 }

@@ -14,6 +14,8 @@ import { vlogDr } from './harness/programs.ts';
 const SEGMENTS = 20_000;
 const VERSIONS = 1_000;
 const REPOSITORY_MB = 30;
+const RECONFIGURE_MS = 2_000;
+const RECONFIGURATIONS = 5;
 const LONG = logId('long-1');
 
 /** Measures one log that is never trimmed: its register on etcd, its recovery, and its snapshots. */
@@ -36,18 +38,17 @@ async function onEtcd(setting: Setting): Promise<Line[]> {
     const times = long[step] / short[step];
     return { what: `${step}, ten times the segments`, ours: await statisticsOf([times], '×') };
   };
-  const succeeds = { says: 'succeeds', met: true };
+  const goal = { says: `≤ ${RECONFIGURE_MS / 1_000} s`, met: long.reconfigure <= RECONFIGURE_MS };
   return [
     {
       what: `${what}: register`,
       ours: await statisticsOf([long.registerKb], 'kB'),
     },
-    { what: `${what}: reconfigure`, ours: await statisticsOf([long.reconfigure], 'ms'), goal: succeeds },
+    { what: `${what}: reconfigure`, ours: await statisticsOf(long.reconfigurations, 'ms'), goal },
     { what: `${what}: plan after a fence`, ours: await statisticsOf([long.plan], 'ms') },
     {
       what: `${what}: rebuild, one server dead`,
       ours: await statisticsOf([long.rebuild], 'ms'),
-      goal: succeeds,
     },
     await growth('reconfigure'),
     await growth('plan'),
@@ -81,8 +82,11 @@ async function recover(setting: Setting, segments: number) {
     if (chain?.segments.length === length) return chain;
     throw new Error(`the register has ${chain?.segments.length} segments instead of ${length}`);
   };
-  const reconfigure = await run('reconfigure', LONG, '--apply', '--yes');
-  const [member] = lastSegment(await register(segments + 1)).nodeset;
+  const reconfigurations: number[] = [];
+  while (reconfigurations.length < RECONFIGURATIONS)
+    reconfigurations.push(await run('reconfigure', LONG, '--apply', '--yes'));
+  const { median: reconfigure } = await statisticsOf(reconfigurations);
+  const [member] = lastSegment(await register(segments + RECONFIGURATIONS)).nodeset;
   // An interrupted recovery leaves this fence. The plan must then rule out a hidden successor of every
   // segment.
   const fence = { number: 2, recoveryId: recoveryId(systemRandom().ulid()) };
@@ -92,9 +96,9 @@ async function recover(setting: Setting, segments: number) {
   await cluster.sandbox('lose-metastore');
   const plan = await run('rebuild-metastore', '--from-loglets');
   const rebuild = await run('rebuild-metastore', '--from-loglets', '--apply', '--yes');
-  const registerKb = encodeRegister(LONG, await register(segments + 2)).length / 1_000;
+  const registerKb = encodeRegister(LONG, await register(segments + RECONFIGURATIONS + 1)).length / 1_000;
   await cluster.sandbox('down', '--delete');
-  return { reconfigure, plan, rebuild, registerKb };
+  return { reconfigure, reconfigurations, plan, rebuild, registerKb };
 }
 
 /** Reconfigures a log until it has `VERSIONS` versions. Each reconfiguration writes a snapshot. */

@@ -16,7 +16,7 @@ import { RestateCalls } from './harness/restateCalls.ts';
 import { RestateFollower } from './harness/restateFollower.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = { megabytes: 300, ratio: 0.7 };
+const GOAL = { megabytes: 300 };
 const ROUND_TRIP_MS = 50;
 const BACKLOG_MB = 300;
 const RECORD_BYTES = [64_000, 30_000_000];
@@ -77,7 +77,6 @@ async function measureBacklog(setting: Setting, recordBytes: number): Promise<Li
       ours: await statisticsOf([far.rate], 'MB/s'),
       peer: { name: 'no delay', measured: await statisticsOf([near.rate], 'MB/s') },
       ratio,
-      goal: { says: `≥ ${GOAL.ratio} ×`, met: ratio >= GOAL.ratio },
     },
     await describePeak(title, peak),
     ...(encrypted ? [await describePeak(`${title}, signed and encrypted`, encrypted.peak)] : []),

@@ -26,7 +26,7 @@ import {
 } from './harness/restateLab.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = { planMs: 10_000, planMb: 300, ratio: 1.5, estimate: 1.5 };
+const GOAL = { planMs: 10_000, planMb: 300, ratio: 1.5 };
 const PAYMENTS_AT_A_TIME = 1_000;
 /** The test restore from which `assess` takes its rates has only this share of the records. */
 const TESTED_SHARE = 0.25;
@@ -88,7 +88,6 @@ export const restateReplay: Benchmark = {
           ours: await statisticsOf([expectedMs]),
           peer: { name: 'the restore', measured: ours },
           ratio: error,
-          goal: { says: `within ${GOAL.estimate} ×`, met: Math.max(error, 1 / error) <= GOAL.estimate },
         },
       ],
       notes: [

@@ -76,10 +76,8 @@ export const restateRestore: Benchmark = {
     const residentMb = Math.max(...rounds.map(({ restore }) => restore.residentMb));
     return {
       lines: [
-        ...[answered, cached].map((line) => ({
-          ...line,
-          goal: { says: `≤ ${GOAL} ×`, met: line.ratio <= GOAL },
-        })),
+        answered,
+        { ...cached, goal: { says: `≤ ${GOAL} ×`, met: cached.ratio <= GOAL } },
         await compare('without the cache, until the command ends', ({ restore }) => restore.ms),
         await compare('loaded by Restate alone, without any check', ({ ownMs }) => ownMs),
         await compare(

@@ -1,22 +1,77 @@
-import { createHash, randomFillSync } from 'node:crypto';
-import { open, rm } from 'node:fs/promises';
+import { randomBytes, randomFillSync } from 'node:crypto';
+import { open, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import {
-  CompleteMultipartUploadCommand,
-  CreateMultipartUploadCommand,
-  DeleteObjectsCommand,
-  GetObjectCommand,
-  ListObjectsV2Command,
-  UploadPartCommand,
-} from '@aws-sdk/client-s3';
+import { pathToFileURL } from 'node:url';
+import { DeleteObjectsCommand, paginateListObjectsV2 } from '@aws-sdk/client-s3';
+import { parse, stringify } from 'yaml';
+import { newIdentity } from '../../src/repository/signed/age.ts';
+import { PrivateKey } from '../../src/repository/signed/key.ts';
 import type { Setting } from './benchmark.ts';
-import { findProgram, runProgram } from './programs.ts';
+import type { BenchCluster } from './cluster.ts';
+import { findProgram, type Ran, runProgram } from './programs.ts';
 import type { S3Peer } from './s3Peer.ts';
 
 export const MIB = 2 ** 20;
-const PART_BYTES = 8 * MIB;
-/** The number of concurrent requests, the same as in `backup --data`. */
-const IN_FLIGHT = 4;
+
+/** A bucket or a directory, in which vlog-dr and restic each keep a repository under a name. */
+export interface Storage {
+  readonly label: string;
+  /** The `repository` section of a configuration. */
+  describe(name: string): object;
+  resticUrl(name: string): string;
+  remove(name: string): Promise<void>;
+}
+
+export function inDirectory({ dir }: Setting): Storage {
+  const pathOf = (name: string): string => join(dir, `repository-${name}`);
+  return {
+    label: 'in a directory',
+    describe: (name) => ({ url: pathToFileURL(pathOf(name)).href }),
+    resticUrl: pathOf,
+    remove: (name) => rm(pathOf(name), { recursive: true, force: true }),
+  };
+}
+
+export function inBucket({ client, bucket: Bucket, endpoint, region }: S3Peer): Storage {
+  return {
+    label: 'on S3',
+    describe: (name) => ({ url: `s3://${Bucket}/${name}`, endpoint, region }),
+    resticUrl: (name) => `s3:${endpoint}/${Bucket}/${name}`,
+    remove: async (name) => {
+      for await (const { Contents = [] } of paginateListObjectsV2(
+        { client },
+        { Bucket, Prefix: `${name}/` },
+      )) {
+        const Objects = Contents.map(({ Key }) => ({ Key }));
+        if (Objects.length > 0) await client.send(new DeleteObjectsCommand({ Bucket, Delete: { Objects } }));
+      }
+    },
+  };
+}
+
+/** Writes a copy of the cluster's configuration with a repository of its own, and returns its path. */
+export async function configureRepository(
+  cluster: BenchCluster,
+  storage: Storage,
+  name: 'plain' | 'encrypted',
+): Promise<string> {
+  const base = join(cluster.dir, `${name}-${randomBytes(4).toString('hex')}`);
+  const repository = {
+    ...storage.describe(name),
+    ...(name === 'encrypted' && { keys: await createKeys(base) }),
+  };
+  const settings = parse(await readFile(cluster.config, 'utf8')) as object;
+  await writeFile(`${base}.yaml`, stringify({ ...settings, repository, stateDir: `${base}-state` }));
+  return `${base}.yaml`;
+}
+
+async function createKeys(base: string): Promise<object> {
+  const { key, pem } = PrivateKey.generate();
+  const { identity, recipient } = await newIdentity();
+  await writeFile(`${base}.pem`, pem, { mode: 0o600 });
+  await writeFile(`${base}.age`, identity, { mode: 0o600 });
+  return { trusted: [key.text], file: `${base}.pem`, recipients: [recipient], identity: `${base}.age` };
+}
 
 /** Writes a file of random bytes, which are incompressible like the benchmark's entries. */
 export async function dataFile({ dir }: Setting, mebibytes: number): Promise<string> {
@@ -31,99 +86,30 @@ export async function dataFile({ dir }: Setting, mebibytes: number): Promise<str
   return path;
 }
 
-/** Uploads the file as one multipart upload. */
-export async function bareUpload({ client, bucket }: S3Peer, path: string, key: string): Promise<void> {
-  const target = { Bucket: bucket, Key: key };
-  const { UploadId } = await client.send(new CreateMultipartUploadCommand(target));
-  const file = await open(path);
-  const { size } = await file.stat();
-  const parts: { ETag: string | undefined; PartNumber: number }[] = [];
-  let next = 0;
-  const lane = async () => {
-    for (let part = next++; part * PART_BYTES < size; part = next++) {
-      const length = Math.min(PART_BYTES, size - part * PART_BYTES);
-      const Body = Buffer.alloc(length);
-      await file.read(Body, 0, length, part * PART_BYTES);
-      const PartNumber = part + 1;
-      const { ETag } = await client.send(new UploadPartCommand({ ...target, UploadId, PartNumber, Body }));
-      parts.push({ ETag, PartNumber });
-    }
-  };
-  await Promise.all(Array.from({ length: IN_FLIGHT }, lane));
-  await file.close();
-  const Parts = parts.sort((a, b) => a.PartNumber - b.PartNumber);
-  await client.send(new CompleteMultipartUploadCommand({ ...target, UploadId, MultipartUpload: { Parts } }));
-}
-
-/** Downloads and discards every object under a prefix, and returns the number of bytes. */
-export async function bareDownload(s3: S3Peer, prefix: string): Promise<number> {
-  const keys = await keysBelow(s3, prefix);
-  let bytes = 0;
-  let next = 0;
-  const lane = async () => {
-    for (let key = keys[next++]; key !== undefined; key = keys[next++]) {
-      const { Body } = await s3.client.send(new GetObjectCommand({ Bucket: s3.bucket, Key: key }));
-      for await (const chunk of Body as AsyncIterable<Buffer>) bytes += chunk.length;
-    }
-  };
-  await Promise.all(Array.from({ length: IN_FLIGHT }, lane));
-  return bytes;
-}
-
-export async function deleteBelow(s3: S3Peer, prefix: string): Promise<void> {
-  const keys = await keysBelow(s3, prefix);
-  for (let from = 0; from < keys.length; from += 1_000) {
-    const Objects = keys.slice(from, from + 1_000).map((Key) => ({ Key }));
-    await s3.client.send(new DeleteObjectsCommand({ Bucket: s3.bucket, Delete: { Objects } }));
-  }
-}
-
-async function keysBelow({ client, bucket }: S3Peer, Prefix: string): Promise<string[]> {
-  const keys: string[] = [];
-  let ContinuationToken: string | undefined;
-  do {
-    const page = await client.send(new ListObjectsV2Command({ Bucket: bucket, Prefix, ContinuationToken }));
-    keys.push(...(page.Contents ?? []).flatMap(({ Key }) => Key ?? []));
-    ContinuationToken = page.NextContinuationToken;
-  } while (ContinuationToken !== undefined);
-  return keys;
-}
-
-/**
- * Runs restic with a repository directory on the same disk. Restic's format deduplicates and encrypts the
- * data.
- */
+/** Runs restic with its default settings. Its format deduplicates and encrypts the data. */
 export class Restic {
   readonly #path: string;
-  readonly #dir: string;
-  readonly #data: string;
+  readonly #storage: Storage;
+  readonly #env = { RESTIC_PASSWORD: randomBytes(16).toString('hex') };
 
-  constructor(path: string, dir: string, data: string) {
+  constructor(path: string, storage: Storage) {
     this.#path = path;
-    this.#dir = dir;
-    this.#data = data;
-    process.env.RESTIC_PASSWORD = createHash('sha256').update(dir).digest('hex');
+    this.#storage = storage;
   }
 
-  static find({ dir }: Setting, data: string): Restic | undefined {
+  static find(storage: Storage): Restic | undefined {
     const path = findProgram('restic');
-    return path === undefined ? undefined : new Restic(path, dir, data);
+    return path === undefined ? undefined : new Restic(path, storage);
   }
 
-  async fresh(): Promise<void> {
-    await rm(this.#repository, { recursive: true, force: true });
-    await this.#run('init');
+  /** Replaces the repository with an empty one. */
+  async reset(): Promise<void> {
+    await this.#storage.remove('restic');
+    await this.run('init');
   }
 
-  backup(): Promise<void> {
-    return this.#run('backup', this.#data);
-  }
-
-  get #repository(): string {
-    return join(this.#dir, 'restic');
-  }
-
-  async #run(...args: string[]): Promise<void> {
-    await runProgram(this.#path, ['--no-cache', '--repo', this.#repository, ...args]);
+  run(...args: string[]): Promise<Ran> {
+    const repository = this.#storage.resticUrl('restic');
+    return runProgram(this.#path, ['--no-cache', '--repo', repository, ...args], { env: this.#env });
   }
 }
