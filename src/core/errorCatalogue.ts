@@ -185,7 +185,7 @@ export const ERROR_CATALOGUE = {
   E_REGISTER_TAKEN: {
     title: 'The register holds an unexpected value',
     exit: EXIT.refused,
-    hint: 'Make a new plan: it will say what the register holds.',
+    hint: 'Make a new plan. `vlog-dr assess` shows what the register holds.',
   },
   E_WRONG_REPOSITORY: {
     title: 'This is not the repository that the log requires',

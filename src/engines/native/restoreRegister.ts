@@ -1,4 +1,4 @@
-import { type Chain, chainDigest, identityOf, lastSegment } from '../../core/chain.ts';
+import { type Chain, chainDigest, identityOf, lastSegment, registerState } from '../../core/chain.ts';
 import { DrError, ignorePortError } from '../../core/errors.ts';
 import { compareGenerations, sameGeneration } from '../../core/generation.ts';
 import type { Position, ServerId } from '../../core/ids.ts';
@@ -82,6 +82,7 @@ export async function installChain({ into }: RebuildInput, log: LogPlan): Promis
     // writing.
     current = await into.get(log.logId);
     if (current !== undefined && chainDigest(current) === chainDigest(chain)) return chain;
+    if (current !== undefined && isContinuation(chain, current)) return chain;
     // A write with an unknown outcome may not have reached the register yet. Retry as long as the register is
     // unchanged.
     if (outcome === 'unknown' && (current && chainDigest(current)) === expected?.digest) continue;
@@ -102,6 +103,15 @@ export async function installChain({ into }: RebuildInput, log: LogPlan): Promis
       'The servers are fenced, and the last loglet is sealed if the plan included that step.',
     context: { logId: log.logId },
   });
+}
+
+/** Only this recovery can begin its generation. Clients may continue its chain as soon as it is written. */
+function isContinuation(written: Chain, current: Chain): boolean {
+  return (
+    sameGeneration(current.generation, written.generation) &&
+    current.generationStart === written.generationStart &&
+    registerState(current, written) === 'newer'
+  );
 }
 
 /** Whether the old control plane has changed nothing except the start of the log. */

@@ -8,6 +8,8 @@ import type { Journal, RunOutcome, StepReport } from './journal.ts';
  * Only the journal knows what the run did before, so it has the last word on whether anything was changed.
  */
 
+const NEEDS_NEW_PLAN: readonly string[] = ['E_PLAN_OUT_OF_DATE', 'E_REGISTER_TAKEN'];
+
 interface FailedRun {
   readonly journal: Journal;
   readonly steps: Steps<never>;
@@ -25,7 +27,7 @@ export function explainFailure(
   { journal, steps, earlier }: FailedRun,
 ): { readonly outcome: RunOutcome; readonly error: unknown } {
   const journaled = [...new Map([...earlier, ...journal.report()].map((one) => [one.step, one])).values()];
-  const isOutOfDate = error instanceof DrError && error.code === 'E_PLAN_OUT_OF_DATE';
+  const isOutOfDate = error instanceof DrError && NEEDS_NEW_PLAN.includes(error.code);
   const isRefused =
     isOutOfDate &&
     listChanges(steps, earlier).length === 0 &&
