@@ -15,7 +15,22 @@ export interface Interruption {
 }
 
 /** The plan was applied to its end without the step, which it lists as "if needed". */
-export class StepNotReached extends Error {}
+export class StepNotReached extends Error {
+  /** The steps that the run did need. */
+  readonly needed: readonly string[];
+
+  constructor(step: string, needed: readonly string[]) {
+    super(`"${step}" was not needed`);
+    this.needed = needed;
+  }
+}
+
+async function listStepsOfLastRun(command: readonly string[]): Promise<string[]> {
+  const config = command.slice(command.indexOf('--config')).slice(0, 2);
+  const ask = async (...args: string[]) => JSON.parse((await runCli([...args, ...config, '--json'])).stdout);
+  const { steps } = await ask('runs', 'show', (await ask('runs', 'list')).runs.at(-1).runId);
+  return steps.map(({ step }) => step);
+}
 
 /** Lists the steps of any command's plan, so that a new step is covered without a change to the tests. */
 export async function listPlannedSteps(
@@ -40,7 +55,8 @@ export async function interruptAt(
   });
   if (!(await running.held)) {
     const result = await running.ended;
-    if (result.code === 0 || result.code === 3) throw new StepNotReached(`"${step}" was not needed`);
+    if (result.code === 0 || result.code === 3)
+      throw new StepNotReached(step, await listStepsOfLastRun(command));
     throw new Error(`"${step}" did not begin: ${toScreen(result)}`);
   }
   const endFault = beginFault?.();

@@ -39,22 +39,39 @@ export function defineSweep(engine: Engine): void {
 
 function defineTrials(scenario: Scenario): void {
   afterAll(() => scenario.close?.());
+  const learned: Learned = {};
   for (const mishap of scenario.mishaps) {
     const group = describe.skipIf(MISHAPS?.includes(mishap) === false);
-    for (const seed of SEEDS) group(`${mishap}, seed ${seed}`, () => defineSteps(scenario, mishap, seed));
+    for (const seed of SEEDS)
+      group(`${mishap}, seed ${seed}`, () => defineSteps(scenario, { mishap, seed, learned }));
   }
 }
 
-function defineSteps(scenario: Scenario, mishap: Mishap, seed: number): void {
+/** What the earlier trials of a scenario have shown. */
+interface Learned {
+  /** The steps of a run that was not interrupted. A plan also lists others, "if needed". */
+  needed?: readonly string[];
+}
+
+function defineSteps(
+  scenario: Scenario,
+  { mishap, seed, learned }: { mishap: Mishap; seed: number; learned: Learned },
+): void {
   let stepCount = MOST_STEPS;
+  let selected: readonly string[] = [];
   for (let position = 0; position < MOST_STEPS; position += 1)
     test(`step ${position + 1}`, async ({ skip, task }) => {
       skip(position >= stepCount);
+      const expected = selected[position];
+      skip(
+        expected !== undefined && learned.needed?.includes(expected) === false,
+        `"${expected}" is not needed`,
+      );
       // If the scenario fails before it has a plan, every further position would fail in the same way.
       if (position === 0) stepCount = 0;
       const chooseStep = (steps: readonly string[]): string => {
         expect(steps.length, 'raise MOST_STEPS').toBeLessThanOrEqual(MOST_STEPS);
-        const selected = steps.filter((step) => STEPS.test(step));
+        selected = steps.filter((step) => STEPS.test(step));
         stepCount = selected.length;
         const step = selected[position] ?? skip();
         task.name = `in "${step}"`;
@@ -63,8 +80,9 @@ function defineSteps(scenario: Scenario, mishap: Mishap, seed: number): void {
       try {
         await scenario.run({ mishap, seed: seed * MOST_STEPS + position, chooseStep });
       } catch (error) {
-        if (error instanceof StepNotReached) skip(error.message);
-        throw error;
+        if (!(error instanceof StepNotReached)) throw error;
+        learned.needed = [...(learned.needed ?? []), ...error.needed];
+        skip(error.message);
       }
     });
 }

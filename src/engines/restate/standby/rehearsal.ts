@@ -121,17 +121,17 @@ export async function awaitApplied(standby: Standby, ends: ReadonlyMap<number, b
     await replicator.feed();
     isFed = !isShort();
   };
-  const listBehind = async (): Promise<number[]> => {
+  const listBehind = async (): Promise<string[]> => {
     const replicas = (await cluster.replicas()) ?? [];
     return [...ends].flatMap(([logId, end]) => {
       const own = replicas.filter(({ partitionId, broken }) => partitionId === logId && broken === undefined);
-      return own.length > 0 && own.map(({ appliedLsn }) => appliedLsn).reduce(largest) >= end - 1n
-        ? []
-        : logId;
+      if (own.length === 0) return `${logId} (not running)`;
+      const applied = own.map(({ appliedLsn }) => appliedLsn).reduce(largest);
+      return applied >= end - 1n ? [] : `${logId} (at LSN ${applied} of ${end - 1n})`;
     });
   };
   let failure = '';
-  const round = async (): Promise<number[]> => {
+  const round = async (): Promise<string[]> => {
     // The follower may be feeding the same records, and then one of the two has to start again.
     const fed = await attempt(feed);
     failure = isPortError(fed) ? ` ${causeOf(fed)}` : '';
