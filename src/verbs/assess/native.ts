@@ -34,6 +34,7 @@ type Helps = (cluster: Cluster, state: ClusterState, proposal: Proposal) => bool
  *   first        A split MetaStore, a lost cluster or a wrong address or credential invalidates all other advice.
  *   admit        A successor, a rebuilt chain and new copies all need admitted servers.
  *   fence        A server that missed a recovery must not be used until it is in the cluster's generation.
+ *                The rebuild of a lost register also fences it.
  *   restore --to This restores the logs that an interrupted restore of the whole cluster did not reach.
  *   repair       Repaired descriptors give a rebuild more evidence.
  *   rebuild      The register must be correct before a new loglet is based on it.
@@ -51,10 +52,11 @@ const ORDER: readonly (readonly [verb: string, helps: Helps, flag?: string])[] =
   ['restore-point list', always],
   ['doctor', (_, __, { finding }) => BLOCK_ALL.has(finding.code)],
   ['admit', canAdmit],
-  ['fence', (cluster, { observation }) => hasWork(planFence({ observation, clusterName: cluster.name }))],
+  ['fence', (cluster, state) => !awaitsRebuild(state) && canFence(cluster, state)],
   ['restore', always, '--to'],
   ['repair', (_, state) => damagedDescriptors(state).length > 0],
   ['rebuild-metastore', canRebuild],
+  ['fence', canFence],
   ['log dismiss', (_, __, { finding }) => DISPLACED.has(finding.code)],
   ['verify', canRefill, '--apply'],
   ['seal', always],
@@ -128,6 +130,14 @@ function canAdmit(cluster: Cluster, { observation }: ClusterState, { finding }: 
   if (server === undefined) return false;
   const repositoryKnows = cluster.snapshots !== undefined && observation.repository === undefined;
   return hasWork(planAdmit({ observation, clusterName: cluster.name, server, repositoryKnows }));
+}
+
+function canFence({ name }: Cluster, { observation }: ClusterState): boolean {
+  return hasWork(planFence({ observation, clusterName: name }));
+}
+
+function awaitsRebuild(state: ClusterState): boolean {
+  return state.logs.some(({ register }) => register === undefined) && damagedDescriptors(state).length === 0;
 }
 
 function canRefill(_: Cluster, state: ClusterState, { finding }: Proposal): boolean {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { lastSegment } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
+import { recoveryId } from '../../../src/core/ids.ts';
 import { summarize } from '../../../src/guide/summary.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
@@ -31,6 +32,14 @@ describe('the next command', () => {
       cluster.server(name).restart();
     }
     expect(await next(cluster)).toEqual(nextCommand('admit', 's1'));
+  });
+
+  it('is the rebuild of a lost register, although some servers missed an interrupted recovery', async () => {
+    const cluster = await TestCluster.start();
+    await cluster.client().append(payloads('a'));
+    cluster.metaStore.lose();
+    await cluster.server('s2').adopt({ number: 2, recoveryId: recoveryId(cluster.random.ulid()) });
+    expect(await next(cluster)).toEqual(nextCommand('rebuild-metastore', '--from-loglets'));
   });
 
   it('is absent when only the return of a server can help', async () => {
