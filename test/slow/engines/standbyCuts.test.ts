@@ -52,10 +52,10 @@ async function setUp(release: '1.7' | '1.8' = '1.7') {
       await world.writer.append(runs, { logs: extents, ...(ids === LOGS && { completeUntil: world.now }) });
     },
     /** Returns the number of records that the cut has of each log. */
-    async advance(polls = 10): Promise<number[]> {
+    async advance(polls = 10, pausedAt?: Map<number, bigint>): Promise<number[]> {
       for (let poll = 0; poll < polls; poll += 1) await tail.poll();
       for (let hasMore = true; hasMore; )
-        ({ cut: world.cut = world.cut, hasMore } = await world.finder.advance());
+        ({ cut: world.cut = world.cut, hasMore } = await world.finder.advance(pausedAt));
       return world.cut?.logs.map(({ end }) => Number(end) - 1) ?? [];
     },
   };
@@ -103,7 +103,12 @@ test.each(Array.from({ length: 20 }, (_, seed) => seed))(
       else if (choice < 86) world.writer = await world.archive.resume(1, `b${1_000 + step}`);
       else {
         if (world.cut && to === 0) world.finder = CutFinder.fromCut(world.tail, world.cut, new Map());
-        const lengths = await world.advance(1 + random.below(4));
+        // A switchover pauses production at any moment, and may then be abandoned.
+        const isPaused = choice < 88;
+        const ends = new Map(LOGS.map((logId) => [logId, BigInt(world.logs[logId].length + 1)]));
+        if (isPaused) await world.store();
+        const lengths = await (isPaused ? world.advance(10, ends) : world.advance(1 + random.below(4)));
+        if (isPaused) expect(lengths).toEqual(world.logs.map(({ length }) => length));
         const inside = world.logs.map((log, logId) => log.slice(0, lengths[logId]));
         const commands = inside.map((log) => log.map(({ command }) => command as Command));
         for (const sender of LOGS) {

@@ -108,7 +108,11 @@ export class CutFinder {
     ];
   }
 
-  async advance(): Promise<Advance> {
+  /**
+   * `pausedAt` has the ends of production's logs while all of them are paused. That cut is consistent, although
+   * the records cannot prove it if a sender was about to drop a delivered message from its outbox.
+   */
+  async advance(pausedAt?: ReadonlyMap<number, bigint>): Promise<Advance> {
     await TaskPool.each(this.#logs, LOGS_AT_A_TIME, (log) => this.#readOn(log));
     const unfinished = this.#logs.filter((log) => log.next < this.#archivedTo(log));
     const readUntil = Math.min(
@@ -122,7 +126,9 @@ export class CutFinder {
     for (const { floor, pending } of this.#logs)
       for (const one of pending) ledger.add(floor.logId, one, one.content);
     ledger.assumeCompleteUntil(readUntil - SKEW_MS);
-    const ends = ledger.findProvenCut(this.#findLimits(readUntil))?.ends;
+    const limits = this.#findLimits(readUntil);
+    const isAtPause = [...limits].every(([logId, end]) => end === pausedAt?.get(logId));
+    const ends = isAtPause && this.obstacles.length === 0 ? limits : ledger.findProvenCut(limits)?.ends;
     const moved = ends === undefined ? { records: new Map() } : this.#moveTo(ends, ledger, readUntil);
     const isLimited = unfinished.some(({ damage }) => damage === undefined);
     this.#isExhausted = isLimited && moved.records.size === 0 && this.#windowBytes >= WINDOW_BYTES.most;

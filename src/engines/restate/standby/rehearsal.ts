@@ -107,7 +107,7 @@ async function openAdmin(
 
 /**
  * Feeds the standby up to the ends of the paused production, and waits until it has applied every record. It
- * only moves the standby's proven cut, as the follower does, so production can still be resumed afterwards.
+ * only moves the standby to a consistent cut, as the follower does, so production can still be resumed afterwards.
  */
 export async function awaitApplied(standby: Standby, ends: ReadonlyMap<number, bigint>): Promise<void> {
   const { cluster, clock } = standby;
@@ -117,7 +117,7 @@ export async function awaitApplied(standby: Standby, ends: ReadonlyMap<number, b
     const replicator = new Replicator(standby, await requireState(cluster));
     const isShort = (): boolean =>
       replicator.state.cut.logs.some(({ logId, end }) => end < (ends.get(logId) ?? 0n));
-    for (let hasMore = true; hasMore && isShort(); ) ({ hasMore } = await replicator.advance());
+    for (let hasMore = true; hasMore && isShort(); ) ({ hasMore } = await replicator.advance(ends));
     await replicator.feed();
     isFed = !isShort();
   };

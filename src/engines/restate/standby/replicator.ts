@@ -71,11 +71,13 @@ export class Replicator {
     return this.#finder;
   }
 
-  /** Records the next proven cut, and then stores its records. */
-  async advance(): Promise<{ readonly records: number; readonly hasMore: boolean }> {
+  /** Records the next proven cut, and then stores its records. `pausedAt` is passed to `CutFinder`. */
+  async advance(
+    pausedAt?: ReadonlyMap<number, bigint>,
+  ): Promise<{ readonly records: number; readonly hasMore: boolean }> {
     const finder = await this.openFinder();
     const { services } = finder;
-    const { cut, records, hasMore } = await finder.advance();
+    const { cut, records, hasMore } = await finder.advance(pausedAt);
     if (cut === undefined) return { records: 0, hasMore };
     // This also checks that the nodes were not emptied and seeded again by another process.
     const view = await this.#watch.poll();

@@ -92,7 +92,7 @@ test.each([
     [0, 5n],
     [1, 10n],
   ]);
-  await expect(awaitApplied(reporting(replicas), ends)).rejects.toThrow(/partitions in time: 1\./);
+  await expect(awaitApplied(reporting(replicas), ends)).rejects.toThrow(/partitions in time: 1 \([^)]+\)\./);
   const applied = [...replicas, { appliedLsn: 9n }];
   await awaitApplied(reporting(applied), ends);
   const outgrown = { version: 1, bytes: Buffer.from('An edit would run again.') };
