@@ -115,6 +115,12 @@ export async function programInPath(name: string): Promise<string | undefined> {
   return undefined;
 }
 
+/**
+ * The shell becomes the program, under the same pid, only after that pid has been recorded. If this process is
+ * killed before then, the shell exits, and leaves no server that later commands would not know.
+ */
+const WHEN_TOLD = 'read -r _ && exec "$0" "$@" </dev/null';
+
 type Environment = Pick<SpawnOptions, 'env' | 'cwd'>;
 
 /**
@@ -128,9 +134,14 @@ export async function startInBackground(
 ): Promise<boolean> {
   const log = await open(output, 'a');
   try {
-    const child = spawn(program, args, { ...options, detached: true, stdio: ['ignore', log.fd, log.fd] });
+    const isFound = program.includes('/') ? await isProgram(program) : await programInPath(program);
+    // A missing program is started directly, so that the caller gets the usual error.
+    const [path, all] = isFound ? ['/bin/sh', ['-c', WHEN_TOLD, program, ...args]] : [program, args];
+    const child = spawn(path, all, { ...options, detached: true, stdio: ['pipe', log.fd, log.fd] });
     await once(child, 'spawn');
-    return await recordOrKill(child, file);
+    const isRunning = await recordOrKill(child, file);
+    child.stdin?.on('error', () => undefined).end('\n');
+    return isRunning;
   } finally {
     await log.close();
   }

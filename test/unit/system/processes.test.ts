@@ -1,7 +1,7 @@
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -40,6 +40,22 @@ test('a server that cannot be recorded is not left running', async () => {
   onTestFinished(() => void unsubscribe('child_process', collect));
   await expect(processes.start('server', 'sleep', ['20'])).rejects.toMatchObject({ code: 'E_DISK' });
   expect(children.map(({ signalCode }) => signalCode)).toEqual(['SIGKILL']);
+});
+
+test('a server does not start if the command is killed before it has recorded the server', async () => {
+  const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-processes-'));
+  onTestFinished(() => rm(dir, { recursive: true }));
+  const script = `
+    import { subscribe } from 'node:diagnostics_channel';
+    import { startInBackground } from '${new URL('../../../dist/system/processes.js', import.meta.url)}';
+    subscribe('child_process', ({ process: child }) => child.once('spawn', () => {
+      process.stdout.write(String(child.pid));
+      process.kill(process.pid, 'SIGKILL');
+    }));
+    await startInBackground('touch', ['started'], { file: 'record', output: 'output' });`;
+  const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { cwd: dir });
+  await expect.poll(() => identifyProcess(Number(stdout))).toBeUndefined();
+  expect(await readdir(dir)).toEqual(['output']);
 });
 
 test('a server whose record cannot be read does not count as gone', async () => {
