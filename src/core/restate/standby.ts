@@ -53,6 +53,8 @@ export const switchoverMarkSchema = z.object({
   /** The configuration files of the two clusters, on the machine that ran the switchover. */
   production: z.string(),
   standby: z.string(),
+  /** Only in the standby's copy, once production is sealed and the standby has all that it needs from it. */
+  sealedAt: count.exactOptional(),
   /** Only in production's copy, once the standby serves. */
   finished: z
     .object({ fingerprint: fingerprintSchema, successor: fingerprintSchema, promotedAt: count })

@@ -11,6 +11,7 @@ import { type ArchiveMarks, askNodes, findClusterSigns } from '../load/oldCluste
 import type { Standby } from './context.ts';
 import { findMisfits } from './rehearsal.ts';
 import { readRegister } from './state.ts';
+import { readMark } from './switchoverMark.ts';
 
 /** The questions that a promotion asks about production. */
 
@@ -74,11 +75,13 @@ export async function checkProduction(
 ): Promise<string[]> {
   const source = state.source.fingerprint;
   const nodes = await attempt(() => readRegister(cluster, NODES, decodeNodes));
-  if (isPortError(nodes))
+  if (isPortError(nodes)) {
+    if ((await readMark(standby.cluster))?.sealedAt !== undefined) return [];
     return [
       `Production's metadata store cannot be read: ${causeOf(nodes)} If production is lost, run ` +
         '`vlog-dr standby promote`.',
     ];
+  }
   if (String(nodes.fingerprint) === source) {
     // After the permanent seal, only the standby can serve, however well it fits.
     if (isStopped(await readRegister(cluster, CHAINS, decodeChains))) return [];

@@ -17,7 +17,7 @@ import { decodeChains, decodeEpoch, requireDecoded } from '../format/decode.ts';
 import { encodeEpoch, patchChains } from '../format/encode.ts';
 import { patchRegister, rereadEpochs } from '../registers/patch.ts';
 import type { Standby } from './context.ts';
-import { CUT_IS_FIXED } from './production.ts';
+import { CUT_IS_FIXED, checkStillStopped } from './production.ts';
 import { awaitApplied } from './rehearsal.ts';
 import { openHistory } from './replicator.ts';
 import { loadServices, RETRYING, readRegister, requireState, saveServices } from './state.ts';
@@ -51,6 +51,13 @@ export async function stopProduction(
   production: RestateConnection,
   guard: PauseGuard,
 ): Promise<{ at: number; logs: { logId: number; end: bigint }[] }> {
+  const { sealedAt } = (await readMark(standby.cluster)) ?? {};
+  // The standby's cut reached the ends before the seal, and the old nodes may have been stopped since.
+  if (sealedAt !== undefined && (await checkStillStopped(production)).length === 0)
+    return {
+      at: sealedAt,
+      logs: (await requireState(standby.cluster)).cut.logs.map(({ logId, end }) => ({ logId, end })),
+    };
   const { cluster, clock } = production;
   const readChains = () => retry(clock, RETRYING, () => readRegister(cluster, CHAINS, decodeChains));
   const isSealed = async (): Promise<boolean> => isStopped(await readChains());
@@ -101,7 +108,14 @@ export async function stopProduction(
   // A deployment is acknowledged before any partition logs it.
   await saveServices(standby, await retry(clock, RETRYING, () => loadServices(cluster, '')));
   const logs = [...(standstill(await readChains()) ?? [])].map(([logId, end]) => ({ logId, end }));
-  return { at: await readClusterTime(production), logs };
+  const at = await readClusterTime(production);
+  const { cut } = await requireState(standby.cluster);
+  // An earlier release sealed production before the standby had its last records.
+  const hasAll = logs.every(({ logId, end }) =>
+    cut.logs.some((one) => one.logId === logId && one.end === end),
+  );
+  if (hasAll) await writeMark(standby, { ...mark, sealedAt: at });
+  return { at, logs };
 }
 
 /**

@@ -9,7 +9,7 @@ import { RETRYING } from './state.ts';
 
 /**
  * A switchover leaves a mark in the metadata stores of both clusters, because its journal is on one machine
- * only. The mark guides the operator. No decision about data depends on it.
+ * only. The mark guides the operator, and lets a switchover finish without the sealed production.
  */
 
 const MARK = 'vlog_dr_switchover';
