@@ -12,8 +12,6 @@ import type { RestateWorkplace } from './restateWorkplace.ts';
 import type { Scenario, ScenarioTable } from './scenario.ts';
 
 const REBUILD = ['rebuild-metastore', '--from-loglets'];
-/** Restate stamps records from a cached clock, so a cut may hold a payment that began just after it. */
-const STAMP_LAG_MS = 100;
 
 function scenarios(...situations: Situation[]): Scenario[] {
   return situations.map((situation) => new RestateScenario(situation));
@@ -29,16 +27,20 @@ function moveScenario(move: Trial['move']): Scenario {
   };
 }
 
-/** Destroys every node under load. The allowance is the moment that a restore of the latest records states. */
+/**
+ * Destroys every node under load. A restore of the latest records keeps everything before the moment that it
+ * states, and may keep whatever else was archived.
+ */
 async function loseAllNodes(workplace: RestateWorkplace) {
   const { sandbox } = workplace;
   await sandbox.startJobs();
   await workplace.awaitArchived();
   await workplace.stopFollower();
+  const newestAt = Date.now();
   await sandbox.cli.must(0, 'sandbox', 'wipe', ...sandbox.names);
   await sandbox.stopLoad();
   const { at } = await workplace.ask('restore', '--to', 'latest');
-  return { restorePoint: { at, newestAt: at + STAMP_LAG_MS, until: Date.now() } };
+  return { restorePoint: { at, newestAt, until: Date.now() } };
 }
 
 /** Starts the empty nodes as Restate's defaults would, so that they form a new cluster. */
