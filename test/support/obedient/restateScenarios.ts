@@ -128,7 +128,8 @@ export const RESTATE_SCENARIOS: ScenarioTable = {
     name: 'a lost node has a replacement',
     nodes: 3,
     cause: async ({ sandbox }) => {
-      const [lost = ''] = sandbox.names;
+      // The test's own client knows only the first nodes.
+      const lost = sandbox.names.at(-1) ?? '';
       await sandbox.replace(lost);
       await eventually(`a write without ${lost}`, () => isDone(sandbox.cluster.registers.proveWritable()));
       return { command: ['repair', '--replace', lost] };
