@@ -14,6 +14,9 @@ export interface S3Peer {
   readonly flags: readonly string[];
 }
 
+/** RGW 20 rejects the uploads of restic over plain HTTP unless it accepts unsigned headers. */
+const FOR_RESTIC = 'rgw_sigv4_insecure = true\n';
+
 export function s3Missing(): string[] {
   return findGateway() === undefined ? [HOW_TO_GET.s3 ?? 's3'] : [];
 }
@@ -25,7 +28,7 @@ export function s3Missing(): string[] {
 export async function startS3(setting: Setting): Promise<S3Peer> {
   const { defer, quick, shared } = setting;
   const launch = async (owner: Setting) => {
-    const gateway = await launchGateway();
+    const gateway = await launchGateway(undefined, FOR_RESTIC);
     owner.defer(gateway.stop);
     return gateway;
   };

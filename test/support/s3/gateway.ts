@@ -29,9 +29,9 @@ export interface Gateway {
 /**
  * Starts a private, empty Ceph gateway in about a second. Most tests share a gateway through `startS3`; use
  * this function if a test stops its server or needs the old gateway. If the gateway does not start, the error
- * includes the end of its logs.
+ * includes the end of its logs. `settings` has further lines for the gateway's configuration.
  */
-export async function launchGateway(suite?: Suite): Promise<Gateway> {
+export async function launchGateway(suite?: Suite, settings = ''): Promise<Gateway> {
   const packages = findGateway(suite && [suite]);
   if (packages === undefined) throw new Error(`no S3 server is unpacked: run .ci/install-s3 ${suite ?? ''}`);
   if (packages.suite === 'bookworm' && suite === undefined) {
@@ -41,10 +41,10 @@ export async function launchGateway(suite?: Suite): Promise<Gateway> {
   }
   await sweep(join(packages.root, 's'));
   // Another process may take a free port before the gateway binds it, so retry once with new ports.
-  return launch(packages).catch(() => launch(packages));
+  return launch(packages, settings).catch(() => launch(packages, settings));
 }
 
-async function launch(packages: GatewayPackages): Promise<Gateway> {
+async function launch(packages: GatewayPackages, settings: string): Promise<Gateway> {
   const name = `${process.pid}-${randomBytes(4).toString('hex')}`;
   const dir = join(packages.root, 's', name);
   const daemons: Daemon[] = [];
@@ -56,7 +56,7 @@ async function launch(packages: GatewayPackages): Promise<Gateway> {
   // If the test run is killed, a worker keeps running until its test ends. Its server must stop at once.
   process.once('disconnect', stop);
   try {
-    const connection = await bringUp(packages, { name, dir, daemons });
+    const connection = await bringUp(packages, { name, dir, daemons, settings });
     return { connection, administer: (...args) => administer(packages, name, args), stop };
   } catch (cause) {
     const logs = await logTails(dir);
@@ -73,14 +73,18 @@ interface Run {
   /** The path on the host. Inside the root it is /s/<name>. */
   dir: string;
   daemons: Daemon[];
+  settings: string;
 }
 
-async function bringUp(packages: GatewayPackages, { name, dir, daemons }: Run): Promise<Connection> {
+async function bringUp(
+  packages: GatewayPackages,
+  { name, dir, daemons, settings }: Run,
+): Promise<Connection> {
   const inner = `/s/${name}`;
   const [clusterId, osdId] = [randomUUID(), randomUUID()];
   const [monPort = 0, gatewayPort = 0] = await freePorts(2);
   for (const part of ['mon', 'osd', 'rgw']) await mkdir(join(dir, part), { recursive: true });
-  await writeFile(join(dir, 'c.conf'), cephConf({ clusterId, dir: inner, monPort, gatewayPort }));
+  await writeFile(join(dir, 'c.conf'), cephConf({ clusterId, dir: inner, monPort, gatewayPort }) + settings);
 
   const conf = ['-c', `${inner}/c.conf`];
   const exec = (program: string, ...args: string[]) => runConfined(packages, [program, ...conf, ...args]);
