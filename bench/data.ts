@@ -86,7 +86,7 @@ export const dataRestore: Benchmark = {
       const works: Work[] = configs.map(({ name, config }) => ({
         name,
         run: async () => void peaks.push(await restoreAndRead(config, stage)),
-        after: () => undoRestore(cluster, lost),
+        after: () => undoRestore(cluster, lost, config),
       }));
       if (restic !== undefined)
         works.push({
@@ -153,11 +153,14 @@ async function restoreAndRead(config: string, { mebibytes }: Stage): Promise<num
 }
 
 /** Takes the archive out of the chain again, so that the next round has the same work to do. */
-async function undoRestore(cluster: BenchCluster, lost: Chain): Promise<void> {
+async function undoRestore(cluster: BenchCluster, lost: Chain, config: string): Promise<void> {
   const { metaStore } = cluster.connection.cluster;
   const restored = await metaStore.get(LOG);
-  if (restored?.segments[0]?.kind !== 'archive') throw new Error('the segment was not restored');
+  if (restored === undefined) throw new Error('the register is empty');
   await metaStore.compareAndSet(LOG, identityOf(restored), { ...lost, version: restored.version + 1 });
+  // The cached chain and the newest snapshot would still name the archive.
+  await rm(`${config}.state`, { recursive: true });
+  await vlogDr(['backup', '--config', config]);
 }
 
 /** Compares throughput, so a higher ratio is better. */

@@ -61,7 +61,7 @@ export async function configureRepository(
     ...(name === 'encrypted' && { keys: await createKeys(base) }),
   };
   const settings = parse(await readFile(cluster.config, 'utf8')) as object;
-  await writeFile(`${base}.yaml`, stringify({ ...settings, repository, stateDir: `${base}-state` }));
+  await writeFile(`${base}.yaml`, stringify({ ...settings, repository, stateDir: `${base}.yaml.state` }));
   return `${base}.yaml`;
 }
 
