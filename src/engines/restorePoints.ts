@@ -51,7 +51,7 @@ export async function restatePoint(connection: RestateConnection, wanted: string
   });
 }
 
-/** What the restore points of a cluster need of one log's backups. */
+/** The parts of one log's backups that the cluster's restore points need. */
 export interface PointNeeds {
   /** The first position that any point holds. */
   readonly from: Position;

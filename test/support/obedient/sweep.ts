@@ -47,7 +47,7 @@ function defineTrials(scenario: Scenario): void {
   }
 }
 
-/** What the earlier trials of a scenario have shown. */
+/** The findings of a scenario's earlier trials. */
 interface Learned {
   /** The steps of a run that was not interrupted. A plan also lists others, "if needed". */
   needed?: readonly string[];
