@@ -6,7 +6,7 @@ export const RECENT_SEGMENTS = 256;
 
 /**
  * Lists the loglets of a long chain that ended many segments ago. A search for loglets outside the chain can
- * skip them, which keeps the cost of a reconfiguration from growing with their number.
+ * skip them, so that a reconfiguration need not read their records.
  */
 export function listSettledLoglets({ segments }: Chain): LogletId[] {
   return segments.slice(0, -RECENT_SEGMENTS).map(({ logletId }) => logletId);

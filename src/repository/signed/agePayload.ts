@@ -5,7 +5,7 @@ import { allocateBuffer } from '../../system/garbage.ts';
 
 /**
  * The payload of an age file (https://age-encryption.org/v1): a nonce, and then chunks of 64 KiB that each end
- * with a tag. The age library implements the cipher in JavaScript, which is many times slower than OpenSSL.
+ * with a tag. The age library implements the cipher in JavaScript, and this file uses that of OpenSSL.
  */
 const CIPHER = 'chacha20-poly1305';
 const NONCE_BYTES = 16;
