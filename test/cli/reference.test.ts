@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { COMMAND_TABLE } from '../../src/commands.ts';
+import { openApiDocument } from '../../src/log/server/http/openapi.ts';
 import { runMain } from '../support/inProcess.ts';
 import { problemOf } from '../support/printed.ts';
 import { alarmsPage } from '../support/reference/alarms.ts';
@@ -17,6 +18,13 @@ test.each([
   ['metrics.md', metricsPage],
 ])('docs/reference/%s is up to date (`npm run docs` regenerates it)', async (file, generate) => {
   await expect(await generate()).toMatchFileSnapshot(`../../docs/reference/${file}`);
+});
+
+test('docs/openapi.json is up to date', () => {
+  const kept = readFileSync(new URL('../../docs/openapi.json', import.meta.url), 'utf8');
+  expect(JSON.parse(kept), 'save what a server answers at /openapi.json as docs/openapi.json').toEqual(
+    JSON.parse(JSON.stringify(openApiDocument())),
+  );
 });
 
 const documented = COMMAND_TABLE.commands.filter(({ hidden }) => !hidden);
