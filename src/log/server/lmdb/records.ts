@@ -34,6 +34,7 @@ import {
   type View,
 } from '../store.ts';
 import { borrowEntryKey, EntryChecksums } from './entryChecksums.ts';
+import { copyValue } from './slabs.ts';
 
 export interface Databases {
   readonly root: RootDatabase<Buffer, string>;
@@ -100,8 +101,8 @@ export class LmdbView implements View {
   }
 
   entry(copy: number, position: Position): Entry | undefined {
-    const stored = this.databases.entries.getBinary(borrowEntryKey(copy, position));
-    const entry = stored && decodeEntry(position, stored);
+    const stored = this.databases.entries.getBinaryFast(borrowEntryKey(copy, position));
+    const entry = stored && decodeEntry(position, copyValue(stored));
     return entry && this.checksums.belongsTo(copy, entry) ? entry : undefined;
   }
 
