@@ -121,10 +121,11 @@ class ConnectedLog implements api.Log {
   async *read(options: api.ReadOptions = {}): AsyncGenerator<api.Entry> {
     this.#calls.assertOpen();
     try {
-      for await (const entry of this.#log.readWhole(options)) {
-        yield entry;
-        this.#calls.assertOpen();
-      }
+      for await (const entries of this.#log.readWhole(options))
+        for (const entry of entries) {
+          yield entry;
+          this.#calls.assertOpen();
+        }
     } catch (error) {
       // If the client was closed, report that instead: it is the reason why no server answers.
       this.#calls.assertOpen();

@@ -35,13 +35,14 @@ export async function verifyAcked(
   /** Compares entries from `next` on until a position cannot be read. */
   const compareRun = async (): Promise<void> => {
     const span = { from: acked[next]?.position ?? 0n, to: (acked.at(-1)?.position ?? 0n) + 1n };
-    for await (const entry of log.readWhole(span))
-      for (let one = acked[next]; one?.position === entry.position; one = acked[next]) {
-        const found = sha256(entry.payload);
-        if (found !== one.sha256)
-          lose(one, { problem: 'different', detail: `It holds an entry with SHA-256 ${found}.` });
-        next += 1;
-      }
+    for await (const entries of log.readWhole(span))
+      for (const entry of entries)
+        for (let one = acked[next]; one?.position === entry.position; one = acked[next]) {
+          const found = sha256(entry.payload);
+          if (found !== one.sha256)
+            lose(one, { problem: 'different', detail: `It holds an entry with SHA-256 ${found}.` });
+          next += 1;
+        }
   };
   while (next < acked.length) {
     const stop = await compareRun().then(() => BEHIND, toStop);

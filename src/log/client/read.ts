@@ -24,7 +24,21 @@ export interface ReadOptions {
  * those that this client has seen on a commit quorum. It stops before `to` if no further position is
  * determined.
  */
-export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry> {
+export function read(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry> {
+  return flatten(readChunks(ctx, options));
+}
+
+/** Every generator costs a few promises for each value, so only the outermost one yields single entries. */
+type Chunks<Result> = AsyncGenerator<readonly Entry[], Result>;
+
+async function* flatten<Result>(chunks: Chunks<Result>): AsyncGenerator<Entry, Result> {
+  for (let chunk = await chunks.next(); ; chunk = await chunks.next()) {
+    if (chunk.done === true) return chunk.value;
+    for (const entry of chunk.value) yield entry;
+  }
+}
+
+async function* readChunks(ctx: LogContext, options: ReadOptions): Chunks<void> {
   let chain = await ctx.view.usable();
   let next = options.from ?? chain.trimPoint;
   // Until the read has a fixed start, it skips ahead if another client has trimmed the log since the chain
@@ -51,7 +65,7 @@ export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerat
       // The error is thrown when `ahead` is awaited. It does not matter to a reader that stops before then.
       ahead.catch(() => {});
     }
-    for (const entry of served) yield entry;
+    if (served.length > 0) yield served;
     // Wait until the caller has consumed a whole segment, so that a short read costs no extra requests.
     if (segment !== undefined && next === endOfSegment(segment)) prefetch.start(chain, segment);
     if (served.length > 0) [isBegun, isFresh] = [true, false];
@@ -69,18 +83,19 @@ export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerat
  * follow but cannot be read now. Without it, a caller would mistake unreachable servers for the end of the
  * log.
  */
-export async function* readToEnd(
-  ctx: LogContext,
-  options: ReadOptions,
-): AsyncGenerator<Entry, Unread | undefined> {
+export function readToEnd(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry, Unread | undefined> {
+  return flatten(readChunksToEnd(ctx, options));
+}
+
+async function* readChunksToEnd(ctx: LogContext, options: ReadOptions): Chunks<Unread | undefined> {
   let { from, to } = options;
   // Entries that were appended since the last check do not make the log unreadable. Report only entries that
   // existed before that check and still cannot be read.
   for (let wasThere = false; ; wasThere = true) {
     const before = from;
-    for await (const entry of read(ctx, omitUndefined({ from, to }))) {
-      yield entry;
-      from = entry.position + 1n;
+    for await (const entries of readChunks(ctx, omitUndefined({ from, to }))) {
+      yield entries;
+      from = (entries.at(-1)?.position ?? 0n) + 1n;
     }
     const next = from ?? (await ctx.view.usable()).trimPoint;
     if (to !== undefined && next >= to) return undefined;
@@ -91,11 +106,11 @@ export async function* readToEnd(
 }
 
 /**
- * Like `readToEnd`, but throws `E_UNREACHABLE` if unreachable servers may hold more entries. Any entries that
- * remain on the other servers were never acknowledged.
+ * Like `readToEnd`, but yields chunks, and throws `E_UNREACHABLE` if unreachable servers may hold more
+ * entries. Any entries that remain on the other servers were never acknowledged.
  */
-export async function* readWhole(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry, void> {
-  const unread = yield* readToEnd(ctx, options);
+export async function* readWhole(ctx: LogContext, options: ReadOptions): Chunks<void> {
+  const unread = yield* readChunksToEnd(ctx, options);
   if (unread === undefined || unread.servers.length === 0) return;
   throw refusal('E_UNREACHABLE', {
     message: unreadText(ctx.logId, unread),

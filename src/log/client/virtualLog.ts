@@ -106,8 +106,8 @@ export class VirtualLog {
     return readToEnd(this.#ctx, options);
   }
 
-  /** Like `read`, but either reaches the end of the log or throws `E_UNREACHABLE`. */
-  readWhole(options: ReadOptions = {}): AsyncGenerator<Entry, void> {
+  /** Yields chunks of entries. It either reaches the end of the log or throws `E_UNREACHABLE`. */
+  readWhole(options: ReadOptions = {}): AsyncGenerator<readonly Entry[], void> {
     return readWhole(this.#ctx, options);
   }
 
