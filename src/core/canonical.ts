@@ -1,5 +1,5 @@
 import { createHash, hash } from 'node:crypto';
-import { type JsonStyle, jsonPieces, quoted } from './jsonPieces.ts';
+import { type JsonStyle, jsonPieces, quoted, Shapes } from './jsonPieces.ts';
 
 /**
  * Canonical JSON: keys sorted by code unit, no white space, positions (bigint) as decimal strings,
@@ -9,8 +9,8 @@ import { type JsonStyle, jsonPieces, quoted } from './jsonPieces.ts';
 export function canonicalJson(value: unknown): string {
   if (typeof value === 'string') return quoted(value);
   if (typeof value === 'bigint') return `"${value}"`;
-  if (typeof value === 'number' && !Number.isSafeInteger(value))
-    throw new Error(`not canonical: ${value} is not a safe integer`);
+  if (Number.isSafeInteger(value)) return `${value}`;
+  if (typeof value === 'number') throw new Error(`not canonical: ${value} is not a safe integer`);
   if (value === null || typeof value !== 'object') return JSON.stringify(value);
   const before = textsOfParts.get(value);
   if (before !== undefined) return before;
@@ -18,14 +18,15 @@ export function canonicalJson(value: unknown): string {
   // Use `join` rather than concatenation: a cached string built by concatenation would retain all of its
   // pieces.
   const members: string[] = [];
-  for (const key of Object.keys(value).sort()) {
+  for (const { key, label } of shapes.membersOf(value)) {
     const member = (value as Record<string, unknown>)[key];
-    if (member !== undefined) members.push(`${quoted(key)}:${canonicalJson(member)}`);
+    if (member !== undefined) members.push(label + canonicalJson(member));
   }
   return `{${members.join(',')}}`;
 }
 
 const textsOfParts = new WeakMap<object, string>();
+const shapes = new Shapes(true, (key) => `${quoted(key)}:`);
 
 /**
  * Returns the canonical JSON of an immutable object that many values share, and caches it for all of them.

@@ -128,7 +128,17 @@ export function chainProblems(chain: Chain): string[] {
     problems.push(
       `Version ${chain.version} is below the first version of its generation, ${chain.generationStart}.`,
     );
-  problems.push(...chain.segments.flatMap(archiveProblems), ...chain.segments.flatMap(copiesProblems));
+  const archives = chain.segments.filter(({ kind, archive }) => kind === 'archive' || archive !== undefined);
+  // Thousands of segments share a few nodesets, so a nodeset that has passed is not checked again.
+  const sound = new Set<Segment['nodeset']>();
+  const checkCopies = (segment: Segment): string[] => {
+    const found = copiesProblems(segment);
+    if (found.length === 0) sound.add(segment.nodeset);
+    return found;
+  };
+  problems.push(...archives.flatMap(archiveProblems));
+  for (const segment of chain.segments)
+    if (segment.copies !== undefined || !sound.has(segment.nodeset)) problems.push(...checkCopies(segment));
   chain.segments.forEach((segment, index) => {
     const next = chain.segments[index + 1];
     if (next === undefined) {

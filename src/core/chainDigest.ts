@@ -21,6 +21,9 @@ interface Checkpoint {
 /** A checkpoint ends before an index that is a multiple of this, as the parts that snapshots share do. */
 const CHECKPOINT_EVERY = 64;
 
+/** Caching the texts of more segments costs more than it saves, because the checkpoint covers them. */
+const CACHED_SEGMENTS = 4_096;
+
 /** Keyed by the first segment, which successive versions share until the log is trimmed. */
 const checkpoints = new WeakMap<object, Checkpoint>();
 const digests = new WeakMap<object, string>();
@@ -62,7 +65,11 @@ function hashSettled(opening: string, segments: readonly object[]): Hash {
   const hash = isUsable ? known.hash.copy() : createHash('sha256').update(opening);
   const added = segments.slice(isUsable ? known.segments.length : 0);
   if (added.length === 0) return hash;
-  hash.update(`${added.map(cachedJson).join(',')},`);
+  const toText = added.length > CACHED_SEGMENTS ? canonicalJson : cachedJson;
+  for (let from = 0; from < added.length; from += CHECKPOINT_EVERY) {
+    const texts = added.slice(from, from + CHECKPOINT_EVERY).map(toText);
+    hash.update(`${texts.join(',')},`);
+  }
   checkpoints.set(first, { opening, segments, hash: hash.copy() });
   return hash;
 }

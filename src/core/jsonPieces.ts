@@ -39,21 +39,44 @@ export function quoted(text: string): string {
 
 type Members = Readonly<Record<string, unknown>>;
 
-/**
- * The members of objects with the same keys, in output order. A label is the text between a separator and a
- * value.
- */
-interface Shape {
-  readonly keys: readonly string[];
-  readonly members: readonly { readonly key: string; readonly label: string }[];
+/** A label is the text between a separator and a value. */
+type Labels = readonly { readonly key: string; readonly label: string }[];
+
+/** These limit the memory for objects whose keys are data, such as a map from names to digests. */
+const CACHED_SHAPES = { shapes: 256, keys: 64 };
+
+/** Orders and labels the keys of objects. Objects with the same keys share that work. */
+export class Shapes {
+  readonly #isSorted: boolean;
+  readonly #toLabel: (key: string) => string;
+  /** The latest shape with each first key. */
+  readonly #known = new Map<string | undefined, { readonly keys: string[]; readonly members: Labels }>();
+
+  constructor(isSorted: boolean, toLabel: (key: string) => string) {
+    this.#isSorted = isSorted;
+    this.#toLabel = toLabel;
+  }
+
+  membersOf(object: object): Labels {
+    const keys = Object.keys(object);
+    const before = this.#known.get(keys[0]);
+    if (before?.keys.length === keys.length && before.keys.every((key, at) => key === keys[at]))
+      return before.members;
+    const members = (this.#isSorted ? keys.toSorted() : keys).map((key) => ({
+      key,
+      label: this.#toLabel(key),
+    }));
+    if (this.#known.size >= CACHED_SHAPES.shapes) this.#known.clear();
+    if (keys.length <= CACHED_SHAPES.keys) this.#known.set(keys[0], { keys, members });
+    return members;
+  }
 }
 
 /** The state of the writer at one depth of nesting. */
 interface Level {
   /** The white space before a closing bracket at this depth. */
   readonly margin: string;
-  /** The latest shape with each first key. */
-  readonly shapes: Map<string | undefined, Shape>;
+  readonly shapes: Shapes;
   /** The texts of recent lists of objects. Thousands of segments share a few nodesets. */
   readonly lists: Map<readonly unknown[], string>;
 }
@@ -96,7 +119,7 @@ class JsonWriter {
 
   *#writeMembers(object: Members, depth: number): Iterable<string> {
     let separator = '{';
-    for (const { key, label } of this.#shape(object, depth).members) {
+    for (const { key, label } of this.#level(depth).shapes.membersOf(object)) {
       const member = object[key];
       const isSplit = depth + 1 < SPLIT_DEPTH && (Array.isArray(member) || isPlainObject(member));
       const text = isSplit ? '' : this.#text(member, depth + 1);
@@ -137,39 +160,24 @@ class JsonWriter {
 
   #objectText(object: Members, depth: number): string {
     let text = '';
-    for (const { key, label } of this.#shape(object, depth).members) {
+    for (const { key, label } of this.#level(depth).shapes.membersOf(object)) {
       const member = this.#text(object[key], depth + 1);
       if (member !== undefined) text += (text === '' ? '{' : ',') + label + member;
     }
     return text === '' ? '{}' : `${text}${this.#level(depth).margin}}`;
   }
 
-  #shape(object: Members, depth: number): Shape {
-    const keys = Object.keys(object);
-    const { shapes } = this.#level(depth);
-    const before = shapes.get(keys[0]);
-    if (before?.keys.length === keys.length && before.keys.every((key, at) => key === keys[at]))
-      return before;
-    const { isSorted, indent } = this.#style;
-    const { margin } = this.#level(depth + 1);
-    const members = (isSorted ? keys.toSorted() : keys).map((key) => ({
-      key,
-      label: [margin, quoted(key), indent === '' ? ':' : ': '].join(''),
-    }));
-    const shape = { keys, members };
-    shapes.set(keys[0], shape);
-    return shape;
-  }
-
   #level(depth: number): Level {
-    const { indent } = this.#style;
-    this.#levels[depth] ??= {
-      margin: indent === '' ? '' : ['\n', indent.repeat(depth)].join(''),
-      shapes: new Map(),
-      lists: new Map(),
-    };
+    this.#levels[depth] ??= createLevel(this.#style, depth);
     return this.#levels[depth];
   }
+}
+
+function createLevel({ isSorted, indent }: JsonStyle, depth: number): Level {
+  const marginAt = (level: number): string => (indent === '' ? '' : ['\n', indent.repeat(level)].join(''));
+  const toLabel = (key: string): string =>
+    [marginAt(depth + 1), quoted(key), indent === '' ? ':' : ': '].join('');
+  return { margin: marginAt(depth), shapes: new Shapes(isSorted, toLabel), lists: new Map() };
 }
 
 function isPlainObject(value: unknown): value is Members {

@@ -2,7 +2,7 @@ import type { Chain } from './chain.ts';
 import type { LogletId } from './ids.ts';
 
 /** The copies of this many segments cost little to read. */
-export const RECENT_SEGMENTS = 256;
+export const RECENT_SEGMENTS = 64;
 
 /**
  * Lists the loglets of a long chain that ended many segments ago. A search for loglets outside the chain can

@@ -1,8 +1,9 @@
 import { z } from 'zod';
 import { digestOf } from '../canonical.ts';
-import { type Chain, chainDigest, chainProblems } from '../chain.ts';
+import { type Chain, chainDigest, chainProblems, type Segment } from '../chain.ts';
 import type { LogId } from '../ids.ts';
 import { LIMITS } from '../limits.ts';
+import { toJsonWithChain } from './chainJson.ts';
 import {
   clusterIdSchema,
   digestSchema,
@@ -15,7 +16,7 @@ import {
   toJson,
   UNTIL_FIRST_PROBLEM,
 } from './common.ts';
-import { packSegments, unpackSegments } from './packedSegments.ts';
+import { packChecked, packSegments, unpackSegments } from './packedSegments.ts';
 import { isPlainWithin } from './plainSize.ts';
 import { compiled, isEqual, SameText, shared, sharedById } from './remembered.ts';
 import { chainIdentitySchema, chainSchema, segmentSchema } from './shapes.ts';
@@ -73,13 +74,22 @@ export type Decoded<T> =
  * stored.
  */
 export function encodeRegister(logId: LogId, chain: Chain, plainBytes = PLAIN_BYTES): string {
-  const text = isPlainWithin(chain, plainBytes)
-    ? toJson({ schemaVersion: 1, digest: chainDigest(chain), chain })
-    : encodeCompact(chain);
+  const text = isPlainWithin(chain, plainBytes) ? encodePlain(chain) : encodeCompact(chain);
   const back = decodeRegister(logId, text);
   if (!back.ok) throw new Error(`not a chain of log ${logId}: ${back.problem}`);
   return text;
 }
+
+function encodePlain(chain: Chain): string {
+  const text = toJsonWithChain({ schemaVersion: 1, digest: chainDigest(chain), chain });
+  // A chain that came from the schema would pass it again.
+  if (validated.has(chain) && chainProblems(chain).length === 0)
+    registers.take(text, () => ({ ok: true, value: chain }));
+  return text;
+}
+
+/** The chains that a server has decoded from requests. */
+const validated = new WeakSet<Chain>();
 
 /** Caches the packed text of each chain, so that one packing serves to measure, store and cache the chain. */
 const compactTexts = new WeakMap<Chain, string>();
@@ -87,14 +97,17 @@ const compactTexts = new WeakMap<Chain, string>();
 /** The segments of the compact register that was last encoded or decoded. */
 let recentSegments: Chain['segments'] = [];
 
+function findRecent({ index }: Segment): Segment | undefined {
+  return recentSegments[index - (recentSegments[0]?.index ?? 0)];
+}
+
 /**
  * Replaces each segment with an equal recent one, if there is one. Successive versions then share their
  * segments, so that the digest of the next version continues from that of the last.
  */
 function shareWithRecent(segments: Chain['segments']): Chain['segments'] {
-  const offset = recentSegments[0]?.index ?? 0;
   recentSegments = segments.map((segment) => {
-    const recent = recentSegments[segment.index - offset];
+    const recent = findRecent(segment);
     return recent !== undefined && isEqual(recent, segment) ? recent : segment;
   });
   return recentSegments;
@@ -102,11 +115,27 @@ function shareWithRecent(segments: Chain['segments']): Chain['segments'] {
 
 function encodeCompact(chain: Chain): string {
   const { segments, ...head } = chain;
-  const text =
-    compactTexts.get(chain) ??
-    toJson({ schemaVersion: 2, digest: chainDigest(chain), head, packed: packSegments(segments) });
+  const toText = (packed: string): string =>
+    toJson({ schemaVersion: 2, digest: chainDigest(chain), head, packed });
+  const text = compactTexts.get(chain) ?? encodeExtension(chain, toText) ?? toText(packSegments(segments));
   compactTexts.set(chain, text);
+  return text;
+}
+
+/**
+ * Encodes a chain that begins with recent segments. It checks everything else as the decoder would, and caches
+ * the result for the decoder. Returns `undefined` if the whole text must be decoded instead.
+ */
+function encodeExtension(chain: Chain, toText: (packed: string) => string): string | undefined {
+  const { segments, ...head } = chain;
+  const firstNew = segments.findIndex((segment) => findRecent(segment) !== segment);
+  if (firstNew === 0 || chainProblems(chain).length > 0) return undefined;
+  if (!isEqual(tryDecodeJson(chainHeadSchema, toJson(head)), head)) return undefined;
+  const packed = packChecked(segments, firstNew < 0 ? segments.length : firstNew);
+  if (packed === undefined) return undefined;
+  const text = toText(packed);
   recentSegments = segments;
+  compactRegisters.take(text, () => ({ ok: true, value: chain }));
   return text;
 }
 
@@ -224,7 +253,10 @@ export const metaStoreIdentitySchema = z.strictObject({
 /** Bodies of the MetaStore's HTTP interface. */
 export const compareAndSetRequestSchema = z.strictObject({
   expected: chainIdentitySchema.nullable(),
-  chain: leanChainSchema,
+  chain: leanChainSchema.transform((chain) => {
+    validated.add(chain);
+    return chain;
+  }),
 });
 export const compareAndSetReplySchema = z.discriminatedUnion('outcome', [
   z.strictObject({ outcome: z.literal('installed') }),

@@ -13,7 +13,7 @@ import {
   UNTIL_FIRST_PROBLEM,
 } from './common.ts';
 import { mostSegmentBytes } from './plainSize.ts';
-import { compiled } from './remembered.ts';
+import { compiled, isEqual } from './remembered.ts';
 import { segmentSchema } from './shapes.ts';
 
 /**
@@ -85,11 +85,64 @@ class Table<T extends object> {
  * ends.
  */
 export function packSegments(segments: readonly Segment[]): string {
+  return compress(JSON.stringify(toColumns(segments)));
+}
+
+/**
+ * Like `packSegments`, but returns `undefined` unless the result unpacks to the same segments. The first
+ * `known` segments have been unpacked before, and are not checked again.
+ */
+export function packChecked(segments: readonly Segment[], known: number): string | undefined {
+  const columns = toColumns(segments);
+  const json = JSON.stringify(columns);
+  const added = segments.slice(Math.min(known, segments.length - 1));
+  const text = JSON.stringify({ ...takeLastRows(columns, added.length), ...placeOf(added) });
+  const isSound =
+    segments.length <= LIMITS.segmentsPerChain &&
+    Buffer.byteLength(json) <= INFLATED_BYTES &&
+    mostSegmentBytes(segments) <= EXPANDED_BYTES &&
+    isEqual(
+      decodeColumns(() => text),
+      added,
+    );
+  return isSound ? compress(json) : undefined;
+}
+
+/** Random ids contain many short matches by chance, and this strategy does not waste space on them. */
+function compress(json: string): string {
+  return deflateSync(json, { strategy: constants.Z_FILTERED }).toString('base64');
+}
+
+/** The table of sequencers can have a value for every segment, so only those of these rows are taken. */
+function takeLastRows({ tables, ...columns }: StoredColumns, count: number): object {
+  const rows = Object.entries(columns).map(([name, one]) => [
+    name,
+    Array.isArray(one) ? one.slice(-count) : one,
+  ]);
+  const used: unknown[] = [];
+  const sequencers = columns.sequencers
+    .slice(-count)
+    .map((one) => (one === null ? null : used.push(tables.sequencers[one]) - 1));
+  return { ...Object.fromEntries(rows), sequencers, tables: { ...tables, sequencers: used } };
+}
+
+/** The JSON that `columnsSchema` decodes. */
+interface StoredColumns {
+  readonly [name: string]: unknown;
+  readonly sequencers: readonly (number | null)[];
+  readonly tables: { readonly members: unknown; readonly sequencers: unknown[]; readonly details: unknown };
+}
+
+function placeOf([first]: readonly Segment[]): object {
+  return { firstIndex: first?.index, start: String(first?.start) };
+}
+
+function toColumns(segments: readonly Segment[]): StoredColumns {
   const members = new Table<NodesetMember>(
     (one) => `${one.serverId} ${one.storeId} ${one.location} ${one.stripe}`,
   );
   const sequencers = new Table<NonNullable<Segment['sequencer']>>(
-    (one) => `${one.serverId} ${one.incarnation} ${JSON.stringify(one.stripes)}`,
+    (one) => `${one.serverId} ${one.incarnation} ${one.stripes && JSON.stringify(one.stripes)}`,
   );
   const details = new Table<object>(canonicalJson);
   const nodesets = new Map<readonly NodesetMember[], number[]>();
@@ -98,23 +151,27 @@ export function packSegments(segments: readonly Segment[]): string {
     nodesets.set(nodeset, references);
     return references;
   };
-  const json = JSON.stringify({
-    firstIndex: segments[0]?.index,
-    start: String(segments[0]?.start),
+  // Neighbouring segments nearly always have the same details, and a comparison is faster than a look-up.
+  let latest = { value: {}, number: 0 };
+  const addDetails = (segment: Segment): number => {
+    const value = pickDetails(segment);
+    if (!isEqual(value, latest.value)) latest = { value, number: details.add(value) };
+    return latest.number;
+  };
+  return {
+    ...placeOf(segments),
     logletIds: segments.map(({ logletId }) => logletId),
     lengths: segments.map(({ start, end }) => (end === undefined ? null : String(end - start))),
     nodesets: segments.map(({ nodeset }) => addNodeset(nodeset)),
     copies: segments.map(({ copies = [] }) => copies.map(members.add)),
     sequencers: segments.map(({ sequencer }) => (sequencer === undefined ? null : sequencers.add(sequencer))),
-    details: segments.map((segment) => details.add(pickDetails(segment))),
+    details: segments.map(addDetails),
     tables: {
       members: members.values,
       sequencers: sequencers.values,
       details: JSON.parse(toJson(details.values)),
     },
-  });
-  // Random ids contain many short matches by chance, and this strategy does not waste space on them.
-  return deflateSync(json, { strategy: constants.Z_FILTERED }).toString('base64');
+  };
 }
 
 function pickDetails(segment: Segment): object {
@@ -126,11 +183,19 @@ function pickDetails(segment: Segment): object {
  * The inverse of `packSegments`. Never throws. Returns `unknown version` if the data passes its checksum but
  * has fields that this version does not know.
  */
-export function unpackSegments(packed: string): Segment[] | 'damaged' | 'unknown version' {
+export function unpackSegments(packed: string): Unpacked {
+  return decodeColumns(() =>
+    inflateSync(Buffer.from(packed, 'base64'), { maxOutputLength: INFLATED_BYTES }).toString(),
+  );
+}
+
+type Unpacked = Segment[] | 'damaged' | 'unknown version';
+
+function decodeColumns(read: () => string): Unpacked {
   try {
-    const json = inflateSync(Buffer.from(packed, 'base64'), { maxOutputLength: INFLATED_BYTES });
+    const json = read();
     const schema = compiled(columnsSchema, Math.ceil(json.length / BYTES_PER_USE));
-    const columns = schema.safeParse(JSON.parse(json.toString()), UNTIL_FIRST_PROBLEM);
+    const columns = schema.safeParse(JSON.parse(json), UNTIL_FIRST_PROBLEM);
     return columns.success ? toSegments(columns.data) : 'unknown version';
   } catch {
     return 'damaged';

@@ -22,17 +22,19 @@ export function jsonBytes(value: object): number {
 }
 
 function mostBytes({ nodeset, durability, copies, loss, lost, archive, sequencer }: Segment): number {
-  return [nodeset, durability, copies, loss, lost, archive, sequencer?.stripes].reduce(
-    (sum, value) => sum + (value === undefined ? 0 : sharedBytes(value)),
-    FIXED_BYTES.most,
-  );
+  let sum = FIXED_BYTES.most;
+  for (const value of [nodeset, durability, copies, loss, lost, archive, sequencer?.stripes])
+    if (value !== undefined) sum += sharedBytes(value);
+  return sum;
 }
 
 /** Segments share a few nodesets and policies, so each is measured once. */
 const sizes = new WeakMap<object, number>();
 
 function sharedBytes(value: object): number {
-  const bytes = sizes.get(value) ?? jsonBytes(value);
+  const known = sizes.get(value);
+  if (known !== undefined) return known;
+  const bytes = jsonBytes(value);
   sizes.set(value, bytes);
   return bytes;
 }

@@ -1,4 +1,4 @@
-import type { Chain } from '../../core/chain.ts';
+import { type Chain, chainDigest } from '../../core/chain.ts';
 import { jsonBytes } from '../../core/codec/plainSize.ts';
 import { DrError, type Effect, refusal } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
@@ -40,11 +40,31 @@ async function assertNotOutdated(cluster: Cluster, chain: Chain): Promise<Chain>
  * are examined only when the other evidence gives a reason.
  */
 export async function registerToExtend(cluster: Cluster, logId: LogId): Promise<Chain> {
+  return await assertExtendable(cluster, await requireRegister(cluster, logId));
+}
+
+/** Like `registerToExtend`, but does not examine a long chain again that has only just passed the check. */
+export async function registerToExtendAgain(cluster: Cluster, logId: LogId): Promise<Chain> {
   const chain = await requireRegister(cluster, logId);
+  const passed = lastPassed.get(cluster.metaStore);
+  const ageMs = passed?.digest === chainDigest(chain) ? cluster.clock.now() - passed.at : -1;
+  return ageMs >= 0 && ageMs < PASSED_FOR_MS ? chain : await assertExtendable(cluster, chain);
+}
+
+/** This covers a plan that is applied at once, but not one that an operator has reviewed. */
+const PASSED_FOR_MS = 2_000;
+const lastPassed = new WeakMap<Cluster['metaStore'], { readonly digest: string; readonly at: number }>();
+
+async function assertExtendable(cluster: Cluster, chain: Chain): Promise<Chain> {
+  const { logId } = chain;
   const except = listSettledLoglets(chain);
   if (except.length === 0) return await assertNotOutdated(cluster, chain);
-  const isCurrent = agreesWithEvidence(chain, await observe(cluster, { only: logId, except }));
-  return isCurrent ? chain : await currentRegister(cluster, logId);
+  const at = cluster.clock.now();
+  lastPassed.delete(cluster.metaStore);
+  if (!agreesWithEvidence(chain, await observe(cluster, { only: logId, except })))
+    return await currentRegister(cluster, logId);
+  lastPassed.set(cluster.metaStore, { digest: chainDigest(chain), at });
+  return chain;
 }
 
 /**

@@ -1,4 +1,3 @@
-import { toJson } from '../../core/codec/common.ts';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { attempt, isPortError, NotOffered, type PortError } from '../../core/errors.ts';
@@ -58,7 +57,7 @@ export class Inventories {
 
   /** A server of release d245e23f or earlier cannot leave loglets out. */
   async *#readLogExcept(logId: LogId, except: readonly LogletId[]): AsyncIterable<InventoryItem> {
-    const request = { logIds: [logId], except: except.slice(0, EXCEPTED_PER_REQUEST) };
+    const request = { logIds: [logId], except: except.slice(0, EXCEPTED_PER_REQUEST).join(' ') };
     const items = await this.#excepting.use(() => toArray(this.#readPaged(request, new Map(), new Map())));
     yield* items ?? this.#readLog(logId);
   }
@@ -105,7 +104,7 @@ export class Inventories {
   }
 
   #readPaged(request: InventoryRequest, known: Pages, received: Pages): AsyncIterable<InventoryItem> {
-    const call = { subject: this.#subject, path: '/v1/inventory', body: toJson(request) };
+    const call = { subject: this.#subject, path: '/v1/inventory', body: JSON.stringify(request) };
     return this.#readChecked(call, request.logIds?.length ?? 1, { known, received });
   }
 

@@ -9,6 +9,7 @@ import {
   metaStoreHealthSchema,
   registerReplySchema,
 } from '../../core/codec/chain.ts';
+import { toJsonWithChain } from '../../core/codec/chainJson.ts';
 import { toJson } from '../../core/codec/common.ts';
 import {
   DrError,
@@ -79,7 +80,7 @@ export class HttpMetaStore implements MetaStore {
     expected: ChainIdentity | undefined,
     chain: Chain,
   ): Promise<CompareAndSetOutcome> {
-    const body = toJson({ expected: expected ?? null, chain });
+    const body = toJsonWithChain({ expected: expected ?? null, chain });
     const path = `${pathOf(logId)}/compare-and-set`;
     const call = { subject: `compareAndSet ${logId}`, path, body, changes: true };
     const item = `{"logId":${toJson(logId)},"body":${body}}`;

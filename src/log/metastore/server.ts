@@ -3,6 +3,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { type Chain, type ChainIdentity, chainProblems, identityOf } from '../../core/chain.ts';
 import { compareAndSetRequestSchema, type failureReplySchema } from '../../core/codec/chain.ts';
+import { toJsonWithChain } from '../../core/codec/chainJson.ts';
 import { firstProblem, logIdSchema, toJson, UNTIL_FIRST_PROBLEM } from '../../core/codec/common.ts';
 import { compiled } from '../../core/codec/remembered.ts';
 import { chainIdentitySchema } from '../../core/codec/shapes.ts';
@@ -147,7 +148,7 @@ function assertWellFormed(logId: LogId, chain: Chain): void {
  */
 async function* chainLines(chains: AsyncIterable<Chain>): AsyncGenerator<string> {
   try {
-    for await (const chain of chains) yield `${toJson({ chain })}\n`;
+    for await (const chain of chains) yield `${toJsonWithChain({ chain })}\n`;
     yield `${toJson({ end: true })}\n`;
   } catch (error) {
     yield `${toJson(failureReply(error).body.error)}\n`;

@@ -1,11 +1,13 @@
 import { cp, rm } from 'node:fs/promises';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { type Chain, identityOf } from '../../../src/core/chain.ts';
 import { logId } from '../../../src/core/ids.ts';
+import { EtcdBatches } from '../../../src/log/metastore/etcd/batching.ts';
 import type { EtcdMetaStore } from '../../../src/log/metastore/etcd/etcdMetaStore.ts';
 import { aChain, chainVersions, extended } from '../../support/chains.ts';
 import { base64, Etcd } from '../../support/etcd.ts';
 import { EtcdProxy, type Fate, isChange } from '../../support/etcdProxy.ts';
+import { longChain } from '../../support/longChains.ts';
 import { describeWith } from '../../support/programs.ts';
 import { collect } from '../../support/snapshots.ts';
 
@@ -77,6 +79,40 @@ describeWith('etcd', 'an etcd that was rolled back or compacted', () => {
     expect(await revisionOf(prefix)).toBe(revision);
     // Version 6 exists again, but with different contents.
     expect(await collect(store.history(LOG, identityOf(old[5] as Chain)))).toEqual([forked[2]]);
+  });
+
+  test('downloads a large register again only if it has changed, even if its revision is the same', async () => {
+    const prefix = '/large';
+    const first = longChain(500);
+    const data = etcd.dataDirOf('m1');
+    await append(etcd.store({ prefix }), [first]);
+    await etcd.kill('m1');
+    await cp(data, `${data}.large`, { recursive: true });
+    await etcd.begin('m1');
+    const [lost, forked] = [extended(first, 1n), extended(first, 2n)];
+    await append(etcd.store({ prefix }), [lost], first);
+    const revision = await revisionOf(prefix);
+    const reader = etcd.store({ prefix });
+    expect(await reader.get(LOG)).toEqual(lost);
+    const downloads = vi.spyOn(EtcdBatches.prototype, 'readEither');
+    onTestFinished(() => downloads.mockRestore());
+    expect(await reader.get(LOG)).toEqual(lost);
+    expect(await downloads.mock.results[0].value).toEqual({ holds: true, values: [] });
+
+    await etcd.kill('m1');
+    await rm(data, { recursive: true });
+    await cp(`${data}.large`, data, { recursive: true });
+    await etcd.begin('m1');
+    await append(etcd.store({ prefix }), [forked], first);
+    expect(await revisionOf(prefix)).toBe(revision);
+    expect(await reader.get(LOG)).toEqual(forked);
+
+    // An edit by hand leaves the identity key as it was.
+    const key = base64(`${prefix}/logs/1`);
+    await etcd.call('/v3/kv/put', { key, value: base64('damaged') });
+    await expect(reader.get(LOG)).rejects.toMatchObject({ failure: 'corrupt' });
+    await etcd.call('/v3/kv/deleterange', { key });
+    expect(await reader.get(LOG)).toBeUndefined();
   });
 
   test('omits compacted versions from the history and returns all newer ones', async () => {

@@ -4,11 +4,12 @@ import { digestOf } from '../../../src/core/canonical.ts';
 import { type Chain, chainDigest, type Segment, trimChain } from '../../../src/core/chain.ts';
 import { decodeAnyRegister, decodeRegister, encodeRegister } from '../../../src/core/codec/chain.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
+import { packSegments } from '../../../src/core/codec/packedSegments.ts';
 import { isPlainWithin } from '../../../src/core/codec/plainSize.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import { measureRegister, type RegisterLimit } from '../../../src/core/registerSize.ts';
 import { aChain } from '../../support/chains.ts';
-import { longChain, randomUuid } from '../../support/longChains.ts';
+import { longChain, longer, randomUuid } from '../../support/longChains.ts';
 
 const LOG = logId('1');
 const ETCD: RegisterLimit = { of: 'etcd', bytes: 1_572_864 - 8_192 };
@@ -107,3 +108,31 @@ test('a register is reported once it uses half of the size limit, and counts as 
   expect(at(0.9)).toMatchObject({ sizeBytes, isFull: true });
   expect(measureRegister(chain, { of: 'http', bytes: 2 * sizeBytes })?.isFull).toBe(true);
 });
+
+test('a chain that continues the last one gets the same text as if it were new, and decodes again', () => {
+  let chain = decodeRegister(LOG, compact(longChain(300))).value;
+  for (const change of [longer, longer, (one) => trimChain(one, one.segments[70].start), longer]) {
+    chain = change(chain);
+    const text = compact(chain);
+    // The leading space keeps the decoder from finding the text in its cache.
+    const decoded = decodeRegister(LOG, ` ${text}`);
+    expect(decoded).toStrictEqual({ ok: true, value: chain });
+    expect(JSON.parse(text).packed).toBe(packSegments(structuredClone(chain.segments)));
+    chain = decoded.value;
+  }
+});
+
+test.each([
+  ['an invalid id', (chain) => withLast(chain, { logletId: 'no id' })],
+  ['an invalid sequencer', (chain) => withLast(chain, { sequencer: { serverId: 's1', incarnation: '?' } })],
+  ['an unknown field', (chain) => withLast(chain, { colour: 'red' })],
+  ['a hole', (chain) => withLast(chain, { start: chain.segments.at(-1).start + 1n })],
+  ['an invalid head', (chain) => ({ ...chain, clusterId: 'no id' })],
+])('refuses to encode a chain that continues the last one with %s', (_, spoil) => {
+  const known = decodeRegister(LOG, ` ${compact(longChain(301))}`).value;
+  expect(() => compact(spoil(longer(known)))).toThrow('not a chain of log 1');
+});
+
+function withLast(chain, change) {
+  return { ...chain, segments: chain.segments.with(-1, { ...chain.segments.at(-1), ...change }) };
+}

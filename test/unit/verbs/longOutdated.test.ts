@@ -2,7 +2,12 @@ import { expect, test, vi } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
 import { RECENT_SEGMENTS } from '../../../src/core/settledLoglets.ts';
-import { currentRegister, registerToExtend } from '../../../src/engines/native/currentRegister.ts';
+import {
+  currentRegister,
+  registerToExtend,
+  registerToExtendAgain,
+} from '../../../src/engines/native/currentRegister.ts';
+import { withMethods } from '../../../src/system/ports.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
@@ -49,11 +54,17 @@ test('the shorter check of a long chain gives the same verdicts as the full one'
   const inventory = vi.spyOn(world.server('s1'), 'inventory');
   const older = await registerToExtend(ops, LOG);
   expect(inventory.mock.calls.map(([{ except }]) => except.length)).toEqual([6]);
+  await registerToExtendAgain(ops, LOG);
+  expect(inventory).toHaveBeenCalledOnce();
+  const later = { ...ops, clock: withMethods(ops.clock, { now: () => ops.clock.now() + 5_000 }) };
+  await registerToExtendAgain(later, LOG);
+  expect(inventory).toHaveBeenCalledTimes(2);
 
   await client.reconfigure({ servers: WEST });
   const current = await read();
   expect(await judge()).toBeUndefined();
   await putBack(older);
+  await expect(registerToExtendAgain(ops, LOG)).rejects.toMatchObject({ code: 'E_STALE_REGISTER' });
   expect(await judge()).toBe('E_STALE_REGISTER');
 
   const chainCache = new MemoryChainCache();

@@ -9,7 +9,7 @@ import type { Draft } from '../../../plans/plan.ts';
 import { applier, checkStep, type Procedure, planner, stepResult } from '../../../plans/steps.ts';
 import type { Applying } from '../../planTarget.ts';
 import { logContext, requireRegister } from '../cluster.ts';
-import { registerToExtend } from '../currentRegister.ts';
+import { registerToExtendAgain } from '../currentRegister.ts';
 import { rulesFor } from './observe.ts';
 import { placementText, toPlacement } from './placement.ts';
 import {
@@ -65,7 +65,7 @@ export function reconfigureSteps(
 export const applyReconfigure = applier(reconfigureSteps);
 
 async function assertLast({ cluster, plan }: Applying<ReconfigurePlan>): Promise<void> {
-  const chain = await registerToExtend(cluster, plan.logId);
+  const chain = await registerToExtendAgain(cluster, plan.logId);
   const last = lastSegment(chain);
   if (last.logletId === plan.last.logletId) return;
   throw refusal('E_PLAN_OUT_OF_DATE', {

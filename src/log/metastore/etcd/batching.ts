@@ -1,3 +1,4 @@
+import type { z } from 'zod';
 import { mergeCalls } from '../../http/batches.ts';
 import { EtcdError } from './failures.ts';
 import {
@@ -31,7 +32,7 @@ interface Probe {
   readonly sizeBytes: number;
 }
 
-type Values = (KeyValue | undefined)[];
+export type Values = (KeyValue | undefined)[];
 
 /**
  * Merges concurrent calls for different registers into one etcd transaction. If etcd rejects a merged
@@ -71,16 +72,23 @@ export class EtcdBatches {
     this.#probeKey = probeKey;
   }
 
+  /** Reads one list of keys if all comparisons hold, and another one if not. The read is linearizable. */
+  async readEither(
+    compare: Compare[],
+    ifSo: readonly string[],
+    ifNot: readonly string[],
+  ): Promise<{ readonly holds: boolean; readonly values: Values }> {
+    const request = { compare, success: ifSo.map(get), failure: ifNot.map(get) };
+    const { succeeded, responses } = await this.#gateway.read(TXN, request);
+    return { holds: succeeded, values: toValues(responses, succeeded ? ifSo : ifNot) };
+  }
+
   async #read(reads: readonly (readonly string[])[]): Promise<Values[]> {
-    const keys = reads.flat().map(encodeText);
+    const keys = reads.flat();
     const [key = ''] = keys;
-    if (keys.length === 1) return [[(await this.#gateway.read(RANGE, { key })).kvs[0]]];
-    const success = keys.map((key): Operation => ({ request_range: { key } }));
-    const { responses } = await this.#gateway.read(TXN, { compare: [], success, failure: [] });
-    // A missing response must not look like an empty register.
-    if (responses.length !== keys.length)
-      throw new EtcdError('lost', 'unreachable', `the answer to ${TXN.path} is incomplete`);
-    const values = responses.map((one) => one.response_range?.kvs[0]);
+    if (keys.length === 1) return [[(await this.#gateway.read(RANGE, { key: encodeText(key) })).kvs[0]]];
+    const { responses } = await this.#gateway.read(TXN, { compare: [], success: keys.map(get), failure: [] });
+    const values = toValues(responses, keys);
     return reads.map(({ length }) => values.splice(0, length));
   }
 
@@ -106,6 +114,17 @@ export class EtcdBatches {
     });
     return probes.map(() => true);
   }
+}
+
+function get(key: string): Operation {
+  return { request_range: { key: encodeText(key) } };
+}
+
+function toValues(responses: z.infer<typeof txnReply>['responses'], keys: readonly string[]): Values {
+  // A missing response must not look like an empty register.
+  if (responses.length !== keys.length)
+    throw new EtcdError('lost', 'unreachable', `the answer to ${TXN.path} is incomplete`);
+  return responses.map((one) => one.response_range?.kvs[0]);
 }
 
 export function put(key: string, value: string): Operation {

@@ -3,11 +3,13 @@ import { logIdSchema, toJson } from '../../../core/codec/common.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { RegisterCodec } from '../registerCodec.ts';
-import { EtcdBatches, RANGE } from './batching.ts';
+import { EtcdBatches, RANGE, type Values } from './batching.ts';
 import { EtcdError } from './failures.ts';
 import { type Compare, type EtcdGateway, encodeText, type KeyValue } from './gateway.ts';
 
 const PAGE = 5_000;
+/** A value of this length is downloaded again only if it has changed. */
+const LARGE_CHARS = 64 * 1024;
 
 /**
  * One value of a register's key. `place` is the etcd revision that wrote it, and `count` is the number of
@@ -53,6 +55,8 @@ export class EtcdRegisters extends RegisterCodec<KeyRevision> {
   readonly #batches: EtcdBatches;
   /** The change in progress that also writes the cluster key. */
   #firstChange: Promise<boolean> | undefined;
+  /** The large value that was decoded last. */
+  #large: { readonly written: KeyRevision; readonly chain: Chain } | undefined;
 
   constructor(gateway: EtcdGateway, prefix: string, clusterId: ClusterId | undefined) {
     const keys = keysUnder(prefix);
@@ -67,10 +71,36 @@ export class EtcdRegisters extends RegisterCodec<KeyRevision> {
    * that revision.
    */
   async read(logId: LogId, at?: bigint): Promise<KeyRevision | undefined> {
+    if (at === undefined) return (await this.#readWith(logId, [])).written;
+    const key = encodeText(this.keys.register(logId));
+    return writtenIn((await this.#gateway.read(RANGE, { key, revision: String(at) })).kvs[0]);
+  }
+
+  override decode(logId: LogId, written: KeyRevision | undefined): Chain | undefined {
+    const chain = super.decode(logId, written);
+    if (chain && written && written.text.length >= LARGE_CHARS) this.#large = { written, chain };
+    return chain;
+  }
+
+  /** Reads the register and other keys at one revision. A known value is recognized as in `change`. */
+  async #readWith(
+    logId: LogId,
+    others: readonly string[],
+  ): Promise<{ readonly written: KeyRevision | undefined; readonly others: Values }> {
     const key = this.keys.register(logId);
-    if (at === undefined) return writtenIn((await this.#batches.read([key]))[0]);
-    const reply = await this.#gateway.read(RANGE, { key: encodeText(key), revision: String(at) });
-    return writtenIn(reply.kvs[0]);
+    const known = this.#large?.chain.logId === logId ? this.#large : undefined;
+    if (known === undefined) {
+      const [register, ...values] = await this.#batches.read([key, ...others]);
+      return { written: writtenIn(register), others: values };
+    }
+    const compare = [
+      lastWrittenAt(key, known.written.place),
+      unchanged(this.keys.identity(logId), identityText(identityOf(known.chain))),
+    ];
+    const { holds, values } = await this.#batches.readEither(compare, others, [key, ...others]);
+    return holds
+      ? { written: known.written, others: values }
+      : { written: writtenIn(values[0]), others: values.slice(1) };
   }
 
   /** The value written at exactly this revision; `undefined` if etcd no longer keeps it. */
@@ -95,9 +125,9 @@ export class EtcdRegisters extends RegisterCodec<KeyRevision> {
    * compare-and-set.
    */
   async readForChange(logId: LogId): Promise<ChangeBasis> {
-    const keys = [this.keys.register(logId), this.keys.identity(logId), this.keys.cluster];
-    const [register, identity, cluster] = await this.#batches.read(keys);
-    return { written: writtenIn(register), identity: identity?.value, cluster: cluster?.value };
+    const { written, others } = await this.#readWith(logId, [this.keys.identity(logId), this.keys.cluster]);
+    const [identity, cluster] = others;
+    return { written, identity: identity?.value, cluster: cluster?.value };
   }
 
   /**
@@ -119,8 +149,6 @@ export class EtcdRegisters extends RegisterCodec<KeyRevision> {
   #change(before: ChangeBasis, chain: Chain, text: string): Promise<boolean> {
     const { register, identity, cluster } = this.keys;
     const { clusterId, logId } = chain;
-    const key = encodeText(register(logId));
-    const place = String(before.written?.place ?? 0n);
     const puts: [string, string][] = [
       [register(logId), text],
       [identity(logId), identityText(identityOf(chain))],
@@ -128,7 +156,7 @@ export class EtcdRegisters extends RegisterCodec<KeyRevision> {
     if (before.cluster === undefined) puts.push([cluster, toJson({ schemaVersion: 1, clusterId })]);
     return this.#batches.change({
       compare: [
-        { key, target: 'MOD', result: 'EQUAL', mod_revision: place },
+        lastWrittenAt(register(logId), before.written?.place ?? 0n),
         unchanged(identity(logId), before.identity),
         unchanged(cluster, before.cluster),
       ],
@@ -193,9 +221,13 @@ function identityText({ generation, version, digest }: ChainIdentity): string {
 }
 
 /** An absent key has the revision 0. */
+function lastWrittenAt(key: string, place: bigint): Compare {
+  return { key: encodeText(key), target: 'MOD', result: 'EQUAL', mod_revision: String(place) };
+}
+
 function unchanged(key: string, value: string | undefined): Compare {
   return value === undefined
-    ? { key: encodeText(key), target: 'MOD', result: 'EQUAL', mod_revision: '0' }
+    ? lastWrittenAt(key, 0n)
     : { key: encodeText(key), target: 'VALUE', result: 'EQUAL', value: encodeText(value) };
 }
 

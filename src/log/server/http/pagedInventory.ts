@@ -1,8 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
 import { omitUndefined } from '../../../core/compare.ts';
+import type { LogletId } from '../../../core/ids.ts';
 import { encodeInventoryItem } from '../../wire/frames.ts';
 import { PageEncoder } from '../../wire/inventory/encode.ts';
-import type { InventoryRequest } from '../../wire/inventory/format.ts';
+import { EXCEPTED_PER_REQUEST, type InventoryRequest } from '../../wire/inventory/format.ts';
 import type { LogServerNode } from '../node.ts';
 
 /**
@@ -14,9 +15,10 @@ const ITEMS_PER_CHUNK = 128;
 /** Streams the response to `POST /v1/inventory`. */
 export async function* pagedInventory(
   node: Pick<LogServerNode, 'storedInventory'>,
-  { logIds, checkMs, known, except }: InventoryRequest,
+  { logIds, checkMs, known, except: unwanted }: InventoryRequest,
 ): AsyncIterable<Buffer> {
   const pages = new PageEncoder(known);
+  const except = unwanted?.split(' ', EXCEPTED_PER_REQUEST) as LogletId[] | undefined;
   const records: Buffer[] = [];
   let count = 0;
   for (const logId of logIds ?? [undefined])

@@ -112,9 +112,11 @@ function trim(view: View, command: Commands['trim']): Step<Replies['trim']> {
   const entered = enterControl(view, command.generation);
   if (entered.refusal) return refuse(entered.refusal);
   const { logId, trimPoint, generation } = command;
-  // Skip damaged records. They keep their entries, and must not prevent the other loglets from being trimmed.
-  const records = [...view.logletsOf(logId)].flatMap((id) => ignoreCorruption(() => view.loglet(id)) ?? []);
   const held = view.trim(logId);
+  // A trim point of 0 only records that the log exists, so no loglet needs to be read.
+  const affected = trimPoint > 0n || (held?.trimPoint ?? 0n) > 0n ? [...view.logletsOf(logId)] : [];
+  // Skip damaged records. They keep their entries, and must not prevent the other loglets from being trimmed.
+  const records = affected.flatMap((id) => ignoreCorruption(() => view.loglet(id)) ?? []);
   const isRetained = held !== undefined && held.trimPoint >= trimPoint && !isOverruled(view, held, records);
   const retained: LogTrim = isRetained ? held : { logId, trimPoint, generation };
   const writes: Write[] = [...entered.writes];

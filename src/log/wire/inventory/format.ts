@@ -32,6 +32,7 @@ export const KNOWN_PAGE = 4;
 export const LOGS_PER_REQUEST = 1_000;
 export const KNOWN_PAGES_PER_REQUEST = 100_000;
 export const EXCEPTED_PER_REQUEST = 400_000;
+const LOGLET_ID_LENGTH = 26;
 export const FINGERPRINT_LENGTH = 32;
 
 const fingerprintSchema = z.string().length(FINGERPRINT_LENGTH);
@@ -42,8 +43,11 @@ export const inventoryRequestSchema = z.strictObject({
   checkMs: inventoryQuerySchema.shape.checkMs,
   /** The fingerprints of the pages that the client holds. */
   known: z.array(fingerprintSchema).max(KNOWN_PAGES_PER_REQUEST).exactOptional(),
-  /** The loglets to leave out. Their records are not read. */
-  except: z.array(logletIdSchema).max(EXCEPTED_PER_REQUEST).exactOptional(),
+  /** The ids of the loglets to leave out, separated by spaces. An array would take longer to validate. */
+  except: z
+    .string()
+    .max(EXCEPTED_PER_REQUEST * (LOGLET_ID_LENGTH + 1))
+    .exactOptional(),
 });
 export type InventoryRequest = z.infer<typeof inventoryRequestSchema>;
 
