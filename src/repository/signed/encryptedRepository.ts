@@ -84,6 +84,10 @@ export class EncryptedRepository implements Repository {
     return await this.#inner.storedAt?.(key);
   }
 
+  async storedDigest(key: string): Promise<string | undefined> {
+    return this.#age === undefined ? await this.#inner.storedDigest?.(key) : undefined;
+  }
+
   async locate(key: string): Promise<ObjectLocation | undefined> {
     return this.#age === undefined ? await this.#inner.locate?.(key) : undefined;
   }

@@ -25,17 +25,28 @@ import { errorCodes } from '../../../system/network.ts';
 import type { ByteRange, ObjectLocation, TaggedObject } from '../../repository.ts';
 import type { StoreFailure } from '../bucketFailures.ts';
 import type { BucketClient, CopiedPart, Page, Part, StagedPart, Upload } from '../bucketRepository.ts';
-import type { Attempt } from '../progress.ts';
-import { createS3Client, during, type S3ClientOptions } from './client.ts';
+import { type Attempt, SLICE_BYTES } from '../progress.ts';
+import { createS3Client, during, type Exchange, type S3ClientOptions } from './client.ts';
 import { encryptionHeaders, type Protection, REPLACEABLE } from './protection.ts';
+import { RequestTemplates } from './templates.ts';
 
 export interface S3Options extends Protection, S3ClientOptions {}
 
 /** The number of retries of a conditional write if the server reports that another one is in progress. */
 const CONFLICTS = 5;
+const IF_ABSENT = { IfNoneMatch: '*' };
 const MEASURABLE_SKEW_MS = 60_000;
 /** S3 copies a range only from an object that is larger than this. */
 const COPIED_ABOVE_BYTES = 5 * 1024 * 1024;
+
+/** The storage classes whose objects can be read without restoring them first. */
+const READABLE_CLASSES = new Set([
+  'STANDARD',
+  'STANDARD_IA',
+  'ONEZONE_IA',
+  'INTELLIGENT_TIERING',
+  'GLACIER_IR',
+]);
 
 /** The requests to one bucket of any S3-compatible store. */
 export class S3Bucket implements BucketClient {
@@ -47,12 +58,14 @@ export class S3Bucket implements BucketClient {
   readonly name: string;
   readonly service: string;
   readonly sdk: S3Client;
+  readonly #templates: RequestTemplates;
   readonly #encryption: Partial<PutObjectCommandInput>;
 
   constructor({ bucket, url }: { readonly bucket: string; readonly url: string }, options: S3Options) {
     this.name = bucket;
     this.service = `s3 ${options.endpoint?.replace(/\/$/, '') ?? ''}`;
     this.sdk = createS3Client(url, options);
+    this.#templates = new RequestTemplates(this.sdk);
     this.#encryption = encryptionHeaders(options.encryption);
   }
 
@@ -92,11 +105,13 @@ export class S3Bucket implements BucketClient {
     name: string,
     content: Content,
     attempt: Attempt,
-    headers: Partial<PutObjectCommandInput> = {},
+    headers?: Partial<PutObjectCommandInput>,
   ): Promise<{ readonly id: string | undefined } | 'exists'> {
     for (let conflicts = 0; ; conflicts += 1) {
       try {
-        return { id: await this.putVersion(name, content, attempt, { IfNoneMatch: '*', ...headers }) };
+        if (headers === undefined && content.bytes.length <= SLICE_BYTES)
+          return { id: await this.#createSmall(name, content, attempt) };
+        return { id: await this.putVersion(name, content, attempt, { ...IF_ABSENT, ...headers }) };
       } catch (error) {
         const { status } = this.describe(error);
         if (status === 412) return 'exists';
@@ -105,6 +120,19 @@ export class S3Bucket implements BucketClient {
         if (status !== 409 || conflicts === CONFLICTS) throw error;
       }
     }
+  }
+
+  async #createSmall(
+    name: string,
+    { bytes, digest = sha256(bytes) }: Content,
+    attempt: Attempt,
+  ): Promise<string | undefined> {
+    const received = await this.#templates.send('PUT', name, attempt, { bytes, digest });
+    // S3 can report an error in the body of a response with status 200.
+    if (received?.response.statusCode === 200 && received.chunks.length === 0)
+      return received.response.headers['x-amz-version-id'];
+    const exchange = { received, onSent: this.#templates.learn('PUT', name) };
+    return await this.putVersion(name, { bytes, digest }, attempt, IF_ABSENT, exchange);
   }
 
   async replace(name: string, bytes: Buffer, attempt: Attempt): Promise<void> {
@@ -120,6 +148,7 @@ export class S3Bucket implements BucketClient {
     { bytes, digest }: Content,
     attempt: Attempt,
     headers: Partial<PutObjectCommandInput>,
+    exchange?: Exchange,
   ): Promise<string | undefined> {
     const command = new PutObjectCommand({
       ...this.#object(name),
@@ -129,7 +158,7 @@ export class S3Bucket implements BucketClient {
       ...this.#encryption,
       ...headers,
     });
-    return (await this.sdk.send(during(attempt, command))).VersionId;
+    return (await this.sdk.send(during(attempt, command, exchange))).VersionId;
   }
 
   async beginUpload(name: string, attempt: Attempt): Promise<string | undefined> {
@@ -198,6 +227,17 @@ export class S3Bucket implements BucketClient {
     return head?.ChecksumSHA256 === expected ? head.ETag : undefined;
   }
 
+  async readDigest(name: string, attempt: Attempt, versionId?: string): Promise<string | undefined> {
+    const input = { ...this.#object(name), VersionId: versionId, ChecksumMode: 'ENABLED' as const };
+    const head = await this.#unlessMissing(this.sdk.send(during(attempt, new HeadObjectCommand(input))));
+    const { ChecksumSHA256: checksum, StorageClass = 'STANDARD', ArchiveStatus } = head ?? {};
+    if (!READABLE_CLASSES.has(StorageClass) || ArchiveStatus !== undefined) return undefined;
+    // The checksum of joined parts ends with their number, and is not the digest of the content.
+    return checksum === undefined || checksum.includes('-')
+      ? undefined
+      : Buffer.from(checksum, 'base64').toString('hex');
+  }
+
   /** Returns false if the original was replaced or deleted. */
   async copy(name: string, original: TaggedObject, attempt: Attempt): Promise<boolean> {
     const source = { CopySource: toCopySource(original), CopySourceIfMatch: original.tag };
@@ -220,15 +260,17 @@ export class S3Bucket implements BucketClient {
     range?: ByteRange,
     versionId?: string,
   ): Promise<Uint8Array | undefined> {
+    const isPlain = range === undefined && versionId === undefined;
+    const received = isPlain ? await this.#templates.send('GET', name, attempt) : undefined;
+    if (received?.response.statusCode === 200) return toBytes(received.chunks);
+    const exchange = isPlain ? { received, onSent: this.#templates.learn('GET', name) } : {};
     const Range = range && `bytes=${range.from}-${range.from + range.length - 1}`;
     const command = new GetObjectCommand({ ...this.#object(name), Range, VersionId: versionId });
-    const object = await this.#unlessMissing(this.sdk.send(during(attempt, command)));
+    const object = await this.#unlessMissing(this.sdk.send(during(attempt, command, exchange)));
     if (object?.Body === undefined) return undefined;
-    // Unlike the SDK's own conversion, this frees dead buffers before it joins a large object.
     const pieces: Buffer[] = [];
     await finished((object.Body as Readable).on('data', (piece: Buffer) => pieces.push(piece)));
-    const { buffer, byteOffset, length } = joinBuffers(pieces);
-    return new Uint8Array(buffer, byteOffset, length);
+    return toBytes(pieces);
   }
 
   async list(prefix: string, token: string | undefined, attempt: Attempt): Promise<Page> {
@@ -309,6 +351,12 @@ interface SourcedCredentials {
 
 interface SdkError {
   readonly $metadata?: { readonly httpStatusCode?: number; readonly clockSkewCorrected?: boolean };
+}
+
+/** Unlike the SDK's own conversion, this frees dead buffers before it joins a large object. */
+function toBytes(pieces: readonly Buffer[]): Uint8Array {
+  const { buffer, byteOffset, length } = joinBuffers(pieces);
+  return new Uint8Array(buffer, byteOffset, length);
 }
 
 function toCopySource({ bucket, name }: ObjectLocation): string {

@@ -1,11 +1,10 @@
-import { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3';
 import { omitUndefined } from '../../../core/compare.ts';
 import { hasProxyVariable } from '../../../system/proxy.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
-import { type Attempt, readChunks, SLICE_BYTES, streamUpload } from '../progress.ts';
+import { type Attempt, readResponse, SLICE_BYTES, streamUpload } from '../progress.ts';
 import { EnvironmentAgent } from './proxyAgent.ts';
 
 export interface S3ClientOptions extends BucketOptions {
@@ -48,8 +47,25 @@ export function createS3Client(url: string, options: S3ClientOptions): S3Client 
  * Makes a command part of an attempt. The attempt travels with the command, because the SDK builds its
  * middleware anew for every `send` that has options.
  */
-export function during<Command extends object>(attempt: Attempt, command: Command): Command {
-  return Object.assign(command, { attempt });
+export function during<Command extends object>(
+  attempt: Attempt,
+  command: Command,
+  exchange?: Exchange,
+): Command {
+  return Object.assign(command, { attempt }, exchange);
+}
+
+export interface Exchange {
+  readonly onSent?: ((request: SdkRequest) => void) | undefined;
+  /** The request has already been sent, and the SDK only interprets this response. */
+  readonly received?: Received | undefined;
+}
+
+export type SdkRequest = Parameters<Awaited<ReturnType<S3Client['config']['signer']>>['sign']>[0];
+
+export interface Received {
+  readonly response: { readonly statusCode: number; readonly headers: Record<string, string>; body: unknown };
+  readonly chunks: readonly Buffer[];
 }
 
 function selectAgents(timeoutMs: number) {
@@ -92,18 +108,29 @@ function signByChecksum({ middlewareStack }: S3Client): void {
 function reportProgress({ middlewareStack, config }: S3Client): void {
   middlewareStack.add(
     () => async (args) => {
-      const { attempt, request } = args as typeof args & { attempt: Attempt; request: { body: unknown } };
-      // Preparing the first request takes the SDK a while, which must not count against the server.
-      attempt.progress();
-      const { body } = request;
-      const isLarge = Buffer.isBuffer(body) && body.length > SLICE_BYTES;
-      const sent = isLarge ? { ...request, body: streamUpload([body], attempt) } : request;
-      const { response } = await config.requestHandler.handle(sent, { abortSignal: attempt.signal });
-      attempt.progress();
-      if (response.body instanceof IncomingMessage)
-        response.body = Readable.from(await readChunks(response.body, attempt), { objectMode: false });
+      const { attempt, request, received, onSent } = args as typeof args &
+        Exchange & { attempt: Attempt; request: SdkRequest };
+      if (received === undefined) onSent?.(request);
+      const { response, chunks } = received ?? (await transmit(config, request, attempt));
+      response.body = Readable.from(chunks, { objectMode: false });
       return { response };
     },
     { step: 'deserialize', priority: 'low' },
   );
+}
+
+/** Sends a signed request, and reads the whole response. */
+export async function transmit(
+  { requestHandler }: S3Client['config'],
+  request: SdkRequest,
+  attempt: Attempt,
+): Promise<Received> {
+  // Preparing the first request takes the SDK a while, which must not count against the server.
+  attempt.progress();
+  const { body } = request;
+  const isLarge = Buffer.isBuffer(body) && body.length > SLICE_BYTES;
+  const sent = isLarge ? { ...request, body: streamUpload([body], attempt) } : request;
+  const { response } = await requestHandler.handle(sent, { abortSignal: attempt.signal });
+  attempt.progress();
+  return { response, chunks: await readResponse(response.body, attempt) };
 }

@@ -65,6 +65,16 @@ class S3Repository extends BucketRepository<S3Bucket> {
     return tag === undefined ? undefined : { ...(await this.locate(key)), tag };
   }
 
+  storedDigest(key: string): Promise<string | undefined> {
+    return this.readDigest(key);
+  }
+
+  protected readDigest(key: string, versionId?: string): Promise<string | undefined> {
+    return this.requests.read(`head ${key}`, (attempt) =>
+      this.client.readDigest(this.prefix + key, attempt, versionId),
+    );
+  }
+
   async putCopy(key: string, original: TaggedObject): Promise<boolean> {
     assertRepositoryKey(key);
     if (original.service !== this.client.service) return false;
@@ -139,6 +149,10 @@ class LockedRepository extends S3Repository {
 
   override async storedAt(key: string): Promise<number | undefined> {
     return (await this.#findHidden(key))?.storedAt ?? (await super.storedAt(key));
+  }
+
+  override async storedDigest(key: string): Promise<string | undefined> {
+    return await this.readDigest(key, (await this.#findHidden(key))?.id);
   }
 
   protected override async create(
