@@ -10,6 +10,7 @@ import { documentRefs } from '../src/repository/native/snapshots/read.ts';
 import type { Benchmark, Line, Outcome, Setting } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { statisticsOf } from './harness/measure.ts';
+import { listDescendants, readCpuMs } from './harness/processUsage.ts';
 import { BIN } from './harness/programs.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
@@ -29,10 +30,15 @@ export const backupFollow: Benchmark = {
   name: 'backup-follow',
   async run(setting) {
     const missing = s3Missing();
+    // A quick run measures no CPU time, because that needs Linux.
+    const listChildren = (): number[] => (setting.quick ? [] : listDescendants(process.pid));
+    const others = listChildren();
     const s3 = missing.length > 0 ? undefined : await startS3(setting);
+    const s3Pids = listChildren().filter((pid) => !others.includes(pid));
+    const repository = { flags: s3?.flags ?? ['--repo', `file://${setting.dir}/repo`], pids: s3Pids };
     const outcomes: Outcome[] = [];
     for (const rate of setting.quick ? RATES.slice(0, 1) : RATES)
-      outcomes.push(await follow(setting, rate, s3?.flags ?? ['--repo', `file://${setting.dir}/repo`]));
+      outcomes.push(await follow(setting, rate, repository));
     return {
       lines: outcomes.flatMap(({ lines }) => lines),
       notes: outcomes.flatMap(({ notes = [] }) => notes),
@@ -41,10 +47,14 @@ export const backupFollow: Benchmark = {
   },
 };
 
-async function follow(setting: Setting, rate: number, repository: readonly string[]): Promise<Outcome> {
+async function follow(
+  setting: Setting,
+  rate: number,
+  repository: { readonly flags: readonly string[]; readonly pids: readonly number[] },
+): Promise<Outcome> {
   const { quick, say } = setting;
   const logs = Array.from({ length: LOGS }, (_, index) => logId(String(index + 1)));
-  const flags = ['--logs', String(LOGS), '--servers', '3', ...repository];
+  const flags = ['--logs', String(LOGS), '--servers', '3', ...repository.flags];
   const cluster = await BenchCluster.up(setting, `at-${rate}`, ...flags);
   const seen = new Seen();
   const first = await Follower.start(setting, cluster, seen);
@@ -52,7 +62,11 @@ async function follow(setting: Setting, rate: number, repository: readonly strin
   const changing = new Changes(cluster, seen, rate).run(logs, seconds);
   // The promise is awaited below. This prevents an unhandled rejection until then.
   changing.catch(() => undefined);
-  await sleep((seconds / 2) * 1_000);
+  const cpu = await measureCpu(
+    seen,
+    { follower: quick ? [] : [first.pid], 'S3 server': repository.pids },
+    seconds / 2,
+  );
   say('killing the follower');
   const killedAt = performance.now();
   await first.kill();
@@ -90,9 +104,24 @@ async function follow(setting: Setting, rate: number, repository: readonly strin
       what: `${at}, lag from its death until it caught up`,
       ours: { ...(await statisticsOf(behind)), samples: [] },
     });
+  for (const [who, ms] of cpu)
+    lines.push({ what: `${at}, CPU of the ${who} for each stored version`, ours: await statisticsOf([ms]) });
   if (!isAtRate) notes.push(`${rate} changes a second were not reached`);
   if (left > 0) notes.push(`at ${at} the follower was still ${left} versions behind when it was stopped`);
   return { lines, notes };
+}
+
+/** Waits, and returns the CPU time that each group of processes has used meanwhile for one stored version. */
+async function measureCpu(
+  seen: Seen,
+  groups: Readonly<Record<string, readonly number[]>>,
+  seconds: number,
+): Promise<(readonly [who: string, ms: number])[]> {
+  const running = Object.entries(groups).filter(([, pids]) => pids.length > 0);
+  const before = { stored: seen.stored, ms: running.map(([, pids]) => readCpuMs(pids)) };
+  await sleep(seconds * 1_000);
+  const stored = Math.max(1, seen.stored - before.stored);
+  return running.map(([who, pids], index) => [who, (readCpuMs(pids) - (before.ms[index] ?? 0)) / stored]);
 }
 
 /** Records when each version was created, and when the follower reported it as stored in the repository. */
@@ -100,6 +129,10 @@ class Seen {
   readonly #made = new Map<string, number>();
   readonly #kept = new Map<string, number>();
   #onKept: () => void = () => {};
+
+  get stored(): number {
+    return this.#kept.size;
+  }
 
   made(log: LogId, version: number): void {
     this.#made.set(`${log}/${version}`, performance.now());
@@ -197,6 +230,10 @@ class Follower {
       listen().catch(reject);
     });
     return follower;
+  }
+
+  get pid(): number {
+    return this.#child.pid ?? 0;
   }
 
   kill(): Promise<void> {

@@ -1,3 +1,4 @@
+import { canonicalJson, sha256 } from '../core/canonical.ts';
 import { type Chain, chainDigest } from '../core/chain.ts';
 import { DrError, isPortError } from '../core/errors.ts';
 import type { Generation } from '../core/generation.ts';
@@ -41,7 +42,9 @@ export function snapshotDocument(
   chain: Chain,
   previous: Link | undefined,
 ): SnapshotDocument {
-  return withDigest({ ...snapshotFields(writer, chain, previous), chain });
+  const document = { ...snapshotFields(writer, chain, previous), chain };
+  // Unlike `withDigest`, this reuses the texts of the segments.
+  return { ...document, digest: sha256(canonicalJson(document)) };
 }
 
 /** The fields that both forms of a snapshot have. */

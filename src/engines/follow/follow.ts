@@ -68,7 +68,7 @@ export interface BackupFollower {
 const POLL = { ms: 50, times: 4 } as const;
 /** How long a log may stay behind before it counts as not backed up. */
 const GRACE_MS = 60_000;
-const LOGS_AT_A_TIME = 8;
+const LOGS_AT_A_TIME = 32;
 
 /**
  * Follows every log of a cluster until it is told to stop. It checks every register periodically, several at
@@ -130,14 +130,15 @@ export class Follower implements BackupFollower {
       round: async () => {
         // After a failure, check every register, whether or not it has changed.
         const which = failures > 0 || clock.now() >= allDueAt ? 'all' : 'moved';
+        const startedAt = clock.now();
         failures = (await this.#check(which, signal)) ? 0 : failures + 1;
         if (which === 'all') {
           await checked();
           allDueAt = clock.now() + options.checkMs;
         }
-        return failures === 0
-          ? Math.min(this.#pollMs, options.checkMs)
-          : retryPauseMs(random, failures, options.checkMs);
+        if (failures > 0) return retryPauseMs(random, failures, options.checkMs);
+        const intervalMs = Math.min(this.#pollMs, options.checkMs);
+        return Math.min(intervalMs, startedAt + intervalMs - clock.now());
       },
     });
   }

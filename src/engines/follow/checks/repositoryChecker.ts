@@ -4,6 +4,7 @@ import type { CheckedCluster } from '../../../repository/checks/documents.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { describeProblem, type ObjectProblem } from '../../../repository/checks/problem.ts';
 import type { Repository } from '../../../repository/repository.ts';
+import { Semaphore } from '../../../system/concurrency.ts';
 import { type Random, withMethods } from '../../../system/ports.ts';
 import { backOffMs } from '../../../system/retry.ts';
 import { runTask, type TaskContext } from '../loop.ts';
@@ -197,12 +198,15 @@ function describeFirst([first, ...others]: readonly ObjectProblem[]): string {
 }
 
 const KEYS_PER_REQUEST = 1_000;
+/** A check shares the process with the backups, which wait while it decodes what it has read. */
+const PARALLEL_READS = 2;
 
 /** A repository with its known damage. It counts the read requests that are made through `damage.intact`. */
 export class CountedRepository {
   requests = 0;
   readonly repository: Repository;
   readonly damage: KnownDamage;
+  readonly #reads = new Semaphore(PARALLEL_READS);
 
   constructor(repository: Repository) {
     this.repository = repository;
@@ -210,7 +214,7 @@ export class CountedRepository {
       withMethods(repository, {
         get: (key) => {
           this.requests += 1;
-          return repository.get(key);
+          return this.#reads.take(() => repository.get(key));
         },
         storedAt: async (key) => {
           this.requests += 1;

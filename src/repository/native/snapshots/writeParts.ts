@@ -1,4 +1,5 @@
 import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
+import { toJsonWithChain } from '../../../core/codec/chainJson.ts';
 import { packSegments } from '../../../core/codec/packedSegments.ts';
 import { isPlainWithin } from '../../../core/codec/plainSize.ts';
 import { sumBy } from '../../../core/compare.ts';
@@ -58,7 +59,7 @@ export async function prepareSnapshot(
 ): Promise<PreparedSnapshot> {
   if (isPlainWithin(chain, PLAIN_BYTES)) {
     const document = snapshotDocument(writer, chain, previous);
-    const bytes = encodeDocument(document);
+    const bytes = Buffer.from(toJsonWithChain(document));
     return { document, bytes, sizeBytes: bytes.length };
   }
   const stored = await storeParts(writer, chain, previous);

@@ -28,7 +28,8 @@ const KIND = { sentUpTo: 0, message: 1, ended: 2, pin: 3 } as const;
 const ROW_LENGTH = 5;
 /** A few large records are quick to decode, and inflating them again would cost the follower its memory. */
 const LARGE = { recordBytes: 16 * 1024, chunkBytes: 16 * 1024 * 1024 };
-const RECORDS_PER_TURN = 2_048n;
+/** About a millisecond of work. A round of the archive takes a dozen turns, and each one waits for this. */
+const RECORDS_PER_TURN = 32n;
 
 const indexSchema = z.strictObject({
   rows: z.custom<number[]>(
