@@ -99,7 +99,7 @@ export const dataRestore: Benchmark = {
     const ours = await statisticsOf(peaks, 'MB');
     const goal = { says: `≤ ${GOAL.restoreMb} MB`, met: ours.max <= GOAL.restoreMb };
     return toOutcome([...lines, { what: 'peak memory of the command or the reader', ours, goal }], stage, [
-      'vlog-dr downloads and checks the data twice, for the plan and for the reader. ' +
+      "The plan reads all data, except on unsigned S3, where it uses the store's checksums. " +
         'The reader discards the entries, and restic writes a file.',
     ]);
   },

@@ -19,7 +19,7 @@ export const restoredSegmentSchema = z.strictObject({
   place: z.enum(['ended', 'last']),
   /** The positions that no reachable server can supply. */
   missing: z.array(spanSchema),
-  /** The positions of the segment that the repository holds. Every byte was read and checked. */
+  /** The positions of the segment that the repository holds in objects that passed their check. */
   held: z.array(spanSchema),
   /** The missing positions that the repository does not hold either. */
   left: z.array(spanSchema),
@@ -30,6 +30,8 @@ export const restoredSegmentSchema = z.strictObject({
    * checks them before it lists them in a manifest.
    */
   objectsRead: digestSchema,
+  /** The number of objects that were not downloaded, because the store reports the right digest for them. */
+  notDownloaded: z.number().int().min(1).exactOptional(),
   /** The keys of objects that were not used because they are missing or do not match their digest. */
   damaged: z.array(z.string()),
   /** The unreachable members of the nodeset. They may hold the positions in `left`. */

@@ -5,18 +5,14 @@ import { omitUndefined } from '../../core/compare.ts';
 import { logId } from '../../core/ids.ts';
 import { requireRepository } from '../../engines/backups.ts';
 import { observePoint } from '../../engines/native/observePoint.ts';
-import { observeForRestore } from '../../engines/restate/backup/pointVolumes.ts';
 import { openPoints, requireNative, restatePoint } from '../../engines/restorePoints.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
 import { chooseJob } from './job.ts';
 import { observeAndPlan, restoreKind } from './native/log/apply.ts';
 import { planRestorePoint, restorePointKind } from './native/point/apply.ts';
-import { restoreFromRepository } from './restate/repository/command.ts';
-import { restoreObjects } from './restate/state/command.ts';
-import { resumePausedSubscriptions } from './restate/subscriptions.ts';
-import { planRestore, restoreRegistersKind } from './restate/volumes/apply.ts';
 
+/** The Restate jobs are loaded on demand, so that a native restore does not wait for the gRPC libraries. */
 export const restoreCommand: Command<App, 'restore'> = async (app, [name], options) => {
   const job = await chooseJob(app, name, options);
   switch (job.kind) {
@@ -37,6 +33,8 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
       return await finishPlan(app, job.connection, { plan, kind: restorePointKind }, options);
     }
     case 'volumes': {
+      const { observeForRestore } = await import('../../engines/restate/backup/pointVolumes.ts');
+      const { planRestore, restoreRegistersKind } = await import('./restate/volumes/apply.ts');
       const found = await restatePoint(job.connection, job.wanted);
       const plan = planRestore(await observeForRestore(job.connection, found, options.list('lost')), {
         plannedAt: Math.floor(app.clock.now() / 1_000),
@@ -45,14 +43,19 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
       return await finishPlan(app, job.connection, { plan, kind: restoreRegistersKind }, options);
     }
     case 'repository': {
+      const { restoreFromRepository } = await import('./restate/repository/command.ts');
       // The suggested `--apply` command must restore the moment that this plan shows.
       const typed = app.typed && replaceValue(app.typed, '--to', job.wanted);
       return await restoreFromRepository({ ...app, ...omitUndefined({ typed }) }, job, options);
     }
-    case 'subscriptions':
+    case 'subscriptions': {
+      const { resumePausedSubscriptions } = await import('./restate/subscriptions.ts');
       return await resumePausedSubscriptions(app, job.connection, options);
+    }
     case 'objects':
-    case 'undo':
+    case 'undo': {
+      const { restoreObjects } = await import('./restate/state/command.ts');
       return await restoreObjects(app, job, options);
+    }
   }
 };

@@ -212,7 +212,7 @@ function outOfDate(plan: LogRestore, what: string): DrError {
 }
 
 /**
- * Reads both ends of every span through the log, as a client would. The bytes in between were checked during
+ * Reads both ends of every span through the log, as a client would. The objects in between were checked during
  * planning.
  */
 export async function readBackSpans({ cluster, plan }: LogRestoreRun): Promise<void> {

@@ -1,4 +1,12 @@
-import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../core/archive.ts';
+import {
+  coverageOf,
+  type DataObject,
+  findOverlapping,
+  holds,
+  type Span,
+  within,
+  without,
+} from '../../../core/archive.ts';
 import { digestOf } from '../../../core/canonical.ts';
 import type { Chain, Entry, Segment } from '../../../core/chain.ts';
 import { largest, sumBy } from '../../../core/compare.ts';
@@ -10,6 +18,8 @@ import { liveCopies } from '../../../core/reconstruct/candidates.ts';
 import { uncoveredInAnyStripe } from '../../../core/reconstruct/segments.ts';
 import type { RestoredSegment } from '../../../core/restoredSegment.ts';
 import { plural } from '../../../core/text.ts';
+import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import { checkObject, type ObjectCheck } from '../../../repository/native/data/checkObject.ts';
 import { objectKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -22,7 +32,15 @@ import type { Reporter } from '../../../system/ports.ts';
 export interface SegmentInNeed
   extends Pick<
     RestoredSegment,
-    'place' | 'missing' | 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'silent'
+    | 'place'
+    | 'missing'
+    | 'held'
+    | 'objects'
+    | 'bytes'
+    | 'objectsRead'
+    | 'notDownloaded'
+    | 'damaged'
+    | 'silent'
   > {
   readonly segment: Segment;
   /** The first position that should be readable: the start of the segment, or the trim point. */
@@ -51,7 +69,7 @@ export async function findFinalLoglets(archive: LogArchive, log: RegisteredLog):
 }
 
 /**
- * Trusts the servers' reports of their copies, but checks every byte in the repository, because the verdict
+ * Trusts the servers' reports of their copies, but checks every object in the repository, because the verdict
  * depends on it. Changes nothing.
  */
 export async function findSegmentsInNeed(
@@ -60,16 +78,24 @@ export async function findSegmentsInNeed(
   reporter: Reporter,
 ): Promise<SegmentInNeed[]> {
   const segments: SegmentInNeed[] = [];
-  for (const need of listNeeds(log)) {
+  const needs = listNeeds(log);
+  if (needs.length === 0) return [];
+  const { problems } = await KnownDamage.read(archive.repository, archive.clusterId);
+  const suspects = new Set(problems.map(({ key }) => key));
+  for (const need of needs) {
     const stage = reporter.stage(`reading segment ${need.segment.index} from the repository`);
-    const held = await readHeld(archive, log.logId, need, (bytes) => stage.update(`${bytes} bytes`));
+    const progress = (bytes: number): void => stage.update(`${bytes} bytes`);
+    const held = await readHeld(archive, log.logId, need, { suspects, progress });
     stage.done(`${plural(held.objects, 'object')}, ${held.bytes} bytes`);
     segments.push({ ...need, ...held });
   }
   return segments;
 }
 
-type Holdings = Pick<SegmentInNeed, 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'differs'>;
+type Holdings = Pick<
+  SegmentInNeed,
+  'held' | 'objects' | 'bytes' | 'objectsRead' | 'notDownloaded' | 'damaged' | 'differs'
+>;
 type Need = Omit<SegmentInNeed, keyof Holdings>;
 
 function listNeeds(log: RegisteredLog): Need[] {
@@ -102,8 +128,15 @@ function rolledBackTail({ rebuilt, last }: LogState, { loss }: Segment): Positio
   return stored.length > 0 && stored.every((tail) => tail < loss.from) ? stored.reduce(largest) : undefined;
 }
 
-/** The number of objects that are read and checked concurrently. */
+/** The number of objects that are checked concurrently. */
 const READS = 4;
+
+interface Checking {
+  /** The keys that a follower has reported as damaged. */
+  readonly suspects: ReadonlySet<string>;
+  readonly progress: (bytes: number) => void;
+}
+
 /**
  * Finds the positions that intact objects hold. An object that does not match its digest is skipped, and
  * other objects with the same positions are used instead.
@@ -112,14 +145,16 @@ async function readHeld(
   archive: LogArchive,
   logId: LogId,
   { segment, from }: Need,
-  progress: (bytes: number) => void,
+  checking: Checking,
 ): Promise<Holdings> {
   const { logletId, end = MAX_POSITION } = segment;
   const wanted = { from, to: end };
-  const checked = await soundObjects(archive, { logId, logletId, wanted }, progress);
+  const checked = await soundObjects(archive, { logId, logletId, wanted }, checking);
   const { used, gaps } = coverageOf(checked.sound, wanted);
   const differs = await whereTheyDiffer(archive, { logId, logletId, wanted }, used);
+  const notDownloaded = used.filter((object) => checked.outcomes.get(object) === 'reported').length;
   return {
+    ...(notDownloaded > 0 && { notDownloaded }),
     ...(differs !== undefined && { differs }),
     held: within(wanted, without(wanted, gaps)),
     objectsRead: namesDigest(used),
@@ -132,25 +167,29 @@ async function readHeld(
 async function soundObjects(
   archive: LogArchive,
   { logId, logletId, wanted }: { readonly logId: LogId; readonly logletId: LogletId; readonly wanted: Span },
-  progress: (bytes: number) => void,
-): Promise<{ sound: readonly DataObject[]; damaged: readonly string[] }> {
-  let rest = await archive.objects(logId, logletId);
-  const sound: DataObject[] = [];
-  const damaged: string[] = [];
+  { suspects, progress }: Checking,
+): Promise<{ sound: readonly DataObject[]; damaged: string[]; outcomes: Map<DataObject, ObjectCheck> }> {
+  const all = await archive.objects(logId, logletId);
+  const outcomes = new Map<DataObject, ObjectCheck>();
+  const isDamaged = (object: DataObject): boolean => outcomes.get(object) === 'damaged';
+  const toKey = (object: DataObject): string => objectKey(archive.clusterId, logId, logletId, object);
+  // The manifest fixes the choice between overlapping objects, so that choice must not rest on an assumption.
+  const overlapping = findOverlapping(all);
   let bytes = 0;
   for (;;) {
-    const { used } = coverageOf(rest, wanted);
-    const unchecked = used.filter((object) => !sound.includes(object));
-    if (unchecked.length === 0) return { sound: used, damaged: damaged.sort() };
-    const bad = new Set<DataObject>();
+    const { used } = coverageOf(
+      all.filter((object) => !isDamaged(object)),
+      wanted,
+    );
+    const unchecked = used.filter((object) => !outcomes.has(object));
+    if (unchecked.length === 0)
+      return { sound: used, damaged: all.filter(isDamaged).map(toKey).sort(), outcomes };
     await TaskPool.each(unchecked, READS, async (object) => {
-      if (await readSound(archive, { logId, logletId, object })) sound.push(object);
-      else bad.add(object);
+      const isThorough = overlapping.has(object) || suspects.has(toKey(object));
+      outcomes.set(object, await checkObject(archive, { logId, logletId, object }, { isThorough }));
       bytes += object.sizeBytes;
       progress(bytes);
     });
-    damaged.push(...[...bad].map((object) => objectKey(archive.clusterId, logId, logletId, object)));
-    rest = rest.filter((object) => !bad.has(object));
   }
 }
 
@@ -167,8 +206,8 @@ async function whereTheyDiffer(
 ): Promise<Position | undefined> {
   const chosen = new Set(used.map(({ sha256 }) => sha256));
   for (const other of await archive.objects(logId, logletId)) {
-    const beside = used.filter((one) => one.from < other.to && other.from < one.to);
     if (chosen.has(other.sha256) || within(wanted, [other]).length === 0) continue;
+    const beside = used.filter((one) => one.from < other.to && other.from < one.to);
     const theirs = await readSound(archive, { logId, logletId, object: other });
     if (theirs === undefined) continue;
     for (const one of beside) {

@@ -204,7 +204,7 @@ export function encodeDataObject(head: DataHead, entries: readonly Entry[]): Buf
 
 /**
  * Throws `PortError` `corrupt` unless the bytes are exactly the expected object, complete and intact. `found`
- * is their SHA-256.
+ * is their SHA-256. A caller that passes the expected one checks only the structure and the entries' checksums.
  */
 export function decodeDataObject(
   bytes: Buffer,
@@ -217,6 +217,7 @@ export function decodeDataObject(
   if (
     bytes.length < start ||
     bytes.readUInt32BE(0) !== MAGIC ||
+    bytes.readUInt32BE(4) !== text.length ||
     !bytes.subarray(HEAD_BYTES, start).equals(text)
   )
     throw broken('its header does not match its name');

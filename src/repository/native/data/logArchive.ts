@@ -33,7 +33,7 @@ import {
 /** How often a write is attempted before its unknown outcome is reported. */
 const TRIES = 3;
 /** The number of objects that a sequential reader prefetches, so that downloads and hashing overlap. */
-export const OBJECTS_AHEAD = 3;
+export const OBJECTS_AHEAD = 2;
 const CACHED_OBJECTS = OBJECTS_AHEAD + 2;
 const CACHED_MANIFESTS = 8;
 

@@ -1,0 +1,50 @@
+import type { DataObject } from '../../../core/archive.ts';
+import { toBuffer } from '../../../core/codec/common.ts';
+import { ignoreCorruption, ignorePortError } from '../../../core/errors.ts';
+import type { LogId, LogletId } from '../../../core/ids.ts';
+import { decodeDataObject, objectKey } from './format.ts';
+import type { LogArchive } from './logArchive.ts';
+
+/** `reported` means that the object was not downloaded, because the store reports the right digest. */
+export type ObjectCheck = 'read' | 'reported' | 'damaged';
+
+interface Subject {
+  readonly logId: LogId;
+  readonly logletId: LogletId;
+  readonly object: DataObject;
+}
+
+/** A smaller object costs hardly more to verify completely than to ask about. */
+export const LARGE_OBJECT_BYTES: number = 1024 * 1024;
+
+/**
+ * Checks an object whose entries are not needed yet. Readers verify the SHA-256 of whatever they return.
+ *
+ * Anyone who can write to an unsigned repository can forge an object together with its digest, so there the
+ * check is only for accidents. The store's record of the digest, or else the checksums of all entries, find
+ * those at a fraction of the cost. With `isThorough`, the SHA-256 is verified in any case.
+ */
+export async function checkObject(
+  archive: LogArchive,
+  subject: Subject,
+  { isThorough }: { readonly isThorough: boolean },
+): Promise<ObjectCheck> {
+  const { repository, clusterId } = archive;
+  const { logId, logletId, object } = subject;
+  const key = objectKey(clusterId, logId, logletId, object);
+  if (isThorough || repository.signed !== undefined || object.sizeBytes < LARGE_OBJECT_BYTES)
+    return await verify(archive, subject);
+  // A reader needs no permission to ask for checksums, and some stores reject the question.
+  const reported = await ignorePortError(async () => await repository.storedDigest?.(key), 'denied');
+  if (reported !== undefined) return reported === object.sha256 ? 'reported' : await verify(archive, subject);
+  const bytes = await ignorePortError(() => repository.get(key), 'corrupt');
+  if (bytes?.length !== object.sizeBytes) return 'damaged';
+  const expected = { clusterId, logId, logletId, ...object };
+  const entries = ignoreCorruption(() => decodeDataObject(toBuffer(bytes), expected, object.sha256));
+  return entries === undefined ? 'damaged' : 'read';
+}
+
+async function verify(archive: LogArchive, { logId, logletId, object }: Subject): Promise<ObjectCheck> {
+  const read = () => archive.readObject(logId, logletId, object);
+  return (await ignorePortError(read, 'corrupt', 'notFound')) === undefined ? 'damaged' : 'read';
+}
