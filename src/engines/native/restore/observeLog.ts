@@ -23,6 +23,7 @@ import { checkObject, type ObjectCheck } from '../../../repository/native/data/c
 import { objectKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import { collectBuffersPromptly } from '../../../system/garbage.ts';
 import type { Reporter } from '../../../system/ports.ts';
 
 /**
@@ -80,6 +81,8 @@ export async function findSegmentsInNeed(
   const segments: SegmentInNeed[] = [];
   const needs = listNeeds(log);
   if (needs.length === 0) return [];
+  // Decrypting and hashing leave several dead copies of each object behind.
+  if (archive.repository.signed !== undefined) collectBuffersPromptly();
   const { problems } = await KnownDamage.read(archive.repository, archive.clusterId);
   const suspects = new Set(problems.map(({ key }) => key));
   for (const need of needs) {
@@ -173,7 +176,7 @@ async function soundObjects(
   const outcomes = new Map<DataObject, ObjectCheck>();
   const isDamaged = (object: DataObject): boolean => outcomes.get(object) === 'damaged';
   const toKey = (object: DataObject): string => objectKey(archive.clusterId, logId, logletId, object);
-  // The manifest fixes the choice between overlapping objects, so that choice must not rest on an assumption.
+  // The manifest fixes the choice between overlapping objects, so that choice must not depend on an assumption.
   const overlapping = findOverlapping(all);
   let bytes = 0;
   for (;;) {
