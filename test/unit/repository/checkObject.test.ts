@@ -86,13 +86,14 @@ test('verifies an object completely if the store reports another digest', async 
   expect(await check({ storedDigest })).toBe('damaged');
 });
 
-test('downloads an object if the store refuses to report its digest, but not if the store is down', async () => {
+test('downloads an object if the store cannot report its digest, and fails if the store is down', async () => {
   const { check } = await storeObject();
-  const failing = (failure) => ({
-    storedDigest: () => Promise.reject(new PortError(failure, { subject: 'head', message: 'a test' })),
-  });
-  expect(await check(failing('denied'))).toBe('read');
-  await expect(check(failing('unavailable'))).rejects.toMatchObject({ failure: 'unavailable' });
+  const failing = (failure) => () =>
+    Promise.reject(new PortError(failure, { subject: 'request', message: 'a test' }));
+  for (const failure of ['denied', 'unavailable'])
+    expect(await check({ storedDigest: failing(failure) })).toBe('read');
+  const down = failing('unavailable');
+  await expect(check({ storedDigest: down, get: down })).rejects.toMatchObject({ failure: 'unavailable' });
 });
 
 test('a forged object in an unsigned repository passes the check, but is never returned to a reader', async () => {

@@ -34,8 +34,8 @@ export async function checkObject(
   const key = objectKey(clusterId, logId, logletId, object);
   if (isThorough || repository.signed !== undefined || object.sizeBytes < LARGE_OBJECT_BYTES)
     return await verify(archive, subject);
-  // A reader needs no permission to ask for checksums, and some stores reject the question.
-  const reported = await ignorePortError(async () => await repository.storedDigest?.(key), 'denied');
+  // A store may reject the request for a checksum in any way. If it is down, the download fails too.
+  const reported = await ignorePortError(async () => await repository.storedDigest?.(key));
   if (reported !== undefined) return reported === object.sha256 ? 'reported' : await verify(archive, subject);
   const bytes = await ignorePortError(() => repository.get(key), 'corrupt');
   if (bytes?.length !== object.sizeBytes) return 'damaged';
