@@ -14,7 +14,7 @@ interface Subject {
   readonly object: DataObject;
 }
 
-/** A smaller object costs hardly more to verify completely than to ask about. */
+/** A smaller object is always verified completely, because a shortcut would save little. */
 export const LARGE_OBJECT_BYTES: number = 1024 * 1024;
 
 /**

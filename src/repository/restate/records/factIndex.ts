@@ -28,7 +28,7 @@ const KIND = { sentUpTo: 0, message: 1, ended: 2, pin: 3 } as const;
 const ROW_LENGTH = 5;
 /** A few large records are quick to decode, and inflating them again would cost the follower its memory. */
 const LARGE = { recordBytes: 16 * 1024, chunkBytes: 16 * 1024 * 1024 };
-/** About a millisecond of work. A round of the archive takes a dozen turns, and each one waits for this. */
+/** A round of the archive needs many turns of the event loop, and each of them waits for this many records. */
 const RECORDS_PER_TURN = 32n;
 
 const indexSchema = z.strictObject({
