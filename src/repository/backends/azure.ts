@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import type { TokenCredential } from '@azure/identity';
 import {
   type BlobRequestConditions,
   BlobServiceClient,
@@ -6,6 +7,8 @@ import {
   StorageSharedKeyCredential,
 } from '@azure/storage-blob';
 import { messageOf, PortError } from '../../core/errors.ts';
+import { listOf } from '../../core/text.ts';
+import { filesNow } from '../../system/files.ts';
 import { errorCodes, isOverheard } from '../../system/network.ts';
 import { findExemption } from '../../system/proxy.ts';
 import type { ByteRange, Repository } from '../repository.ts';
@@ -96,7 +99,13 @@ async function connect(
     throw missingCredentials(url, envPrefix, [
       'AZURE_STORAGE_ACCOUNT_KEY (or a SAS token or a service principal)',
     ]);
-  const credential = principal ?? new DefaultAzureCredential();
+  // The SDK keeps the first certificate that it has used, so a renewed file needs a new credential.
+  const current = filesNow(
+    listOf(env.AZURE_CLIENT_CERTIFICATE_PATH),
+    () => principal ?? new DefaultAzureCredential(),
+    () => {},
+  );
+  const credential: TokenCredential = { getToken: (...request) => current().getToken(...request) };
   return {
     service: new BlobServiceClient(endpoint, credential, PIPELINE),
     authenticate: async () => void (await credential.getToken('https://storage.azure.com/.default')),
