@@ -10,7 +10,8 @@ import { type Engine, listKinds, SCENARIOS } from './scenarios.ts';
  *   OBEY_KINDS      the kinds of plan, such as `seal,retire` (default: all)
  *   OBEY_SCENARIOS  a regular expression for the names of the scenarios
  *   OBEY_STEPS      a regular expression for the names of the steps
- *   OBEY_MISHAPS    such as `kill,Ctrl-C` (default: all that a scenario lists)
+ *   OBEY_MISHAPS    such as `kill,Ctrl-C` (default: all that a scenario lists); with `alternate`, each step
+ *                   gets only one, which depends on the seed
  *   OBEY_SEEDS      such as `1,2,3`; each seed repeats the sweep with other timings (default: 1)
  *   OBEY_VERBOSE    prints the screens of every trial
  */
@@ -40,10 +41,11 @@ export function defineSweep(engine: Engine): void {
 function defineTrials(scenario: Scenario): void {
   afterAll(() => scenario.close?.());
   const learned: Learned = {};
-  for (const mishap of scenario.mishaps) {
-    const group = describe.skipIf(MISHAPS?.includes(mishap) === false);
+  const alternates = MISHAPS?.includes('alternate') === true;
+  for (const mishaps of alternates ? [scenario.mishaps] : scenario.mishaps.map((mishap) => [mishap])) {
+    const group = describe.skipIf(!alternates && MISHAPS?.includes(mishaps[0]) === false);
     for (const seed of SEEDS)
-      group(`${mishap}, seed ${seed}`, () => defineSteps(scenario, { mishap, seed, learned }));
+      group(`${mishaps.join(' or ')}, seed ${seed}`, () => defineSteps(scenario, { mishaps, seed, learned }));
   }
 }
 
@@ -55,13 +57,14 @@ interface Learned {
 
 function defineSteps(
   scenario: Scenario,
-  { mishap, seed, learned }: { mishap: Mishap; seed: number; learned: Learned },
+  { mishaps, seed, learned }: { mishaps: readonly Mishap[]; seed: number; learned: Learned },
 ): void {
   let stepCount = MOST_STEPS;
   let selected: readonly string[] = [];
   for (let position = 0; position < MOST_STEPS; position += 1)
     test(`step ${position + 1}`, async ({ skip, task }) => {
       skip(position >= stepCount);
+      const mishap = mishaps[(seed + position) % mishaps.length];
       const expected = selected[position];
       skip(
         expected !== undefined && learned.needed?.includes(expected) === false,
@@ -74,7 +77,7 @@ function defineSteps(
         selected = steps.filter((step) => STEPS.test(step));
         stepCount = selected.length;
         const step = selected[position] ?? skip();
-        task.name = `in "${step}"`;
+        task.name = `${mishap} in "${step}"`;
         return step;
       };
       try {
