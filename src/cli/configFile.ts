@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { type AnyConfig, type Config, type CredentialFiles, ENVIRONMENT } from '../config/config.ts';
@@ -20,8 +20,17 @@ export async function loadConfig(...from: Parameters<typeof loadAnyConfig>): Pro
 
 /** Flags win over the environment, which wins over the file. */
 export async function loadAnyConfig(flags: Flags, env: Environment, cwd: string): Promise<AnyConfig> {
+  const file = await findFile(setting('config', flags, env), env, cwd);
+  const reread = (): Promise<AnyConfig> => parseFile(file, flags, env, cwd);
+  const config = await reread();
+  // A pipe can be read only once.
+  return statSync(file, { throwIfNoEntry: false })?.isFile()
+    ? { ...config, source: { file, reread } }
+    : config;
+}
+
+async function parseFile(file: string, flags: Flags, env: Environment, cwd: string): Promise<AnyConfig> {
   const pick = (name: keyof typeof ENVIRONMENT) => setting(name, flags, env);
-  const file = await findFile(pick('config'), env, cwd);
   const cluster = pick('cluster');
   return parseConfig({
     text: await readConfig(file),

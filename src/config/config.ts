@@ -6,8 +6,17 @@ import type { EtcdConfigInput, ZooKeeperConfigInput } from './schema/metaStore.t
 import type { RepositoryConfigInput } from './schema/repository.ts';
 import type { RestateConfigInput } from './schema/restate.ts';
 
+/** A configuration file, which the operator may edit while the process runs. */
+export interface ConfigSource {
+  readonly file: string;
+  /** Reads the file again, with the same flags and environment. */
+  reread(): Promise<AnyConfig>;
+}
+
 interface CommonConfig {
   readonly file: string;
+  /** Absent unless the configuration came from a regular file. */
+  readonly source?: ConfigSource;
   readonly repository?: RepositoryConfig;
   /** Journals, plans, locks and cached chains of this machine. */
   readonly stateDir: string;
@@ -92,6 +101,8 @@ export type RepositoryConfig = RepositoryConfigInput & {
   /** Whether a chain version must be in the repository before its loglet takes appends. */
   readonly mode: 'required' | 'best-effort' | 'off';
 };
+
+export type KeysConfig = NonNullable<RepositoryConfig['keys']>;
 
 /** A Restate cluster. Holds no secret. */
 export interface RestateConfig extends CommonConfig {

@@ -12,6 +12,8 @@ import { isOverheard } from '../system/network.ts';
 import type { Reporter } from '../system/ports.ts';
 import { readSecretFile } from '../system/secretFile.ts';
 
+export const NOT_CONTACTED = 'The cluster was not contacted.';
+
 /**
  * Reads a token, password, certificate or key from a file. `hint` tells the user how to proceed if it is
  * unreadable.
@@ -21,7 +23,7 @@ export function readCredential(file: string, what: string, hint?: string): strin
     return readSecretFile(file).trim();
   } catch (cause) {
     throw new DrError('E_CONFIG', {
-      message: `Cannot read the ${what} ${file}: ${causeOf(cause)} The cluster was not contacted.`,
+      message: `Cannot read the ${what} ${file}: ${causeOf(cause)} ${NOT_CONTACTED}`,
       ...(hint !== undefined && { hint }),
       context: { file },
       cause,
@@ -36,7 +38,7 @@ function readToken(file: string): string {
   const token = readCredential(file, 'token file').replace(/^Bearer\s+/i, '');
   if (token.length <= TOKEN_LENGTH && !/\p{Cc}/u.test(token)) return token;
   throw new DrError('E_CONFIG', {
-    message: `${file} must contain one token, on one line of at most 16 KiB. The cluster was not contacted.`,
+    message: `${file} must contain one token, on one line of at most 16 KiB. ${NOT_CONTACTED}`,
     hint: "Check the path. A client's file has only its own token, unlike the servers' list of tokens.",
     context: { file },
   });
@@ -72,7 +74,13 @@ export function credentialsNow(files: CredentialFiles, report: Report = () => {}
 type Report = (failure: unknown) => void;
 
 export function warnOfRenewal(reporter: Reporter): Report {
-  return (failure) => reporter.warn(`The previous credentials stay in use: ${causeOf(failure)}`);
+  return (failure) =>
+    reporter.warn(`The previous credentials stay in use: ${describeFailedRenewal(failure)}`);
+}
+
+/** Leaves out the sentence that is true only while a command starts. */
+export function describeFailedRenewal(failure: unknown): string {
+  return causeOf(failure).replace(` ${NOT_CONTACTED}`, '');
 }
 
 /** Returns a getter for the configured user of etcd or ZooKeeper, if there is one. */

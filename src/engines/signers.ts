@@ -4,7 +4,7 @@ import { DrError, ignorePortError, usageError } from '../core/errors.ts';
 import { momentText } from '../core/text.ts';
 import { createObject } from '../repository/documents.ts';
 import { encodeDocument, withDigest } from '../repository/native/snapshots/format.ts';
-import type { Repository } from '../repository/repository.ts';
+import { lists, type Repository } from '../repository/repository.ts';
 import { listLineage } from '../repository/restate/bases/origins.ts';
 import {
   digestInKey,
@@ -116,8 +116,10 @@ export async function listRetained(
       if (!isOfKey && held?.sha256 === undefined) continue;
       const problem = isOfKey && before !== undefined ? await tooLate(signers.raw, name, before) : undefined;
       const digest = problem === undefined ? await digestOf(signers, held ?? { name }) : undefined;
-      if (digest === undefined) unused.push({ name, problem: problem ?? 'It does not match its signature.' });
-      else objects[name] = digest;
+      if (digest !== undefined) objects[name] = digest;
+      // A running follower may have pruned the object since it was listed.
+      else if (await lists(signers.raw, name))
+        unused.push({ name, problem: problem ?? 'It does not match its signature.' });
     }
   return { objects, unused };
 }

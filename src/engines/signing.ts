@@ -1,5 +1,5 @@
 import { stat } from 'node:fs/promises';
-import type { RepositoryConfig } from '../config/config.ts';
+import type { KeysConfig } from '../config/config.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { DrError } from '../core/errors.ts';
 import type { Repository } from '../repository/repository.ts';
@@ -7,16 +7,14 @@ import { EncryptedRepository } from '../repository/signed/encryptedRepository.ts
 import { PrivateKey, PublicKey } from '../repository/signed/key.ts';
 import { type RepositoryKeys, SignedRepository } from '../repository/signed/signedRepository.ts';
 import type { Reporter } from '../system/ports.ts';
-import { readCredential } from './credentials.ts';
-
-type KeysConfig = NonNullable<RepositoryConfig['keys']>;
+import { NOT_CONTACTED, readCredential } from './credentials.ts';
 
 /** Wraps a repository so that only objects signed by the configured keys are trusted. */
 export async function signedRepository(
   repository: Repository,
   keys: KeysConfig,
   reporter?: Reporter,
-): Promise<Repository> {
+): Promise<SignedRepository> {
   const readable = await decryptedRepository(repository, keys, reporter);
   return new SignedRepository(readable, await readKeys(keys), ({ name, problem }) =>
     reporter?.warn(`${name} in ${repository.url} is not used. ${problem}`),
@@ -113,6 +111,6 @@ export function isPrivate({ mode, uid }: { readonly mode: number; readonly uid: 
 
 /** The error for a credential or key that cannot be used. `problem` is a sentence. */
 function badCredential(problem: string, hint?: string): DrError {
-  const message = `${problem} The cluster was not contacted.`;
+  const message = `${problem} ${NOT_CONTACTED}`;
   return new DrError('E_CONFIG', { message, ...omitUndefined({ hint }) });
 }

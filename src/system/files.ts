@@ -108,7 +108,7 @@ export function currentValue<T extends object | undefined>(source: Renewable<T>)
 }
 
 /** Ignores file errors, because the code that reads the file reports them. */
-function stateOfFile(file: string): string {
+export function stateOfFile(file: string): string {
   try {
     const { ino, size, mtimeMs } = statSync(file);
     return `${ino} ${size} ${mtimeMs}`;

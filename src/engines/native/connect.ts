@@ -208,15 +208,19 @@ export async function openConfiguredRepository(
     repository,
     timeouts,
     stateDir,
-  }: Pick<Config, 'repository' | 'stateDir'> & Pick<RestateConfig, 'timeouts'>,
+    source,
+  }: Pick<Config, 'repository' | 'stateDir' | 'source'> & Pick<RestateConfig, 'timeouts'>,
   create: boolean,
-  { reporter, interrupt }: Pick<ConnectOptions, 'reporter' | 'interrupt'>,
+  { reporter, interrupt, clock }: Pick<ConnectOptions, 'reporter' | 'interrupt' | 'clock'>,
 ): Promise<Repository | undefined> {
-  const firstAnswerMs = timeouts.requestMs;
-  return (
-    repository &&
-    keyless(await openRepositoryAt({ ...repository, firstAnswerMs, stateDir, interrupt }, create, reporter))
-  );
+  if (repository === undefined) return undefined;
+  const request = { ...repository, firstAnswerMs: timeouts.requestMs, stateDir, interrupt };
+  const { url, keys } = repository;
+  if (keys === undefined || source === undefined)
+    return keyless(await openRepositoryAt(request, create, reporter));
+  const { openWithCurrentKeys } = await import('../keyWatch.ts');
+  const backend = await openUnsigned(request, create, reporter);
+  return await openWithCurrentKeys({ backend, url, keys, source, clock, reporter });
 }
 
 export type RepositoryToOpen = RepositoryConfig &

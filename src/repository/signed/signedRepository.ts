@@ -79,6 +79,11 @@ export class SignedRepository implements Repository {
     this.locks = inner.locks && this.#wrapLocks(inner.locks);
   }
 
+  /** The public key of this machine's signatures. */
+  get signer(): string | undefined {
+    return this.#own?.text;
+  }
+
   async putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
     if (isProbe(key)) return await this.#inner.putIfAbsent(key, bytes);
     const own = this.#requireSigningKey(key);

@@ -10,6 +10,9 @@ import type { App } from '../app.ts';
 
 type KeyOptions = Options<'keys create' | 'keys rotate'>;
 
+/** `init --from-repository` would otherwise recover a configuration that names the old key. */
+const SAVE_CONFIG = 'Run `vlog-dr backup`, which saves the new configuration in the repository.';
+
 /** The printed result. A key is identified by its public key, `ed25519:…`. */
 export const keyMadeSchema = z.object({
   key: z.string(),
@@ -35,7 +38,7 @@ export const keysCreateCommand: Command<App, 'keys create'> = async (app, _, opt
     '',
     'From then on, only signed objects are trusted. ' +
       'To keep existing backups, run `vlog-dr keys revoke unsigned --confirm`.',
-    'Run it again when the last machine has the key.',
+    'Run it again when the last machine has the key, and every follower and client has been restarted.',
   ]);
 };
 
@@ -55,6 +58,7 @@ export const keysRotateCommand: Command<App, 'keys rotate'> = async (app, _, opt
     '3. On one of those machines, keep the objects that the old key has signed:',
     ...old,
     '4. Remove the old key from `trusted` on every machine, and delete its file.',
+    `5. ${SAVE_CONFIG}`,
     'While two keys are trusted, a recovery cannot use the repository to prove where a log ends.',
   ]);
 };
@@ -98,6 +102,7 @@ async function rotateIdentity(app: App, options: KeyOptions): Promise<ExitCode> 
     '1. Copy it to every machine, and append it to the old identity file: ' +
       `\`cat ${shellText([file])} >> ${shellText([identity])}\``,
     `2. Replace the old key with '${key}' in \`repository.keys.recipients\` on every machine.`,
+    `3. ${SAVE_CONFIG}`,
     'Keep the old identity: existing backups cannot be read without it.',
   ]);
 }

@@ -8,6 +8,7 @@ import { MIB } from '../../../src/core/quantities.ts';
 import { replaceFile } from '../../../src/system/files.ts';
 import { freePorts } from '../../../src/system/network.ts';
 import { CliSandbox } from '../cli.ts';
+import { KeyRing } from '../keyRing.ts';
 import { directoryForTest } from '../loopback.ts';
 import { realClock } from '../realClock.ts';
 import { eventually } from '../restate.ts';
@@ -45,6 +46,7 @@ export class NativeSite implements SoakSite {
   readonly #setup: SoakSetup;
   readonly #parts: Parts;
   readonly #cli: CliSandbox;
+  readonly #keys: KeyRing;
   readonly #clusterId = randomUUID();
   readonly #servers = new Map<Watched, number>();
   readonly #follower: Watched;
@@ -56,6 +58,7 @@ export class NativeSite implements SoakSite {
     this.#setup = setup;
     this.#parts = parts;
     this.#cli = new CliSandbox(parts.dir);
+    this.#keys = new KeyRing(this.#cli);
     const [config, acked] = ['vlog-dr.yaml', 'acked.jsonl'].map((name) => this.#cli.file(name));
     this.#follower = this.#watch('follower', setup.bin, ...FOLLOW, '--json', '--config', config);
     const library = join(setup.bin, '../../dist/bundle/client.js');
@@ -73,6 +76,7 @@ export class NativeSite implements SoakSite {
     const site = new NativeSite(setup, { dir, store, authority, etcd, repository });
     await site.#renewToken();
     await site.#addServers(3);
+    await site.#keys.create();
     for (const log of ['ledger', 'queue']) await site.#cli.must(0, 'log', 'create', log);
     await Promise.all([site.#follower.start(), site.#application.start()]);
     return site;
@@ -119,6 +123,7 @@ export class NativeSite implements SoakSite {
         mustRaise: ['follower verifyFailing', 'follower restorePointFailing'],
         mayRaise: ['follower repositoryFailing', 'follower testRestoreFailing'],
       }),
+      { name: "rotate the repository's keys", act: () => this.#keys.rotate() },
       { name: "renew the LogServers' token", act: () => this.#renewToken() },
       {
         name: "renew etcd's password",
@@ -185,6 +190,7 @@ export class NativeSite implements SoakSite {
     const flags = ['--repo', url, '--repo-endpoint', endpoint, '--repo-region', region];
     const restored = await CliSandbox.up('--servers', '3', '--logs', '0', ...flags);
     onTestFinished(() => restored.down());
+    await new KeyRing(restored).configure(this.#keys.settings);
     await restored.must(0, 'restore', '--to', 'latest', ...APPLY);
     const cluster = await connect({ config: restored.file('vlog-dr.yaml') });
     onTestFinished(() => cluster.close());
@@ -253,7 +259,7 @@ export class NativeSite implements SoakSite {
       cluster: { name: 'soak', id: this.#clusterId },
       metaStore: etcd.settings,
       logServers,
-      repository: { ...repository, mode: 'required' },
+      repository: { ...repository, mode: 'required', keys: this.#keys.settings },
       nodesetSize: 3,
       minNodesetSize: 2,
       stateDir: 'state',

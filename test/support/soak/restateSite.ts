@@ -5,6 +5,7 @@ import type { GrpcRestateCluster } from '../../../src/engines/restate/restateClu
 import { urlOf } from '../../../src/lab/sandbox/layout.ts';
 import { readChains } from '../../../src/lab/sandbox/restate/settle.ts';
 import { rest } from '../../../src/system/retry.ts';
+import { KeyRing } from '../keyRing.ts';
 import { realClock } from '../realClock.ts';
 import { eventually } from '../restate.ts';
 import { KIB, measureDirectory, type Reading } from './growth.ts';
@@ -28,6 +29,7 @@ const NODE_ALARMS = ['metaStoreFailing', 'restorePointFailing', 'baseFailing'].m
 export class RestateSite implements SoakSite {
   readonly #setup: SoakSetup;
   readonly #sites: RestateSites;
+  readonly #keys: KeyRing;
   readonly #follower: Watched;
   readonly #replicator: Watched;
   readonly #stopped = new AbortController();
@@ -37,6 +39,7 @@ export class RestateSite implements SoakSite {
   private constructor(setup: SoakSetup, sites: RestateSites) {
     this.#setup = setup;
     this.#sites = sites;
+    this.#keys = new KeyRing(sites.sandbox.cli, sites.standby.cli);
     const watch = (name: string, command: string[], config: string) =>
       new Watched(name, [setup.bin, ...command, '--json', '--config', config], { ...process.env }, setup.log);
     this.#follower = watch('follower', FOLLOW, sites.sandbox.cli.file('vlog-dr.yaml'));
@@ -45,6 +48,7 @@ export class RestateSite implements SoakSite {
 
   static async start(setup: SoakSetup): Promise<RestateSite> {
     const site = new RestateSite(setup, await upRestateSites());
+    await site.#keys.create();
     site.#paying = site.#pay();
     onTestFinished(() => site.#stopPaying());
     await site.#follower.start();
@@ -85,6 +89,7 @@ export class RestateSite implements SoakSite {
           ...['standbyFailing', 'productionSilent'].map((kind) => `replicator ${kind}`),
         ],
       }),
+      { name: "rotate the repository's keys", act: () => this.#keys.rotate() },
       { name: "renew the CA and the standby's certificates", act: () => authority.renew(front.reload) },
       {
         name: 'kill a node',

@@ -21,6 +21,7 @@ const SHORTENED: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   'repository/restate/records/historyWriter.ts': { KEEP_REPLACED_MS: 30_000 },
   'repository/restate/records/prune.ts': { ORPHAN_AFTER_MS: 90_000 },
   'repository/restate/records/retention.ts': { GRACE_MS: 60_000 },
+  'repository/signed/signedRepository.ts': { PLACES: 256 },
 };
 
 /** Builds vlog-dr with those values, and returns its launcher. The build ends with the test. */

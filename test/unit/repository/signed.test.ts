@@ -5,6 +5,7 @@ import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';
 import { EncryptedRepository } from '../../../src/repository/signed/encryptedRepository.ts';
 import { PrivateKey, PublicKey } from '../../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
+import { withMethods } from '../../../src/system/ports.ts';
 import { repositoryContract } from '../../contract/repository.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { collect } from '../../support/snapshots.ts';
@@ -55,6 +56,17 @@ test('allows a retained object of a revoked key to be deleted and written again'
   await repository.delete('a/b/c.json');
   expect(await repository.putIfAbsent('a/b/c.json', bytes('2'))).toBe('created');
   expect(text(await repository.get('a/b/c.json'))).toBe('2');
+});
+
+test('does not report an object as damaged if it is pruned while its key is being revoked', async () => {
+  const below = new MemoryRepository();
+  const signed = new SignedRepository(below, { trusted: [other], own: other });
+  await signed.putIfAbsent('a/b/c.json', bytes('1'));
+  const raw = withMethods(below, { get: (name) => below.delete(name).then(() => below.get(name)) });
+  expect(await listRetained({ raw, signed, prefixes: ['a/'] }, other.text)).toEqual({
+    objects: {},
+    unused: [],
+  });
 });
 
 test('during a key rotation, reads and does not duplicate the objects of either key, but does not support fencing', async () => {
