@@ -183,14 +183,18 @@ export class Follower implements BackupFollower {
   }
 
   async #checkHealth(): Promise<void> {
-    const { health, members } = await this.#deps.cluster.metaStore.health();
+    const { metaStore } = this.#deps.cluster;
+    const first = await metaStore.health();
+    // A pause of this process expires its requests to healthy members too, so a new problem is confirmed.
+    const isNew = first.health !== 'ok' && first.health !== this.#metaStore;
+    const { health, members } = isNew ? await metaStore.health() : first;
     this.#metaStore = health;
     const rooms = members.map(({ room }) => room);
     this.#room = (['none', 'little'] as const).find((room) => rooms.includes(room)) ?? 'enough';
     this.alarms.clear(null, 'metaStoreFailing');
     if (health === 'ok') return this.alarms.clear(null, 'metaStoreDegraded');
     const silent = members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
-    const nonVoters = describeNonVoters({ kind: this.#deps.cluster.metaStore.description.kind, members });
+    const nonVoters = describeNonVoters({ kind: metaStore.description.kind, members });
     const unanswered = `${silent.join(', ')} ${inflect(silent.length, 'does', 'do')} not answer.`;
     const reason = silent.length === 0 && nonVoters !== undefined ? nonVoters : unanswered;
     this.alarms.raise('metaStoreDegraded', null, `The MetaStore is ${health}: ${reason}`);

@@ -124,3 +124,21 @@ test('a follower backs up a new log and a changed register without waiting for t
   await running;
   expect(checks).toBe(1);
 });
+
+test.for([
+  [1, []],
+  [2, ['metaStoreDegraded']],
+])('a MetaStore that fails %i health checks in a row raises the alarms %j', async ([failures, expected]) => {
+  const metaStore = new MemoryMetaStore();
+  const cluster = operationsOn(await TestCluster.empty(), { metaStore });
+  const healthy = await metaStore.health();
+  let checks = 0;
+  metaStore.health = async () => (++checks <= failures ? { ...healthy, health: 'degraded' } : healthy);
+  const repository = new MemoryRepository();
+  const snapshots = new Snapshots({ repository, ...fixedParts });
+  const options = { ...FOLLOW_DEFAULTS, assessMs: 0 };
+  const follower = new Follower({ cluster, snapshots, options, emit: () => {} }, await repository.probe());
+  const stop = new AbortController();
+  await follower.run(stop.signal, async () => stop.abort());
+  expect(follower.alarms.all().map(({ kind }) => kind)).toEqual(expected);
+});
