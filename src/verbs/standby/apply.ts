@@ -27,6 +27,7 @@ import {
   checkProduction,
   checkStillStopped,
   findSignsOfLife,
+  type ProductionCheck,
 } from '../../engines/restate/standby/production.ts';
 import {
   activateServices,
@@ -242,22 +243,20 @@ async function assertPlanHolds(input: Promoting, isProductionStopped: boolean): 
   ]);
   const { outdated, replacedBy = plan.replaces } = observation.archive;
   const isAccepted = hasConsent(plan.given, 'accept-loss') && replacedBy === plan.replaces;
+  const recheck = async (production: RestateConnection): Promise<ProductionCheck> =>
+    isProductionStopped
+      ? { isSealed: true, problems: await checkStillStopped(production) }
+      : await checkProduction(input, production, state);
   const problems = listOf(
     state.fingerprint !== plan.fingerprint && 'The standby was seeded again after the plan was made.',
     ...(life?.signs.map((sign) => describeSign(sign, state)) ?? []),
-    ...(plan.production === undefined || isProductionStopped
+    ...(plan.production === undefined
       ? [
           !isAccepted && outdated,
-          !isAccepted && !isProductionStopped && observation.fit.outgrown,
+          !isAccepted && observation.fit.outgrown,
           ...findPromotionObstacles(observation),
         ]
-      : [
-          ...findSwitchoverObstacles(observation),
-          ...(await checkProduction(input, await input.connectTo(plan.production), state)),
-        ]),
-    ...(plan.production !== undefined && isProductionStopped
-      ? await checkStillStopped(await input.connectTo(plan.production))
-      : []),
+      : findSwitchoverObstacles(observation, await recheck(await input.connectTo(plan.production)))),
   );
   if (problems.length === 0) return;
   const flags = plan.production === undefined ? [] : ['--production', plan.production];

@@ -95,12 +95,12 @@ export const switchoverCommand: Command<App, 'standby switchover'> = async (app,
   const connection = await app.connectAny();
   const standby = openStandby(connection);
   const evidence = await collectEvidence(standby);
-  const problems = await checkProduction(
+  const production = await checkProduction(
     standby,
     await app.connectRestateTo(file),
     evidence.observation.state,
   );
-  const draft = draftSwitchover(evidence, { file, problems });
+  const draft = draftSwitchover(evidence, { file, ...production });
   return await finishPlan(app, connection, { plan: completePlan(draft, kind.steps), kind }, options);
 };
 

@@ -16,6 +16,7 @@ import type { Subscription } from '../../core/restate/subscriptions.ts';
 import { durationText, listOf } from '../../core/text.ts';
 import type { ArchiveMarks } from '../../engines/restate/load/oldCluster.ts';
 import type { Preview } from '../../engines/restate/standby/observe.ts';
+import type { ProductionCheck } from '../../engines/restate/standby/production.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { unsignedAssumption } from '../../plans/text.ts';
 import type { AbandonPlan, PromotePlan } from './schema.ts';
@@ -94,23 +95,22 @@ export function draftFailover(
   });
 }
 
-/** Plans a switchover. `problems` are the reasons why production cannot be paused. Pure. */
+/** Plans a switchover. Pure. */
 export function draftSwitchover(
   evidence: Evidence,
-  production: { readonly file: string; readonly problems: readonly string[] },
+  production: ProductionCheck & { readonly file: string },
 ): Draft<PromotePlan> {
+  const { observation, preview } = evidence;
   const problems = listOf(
-    ...production.problems,
-    ...findSwitchoverObstacles(evidence.observation),
-    ...evidence.preview.obstacles,
-    evidence.preview.outgrown,
+    ...findSwitchoverObstacles(observation, production),
+    ...(production.isSealed && hasAllRecords(observation) ? [] : [...preview.obstacles, preview.outgrown]),
   );
   return complete(evidence, problems.length > 0, {
     command: 'standby switchover',
     production: production.file,
     needs: [],
     given: [],
-    problems: [...new Set(problems), ...evidence.observation.fit.differences],
+    problems: [...new Set(problems), ...observation.fit.differences],
     assumptions: [
       'Clients repeat the calls that were not answered during the pause, at the address of the new cluster.',
       'The nodes of the standby can reach the Kafka clusters of any subscriptions.',
@@ -118,8 +118,29 @@ export function draftSwitchover(
   });
 }
 
+export function findSwitchoverObstacles(
+  observation: StandbyObservation,
+  { isSealed, problems }: ProductionCheck,
+): string[] {
+  return [...problems, ...(isSealed ? findObstaclesAfterSeal : findObstaclesBeforeSeal)(observation)];
+}
+
+/** A switchover sets `sealedAt` only if the standby's cut has reached the ends of the sealed logs. */
+function hasAllRecords({ switchover }: StandbyObservation): boolean {
+  return switchover?.sealedAt !== undefined;
+}
+
+/** No cluster serves until the switchover finishes, so an alarm alone must not prevent that. */
+function findObstaclesAfterSeal(observation: StandbyObservation): string[] {
+  const { outdated, replacedBy } = observation.archive;
+  return listOf(
+    (replacedBy !== undefined || !hasAllRecords(observation)) && outdated,
+    ...findPromotionObstacles(observation),
+  );
+}
+
 /** A switchover cannot be undone and is not urgent, so it needs a standby without any problem of its own. */
-export function findSwitchoverObstacles(observation: StandbyObservation): string[] {
+function findObstaclesBeforeSeal(observation: StandbyObservation): string[] {
   // `checkProduction` compares the standby with the running production instead of its backups.
   const alarms = judgeStandby(observation).filter(
     ({ kind }) => kind !== 'productionSilent' && kind !== 'promotionUnfinished' && kind !== 'standbyUnfit',

@@ -1,4 +1,5 @@
 import { expect } from 'vitest';
+import { BEHIND_MS } from '../../../src/core/restate/standbyHealth.ts';
 import { waitAtMost } from '../../../src/system/hedge.ts';
 import { pollUntil } from '../../../src/system/retry.ts';
 import { realClock } from '../realClock.ts';
@@ -10,7 +11,7 @@ import { obey, type Workplace } from './operator.ts';
 import type { SweepTrial } from './scenario.ts';
 
 export const MISHAPS = {
-  switchover: ['kill', 'Ctrl-C', 'stalled repository'],
+  switchover: ['kill', 'Ctrl-C', 'stalled repository', 'loss of the machine'],
   promote: ['kill', 'Ctrl-C', 'stalled repository', 'return of production'],
   abandon: ['kill', 'Ctrl-C', 'stalled repository'],
 } as const;
@@ -96,7 +97,8 @@ export async function runTrial(
   await east.configure({ standby: west.config });
   const workplace = new TwoSiteWorkplace(east, west);
   workplace.archivers.set(east, east.archive());
-  await west.follow().until('following');
+  const replicator = west.follow();
+  await replicator.until('following');
   await sandbox.startJobs();
   await west.caughtUp();
   await sandbox.until(sandbox.startLoad(), 20);
@@ -124,6 +126,11 @@ export async function runTrial(
   const step = trial.chooseStep(await listPlannedSteps([...command, ...fenced]));
   const screen = await interruptAt(command, step, drawInterruption(gate, trial));
   if (trial.mishap === 'return of production') await bringBack();
+  if (trial.mishap === 'loss of the machine') {
+    // The replicator dies with the command, and the operator returns only after the standby has fallen behind.
+    await replicator.stop('SIGKILL');
+    await realClock.sleep(BEHIND_MS + 10_000);
+  }
 
   const screens = await obey(workplace, { east, west }[trial.startsAt].config, screen);
   if (process.env.OBEY_VERBOSE) console.info(`interrupted in "${step}"\n${screens.join('\n')}`);

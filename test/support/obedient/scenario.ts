@@ -1,6 +1,11 @@
 import type { AnyPlan } from '../../../src/verbs/savedPlans.ts';
 
-export type Mishap = 'kill' | 'Ctrl-C' | 'stalled repository' | 'return of production';
+export type Mishap =
+  | 'kill'
+  | 'Ctrl-C'
+  | 'stalled repository'
+  | 'return of production'
+  | 'loss of the machine';
 
 /** One interruption of one plan. */
 export interface SweepTrial {

@@ -67,30 +67,43 @@ export async function checkStillStopped({ cluster, clock }: RestateConnection): 
     : ['Production’s logs were reopened after the seal, so it may have work that the standby lacks.'];
 }
 
-/** Lists the reasons why the standby cannot take over from the cluster behind this connection. */
+export interface ProductionCheck {
+  /** Whether a switchover has sealed its logs permanently. */
+  readonly isSealed: boolean;
+  /** The reasons why the standby cannot take over. */
+  readonly problems: readonly string[];
+}
+
+const SEALED: ProductionCheck = { isSealed: true, problems: [] };
+
+function notSealed(...problems: string[]): ProductionCheck {
+  return { isSealed: false, problems };
+}
+
+/** Checks whether the standby can take over from the cluster behind this connection. */
 export async function checkProduction(
   standby: Standby,
   { cluster, config }: RestateConnection,
   state: StandbyState,
-): Promise<string[]> {
+): Promise<ProductionCheck> {
   const source = state.source.fingerprint;
   const nodes = await attempt(() => readRegister(cluster, NODES, decodeNodes));
   if (isPortError(nodes)) {
-    if ((await readMark(standby.cluster))?.sealedAt !== undefined) return [];
-    return [
+    if ((await readMark(standby.cluster))?.sealedAt !== undefined) return SEALED;
+    return notSealed(
       `Production's metadata store cannot be read: ${causeOf(nodes)} If production is lost, run ` +
         '`vlog-dr standby promote`.',
-    ];
+    );
   }
   if (String(nodes.fingerprint) === source) {
     // After the permanent seal, only the standby can serve, however well it fits.
-    if (isStopped(await readRegister(cluster, CHAINS, decodeChains))) return [];
+    if (isStopped(await readRegister(cluster, CHAINS, decodeChains))) return SEALED;
     return hasReached(state, 'final')
-      ? [`${CUT_IS_FIXED} \`vlog-dr assess\` says how to continue.`]
-      : await findMisfits(standby.cluster, cluster);
+      ? notSealed(`${CUT_IS_FIXED} \`vlog-dr assess\` says how to continue.`)
+      : notSealed(...(await findMisfits(standby.cluster, cluster)));
   }
-  return [
+  return notSealed(
     `The nodes in ${config.file} belong to cluster ${nodes.fingerprint}, but the standby follows ` +
       `cluster ${source}.`,
-  ];
+  );
 }

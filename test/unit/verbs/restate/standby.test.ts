@@ -28,7 +28,7 @@ const HEALTHY: StandbyObservation = {
   fit: { problems: [], differences: [] },
 };
 const NO_CONSENT = { life: { signs: [], marks: {} }, isFenced: false, acceptsLoss: false };
-const PRODUCTION = { file: 'production.yaml', problems: [] };
+const PRODUCTION = { file: 'production.yaml', isSealed: false, problems: [] };
 
 function toEvidence(changes: Partial<StandbyObservation>, obstacles: string[] = []) {
   const loss = { at: cut.at, newestAt: cut.at, records: 0, calls: [], setBack: 0 };
@@ -96,6 +96,31 @@ test.each([{ hasDiverged: true }, { isWritable: false }, { replicas: 0 }])(
     expect(draftSwitchover(evidence, PRODUCTION).decision).toBe('refuse');
   },
 );
+
+test.each([
+  ['seems to be behind', 'apply', { now: 200_000, archive: { until: 200_000 } }],
+  ['cannot read the repository', 'apply', { archive: { failure: 'Timeout.' } }],
+  ['has lost a spare node', 'apply', { nodes: [{ name: 'b2', isReachable: false }] }],
+  ['cannot continue the archive', 'apply', { archive: { outdated: 'New history.' } }],
+  ['has been replaced', 'refuse', { archive: { outdated: 'Replaced.', replacedBy: '9' } }],
+  ['has diverged', 'refuse', { partitions: [{ ...partition, hasDiverged: true }] }],
+])(
+  'after the permanent seal, a switchover to a standby that %s is decided as "%s"',
+  (_, decision, changes) => {
+    const evidence = toEvidence({ ...changes, switchover: { production: 'production.yaml', sealedAt: 1 } });
+    expect(draftSwitchover(evidence, { ...PRODUCTION, isSealed: true }).decision).toBe(decision);
+    expect(draftSwitchover(evidence, PRODUCTION).decision).toBe('refuse');
+  },
+);
+
+test('after the permanent seal, a damaged archive matters only if the standby may lack records', () => {
+  const decide = (sealedAt) =>
+    draftSwitchover(toEvidence({ switchover: { production: 'production.yaml', sealedAt } }, ['Damage.']), {
+      ...PRODUCTION,
+      isSealed: true,
+    }).decision;
+  expect([decide(1), decide(undefined)]).toEqual(['apply', 'refuse']);
+});
 
 test('a failover shows missing settings and fewer copies, and is not refused for them', () => {
   const evidence = toEvidence({ fit: { problems: ['No key.'], differences: ['Fewer copies.'] } });
