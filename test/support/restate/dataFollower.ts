@@ -56,6 +56,10 @@ class EventProcess<Event extends { event: string }> {
     return (this.#child.exitCode ?? this.#child.signalCode) === null;
   }
 
+  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#child.kill(signal);
+  }
+
   /** Returns the exit code. */
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<unknown> {
     this.#child.kill(signal);

@@ -207,6 +207,7 @@ const CHANGE_AGAIN_MS = 1_000;
 export async function awaitCopies(
   context: RestateContext,
   plan: CopiesGoal,
+  beforeTrim: (logId: number, lastLsn: bigint) => Promise<void>,
 ): Promise<readonly CopiesResult[]> {
   const { cluster, clock } = context;
   const leaving = (plan.drain ?? []).map(({ id }) => ({ id: toNodeId(id) }));
@@ -233,6 +234,7 @@ export async function awaitCopies(
     for (const { logId, end, archived } of thin) {
       if (archived + 1n >= end) {
         trims.set(logId, (trims.get(logId) ?? 0) + 1);
+        await beforeTrim(logId, archived);
         await ignorePortError(() => cluster.trim(logId, archived));
       } else if (!isPortError(await attempt(() => cluster.snapshotPartition(logId, end - 1n)))) {
         covered.set(logId, end - 1n);

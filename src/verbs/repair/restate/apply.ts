@@ -6,6 +6,7 @@ import { objectToReadmission } from '../../../core/restate/readmission.ts';
 import { formatReplication, NODES, toNodeId } from '../../../core/restate/values.ts';
 import { listOf, names } from '../../../core/text.ts';
 import type { RestateApplying, RestatePlanKind } from '../../../engines/planTarget.ts';
+import { TrimGuard } from '../../../engines/restate/archive/trimGuard.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { type NodeChange, patchNodes, removeNodes } from '../../../engines/restate/format/encode.ts';
 import { awaitNodesJoined } from '../../../engines/restate/nodes/nodeControl.ts';
@@ -25,6 +26,7 @@ import { patchRegister, RETRYING } from '../../../engines/restate/registers/patc
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, type Step, StepResult } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
+import type { Reporter } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import { type NodeProcess, objectToLoss } from './nodeChanges.ts';
 import { draftCopies, type RestateRepairPlan } from './plan.ts';
@@ -81,7 +83,12 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
           describe:
             'Wait until every log and every partition has its copies. ' +
             `A log that still depends on a departing node gets a new segment.${snapshots ? TRIMMING : ''}`,
-          run: (input) => awaitCopies(input, plan),
+          run: (input) => {
+            const guard = new TrimGuard(input);
+            return awaitCopies(input, plan, (logId, lsn) =>
+              guard.awaitArchived(BigInt(plan.cluster.id), logId, lsn),
+            );
+          },
         }),
       ...drain.flatMap((node) => [node.isStoreMember && forgetStep(node), stopStep(node)]),
       ...remove.filter((node) => !rejoins(node)).map(removeStep),
@@ -141,7 +148,8 @@ export const restateRepairKind: RestatePlanKind<RestateRepairPlan> = {
     throw refusal('E_STILL_NEEDED', { message, hint: 'Resolve the problems above, and plan again.' });
   },
   apply: async (plan, parts) => {
-    const copies = await runProcedure(repairSteps(plan), { ...parts, plan });
+    const { reporter } = parts.connection;
+    const copies = await runProcedure(repairSteps(plan), { ...parts, plan, reporter });
     const isShort =
       copies.some(({ isWhole }) => !isWhole) || (plan.skipsCopies === true && plan.replace.length > 0);
     return {
@@ -155,7 +163,7 @@ export const restateRepairKind: RestatePlanKind<RestateRepairPlan> = {
 
 export const planCopies = planner(draftCopies, repairSteps);
 
-export type RepairInput = RestateApplying<RestateRepairPlan>;
+export type RepairInput = RestateApplying<RestateRepairPlan> & { readonly reporter: Reporter };
 type NamedNode = RestateRepairPlan['replace'][number];
 
 function takeOutStep(nodes: readonly NamedNode[]): Step<RepairInput> {
