@@ -11,6 +11,7 @@ import { RestateScenario, type Situation } from './restateTrial.ts';
 import type { RestateWorkplace } from './restateWorkplace.ts';
 import type { Scenario, ScenarioTable } from './scenario.ts';
 
+const RESTORE = ['restore', '--to', 'latest'];
 const REBUILD = ['rebuild-metastore', '--from-loglets'];
 
 function scenarios(...situations: Situation[]): Scenario[] {
@@ -31,7 +32,7 @@ function moveScenario(move: Trial['move']): Scenario {
  * Destroys every node under load. A restore of the latest records keeps everything before the moment that it
  * states, and may keep whatever else was archived.
  */
-async function loseAllNodes(workplace: RestateWorkplace) {
+async function loseAllNodes(workplace: RestateWorkplace, restore = RESTORE) {
   const { sandbox } = workplace;
   await sandbox.startJobs();
   await workplace.awaitArchived();
@@ -39,7 +40,7 @@ async function loseAllNodes(workplace: RestateWorkplace) {
   const newestAt = Date.now();
   await sandbox.cli.must(0, 'sandbox', 'wipe', ...sandbox.names);
   await sandbox.stopLoad();
-  const { at } = await workplace.ask('restore', '--to', 'latest');
+  const { at } = await workplace.ask(...restore);
   return { restorePoint: { at, newestAt, until: Date.now() } };
 }
 
@@ -58,10 +59,11 @@ export const RESTATE_SCENARIOS: ScenarioTable = {
   'abandon-promotion': [moveScenario('abandon')],
   'restore-cluster': scenarios({
     name: 'all nodes are lost',
-    cause: async (workplace) => ({
-      allowance: await loseAllNodes(workplace),
-      command: ['restore', '--to', 'latest'],
-    }),
+    cause: async (workplace) => {
+      // On a saturated cluster, the latest cut may be unproven, and its plan would need a consent.
+      const command = [...RESTORE, '--nearest-proven'];
+      return { allowance: await loseAllNodes(workplace, command), command };
+    },
   }),
   'empty-nodes': scenarios({
     name: 'the replacement has provisioned itself',
