@@ -145,8 +145,8 @@ function withoutSecrets(url: string): string {
 }
 
 function assertSameCluster({ engine, config }: AnyConnection, plan: Plan, isResumed = false): void {
-  // The last step of a promotion changes the configuration. The run store has checked that the run is its own.
-  const isHandedOver = isResumed && plan.kind === 'promote-standby';
+  // The last step of these plans changes the configuration. The run store has checked that the run is its own.
+  const isHandedOver = isResumed && (plan.kind === 'promote-standby' || plan.kind === 'restore-cluster');
   if ((isHandedOver || isOfCluster(config, plan.cluster)) && (engine === 'restate') === isRestatePlan(plan))
     return;
   throw refusal('E_WRONG_CLUSTER', {

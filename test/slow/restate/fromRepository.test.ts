@@ -134,7 +134,11 @@ describeWith('s3', 'without any copy of a volume', () => {
     expect((await cli.run(restore('late'), afterStoring)).signal).toBe('SIGKILL');
     for (const command of [restore('early'), ['apply', cli.file('early.json'), '--yes']])
       expect((await cli.must(4, ...command)).stderr).toContain('a part of another restore');
-    await cli.must(0, ...restore('late'));
+    // By then, the configuration names the new cluster, but the plan names the old one.
+    const atEnd = { killAtRecord: 1, env: { TEST_AT_RECORD_LIKE: '"done","step":"update configuration"' } };
+    expect((await cli.run(restore('late'), atEnd)).signal).toBe('SIGKILL');
+    const { runs } = await cli.json(0, 'runs', 'list');
+    await cli.must(0, 'runs', 'resume', runs.at(-1).runId, '--yes');
     await sandbox.check({ restorePoint: { at: point.at, until } });
   });
 });

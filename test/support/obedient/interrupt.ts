@@ -14,6 +14,9 @@ export interface Interruption {
   readonly beginFault?: () => () => void;
 }
 
+/** Names the moment after a step. Only the last step needs it, because no other step begins then. */
+const AFTER = 'the moment after ';
+
 /** The plan was applied to its end without the step, which it lists as "if needed". */
 export class StepNotReached extends Error {
   /** The steps that the run did need. */
@@ -29,7 +32,7 @@ async function listStepsOfLastRun(command: readonly string[]): Promise<string[]>
   const config = command.slice(command.indexOf('--config')).slice(0, 2);
   const ask = async (...args: string[]) => JSON.parse((await runCli([...args, ...config, '--json'])).stdout);
   const { steps } = await ask('runs', 'show', (await ask('runs', 'list')).runs.at(-1).runId);
-  return steps.map(({ step }) => step);
+  return steps.flatMap(({ step }) => [step, AFTER + step]);
 }
 
 /** Lists the steps of any command's plan, so that a new step is covered without a change to the tests. */
@@ -40,7 +43,7 @@ export async function listPlannedSteps(
   const { stdout } = await run([...command, '--json']);
   const { decision, actions } = JSON.parse(stdout) as { decision?: string; actions: { step: string }[] };
   if (decision === 'refuse' || !actions?.length) throw new Error(`the plan cannot be applied: ${stdout}`);
-  return actions.map(({ step }) => step);
+  return [...actions.map(({ step }) => step), AFTER + actions.at(-1).step];
 }
 
 /** Applies a command's plan, and interrupts it in a step. Returns the screen that the operator is left with. */
@@ -49,9 +52,10 @@ export async function interruptAt(
   step: string,
   { signal, afterMs, beginFault }: Interruption,
 ): Promise<string> {
+  const [type, name] = step.startsWith(AFTER) ? ['done', step.slice(AFTER.length)] : ['begin', step];
   const running = startCli([...command, '--apply', '--yes'], {
     holdAtRecord: 1,
-    env: { TEST_AT_RECORD_LIKE: `"type":"begin","step":${JSON.stringify(step)}` },
+    env: { TEST_AT_RECORD_LIKE: `"type":"${type}","step":${JSON.stringify(name)}` },
   });
   if (!(await running.held)) {
     const result = await running.ended;
@@ -60,7 +64,7 @@ export async function interruptAt(
     throw new Error(`"${step}" did not begin: ${toScreen(result)}`);
   }
   const endFault = beginFault?.();
-  if (afterMs > 0 || signal === 'SIGINT') running.goOn();
+  if ((afterMs > 0 && type === 'begin') || signal === 'SIGINT') running.goOn();
   await Promise.race([realClock.sleep(afterMs), running.ended]);
   running.kill(signal);
   const result = await running.ended.finally(endFault);
