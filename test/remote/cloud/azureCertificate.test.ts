@@ -11,7 +11,7 @@ import { replaceFile } from '../../../src/system/files.ts';
 import { makeCertificates } from '../../support/etcdTls.ts';
 import { directoryForTest, listenForTest } from '../../support/loopback.ts';
 
-/** Stands in for Azure's login and its storage. A token is the fingerprint of the client's certificate. */
+/** Imitates Azure's login and its storage. A token is the fingerprint of the client's certificate. */
 async function startAzure(dir: string) {
   const { files } = await makeCertificates(dir);
   const tokens: string[] = [];
