@@ -122,14 +122,17 @@ export function findSlowRestore(time: Assessment['restoreTime']): Finding | unde
   return { code: 'RESTORE_TOO_SLOW', message: describeMissedObjective(time, time.objectiveMs) };
 }
 
-const registersBackup: Check<RestateState> = ({ saved: { lastVersion, without, problem } }) => {
+const registersBackup: Check<RestateState> = ({ saved, archive, archivedPredecessor }) => {
+  const { lastVersion, without, problem } = saved;
   if (problem?.kind === 'unreachable') return reportUnreadableRepository(problem.url, problem.reason);
   if (problem?.kind === 'unsigned') return findUnsigned(problem.objects, problem.url);
   if (problem?.kind === 'damaged') {
     const message = `The newest backup in ${problem.url} is damaged. Older backups were not checked.`;
     return { code: 'SNAPSHOT_BROKEN', message };
   }
-  const next = nextCommand('backup', '--follow');
+  // A follower without `--data` would clear this finding, but leave the new records unarchived.
+  const wasArchived = archivedPredecessor !== undefined || (archive !== undefined && isFollowed(archive));
+  const next = wasArchived ? FOLLOW : nextCommand('backup', '--follow');
   if (lastVersion === null) {
     const message =
       `There is no backup of the registers: ${SCHEMA} (your deployments) and the cluster's features ` +
