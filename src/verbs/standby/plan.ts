@@ -103,7 +103,9 @@ export function draftSwitchover(
   const { observation, preview } = evidence;
   const problems = listOf(
     ...findSwitchoverObstacles(observation, production),
-    ...(production.isSealed && hasAllRecords(observation) ? [] : [...preview.obstacles, preview.outgrown]),
+    ...(production.isSealed && hasAllRecords(observation)
+      ? [describeLaterWork(evidence)]
+      : [...preview.obstacles, preview.outgrown]),
   );
   return complete(evidence, problems.length > 0, {
     command: 'standby switchover',
@@ -130,13 +132,18 @@ function hasAllRecords({ switchover }: StandbyObservation): boolean {
   return switchover?.sealedAt !== undefined;
 }
 
+/** A recovery may have reopened the logs of a production that is now unreachable. */
+function describeLaterWork({ observation, preview }: Evidence): string | false {
+  const held = new Map(observation.state.cut.logs.map((log) => [log.logId, log.end]));
+  return (
+    (preview.loss.records > 0 || preview.cut.logs.some((log) => log.end !== held.get(log.logId))) &&
+    'The archive has records from after the seal, which the standby lacks. Run `vlog-dr standby promote`.'
+  );
+}
+
 /** No cluster serves until the switchover finishes, so an alarm alone must not prevent that. */
 function findObstaclesAfterSeal(observation: StandbyObservation): string[] {
-  const { outdated, replacedBy } = observation.archive;
-  return listOf(
-    (replacedBy !== undefined || !hasAllRecords(observation)) && outdated,
-    ...findPromotionObstacles(observation),
-  );
+  return listOf(observation.archive.outdated, ...findPromotionObstacles(observation));
 }
 
 /** A switchover cannot be undone and is not urgent, so it needs a standby without any problem of its own. */

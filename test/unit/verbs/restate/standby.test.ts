@@ -101,7 +101,7 @@ test.each([
   ['seems to be behind', 'apply', { now: 200_000, archive: { until: 200_000 } }],
   ['cannot read the repository', 'apply', { archive: { failure: 'Timeout.' } }],
   ['has lost a spare node', 'apply', { nodes: [{ name: 'b2', isReachable: false }] }],
-  ['cannot continue the archive', 'apply', { archive: { outdated: 'New history.' } }],
+  ['cannot continue the archive', 'refuse', { archive: { outdated: 'New history.' } }],
   ['has been replaced', 'refuse', { archive: { outdated: 'Replaced.', replacedBy: '9' } }],
   ['has diverged', 'refuse', { partitions: [{ ...partition, hasDiverged: true }] }],
 ])(
@@ -120,6 +120,17 @@ test('after the permanent seal, a damaged archive matters only if the standby ma
       isSealed: true,
     }).decision;
   expect([decide(1), decide(undefined)]).toEqual(['apply', 'refuse']);
+});
+
+test('a switchover does not promise to lose nothing if the archive has grown since the permanent seal', () => {
+  const evidence = toEvidence({ switchover: { production: 'production.yaml', sealedAt: 1 } });
+  const longer = { ...cut, logs: cut.logs.map((log) => ({ ...log, end: 21n })) };
+  for (const changes of [{ cut: longer }, { loss: { ...evidence.preview.loss, records: 1 } }]) {
+    const preview = { ...evidence.preview, ...changes };
+    expect(draftSwitchover({ ...evidence, preview }, { ...PRODUCTION, isSealed: true }).decision).toBe(
+      'refuse',
+    );
+  }
 });
 
 test('a failover shows missing settings and fewer copies, and is not refused for them', () => {
