@@ -62,8 +62,8 @@ export interface BackupFollower {
 }
 
 /**
- * The interval between polls for changed registers. It is at least `ms`, and at least the duration of the
- * last poll multiplied by `times`.
+ * The interval between polls for changed registers. It is at least `ms`, and at least the duration of a
+ * poll multiplied by `times`. The shorter of the last two polls counts, so that one stall does not add to the lag.
  */
 const POLL = { ms: 50, times: 4 } as const;
 /** How long a log may stay behind before it counts as not backed up. */
@@ -83,6 +83,7 @@ export class Follower implements BackupFollower {
   /** The marks that were read just before the last check of the registers. */
   #marks: ReadonlyMap<LogId, string> = new Map();
   #pollMs: number = POLL.ms;
+  #lastPollTookMs = Number.POSITIVE_INFINITY;
   #metaStore: MetaStoreHealth['health'] | undefined;
   #room: Room | 'enough' | undefined;
   #knowsRepository = false;
@@ -177,7 +178,9 @@ export class Follower implements BackupFollower {
     const { clock, metaStore } = this.#deps.cluster;
     const began = clock.now();
     const marks = await metaStore.marks();
-    this.#pollMs = Math.max(POLL.ms, POLL.times * (clock.now() - began));
+    const tookMs = clock.now() - began;
+    this.#pollMs = Math.max(POLL.ms, POLL.times * Math.min(tookMs, this.#lastPollTookMs));
+    this.#lastPollTookMs = tookMs;
     for (const logId of marks.keys()) this.#follow(logId);
     return marks;
   }

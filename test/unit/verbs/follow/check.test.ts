@@ -125,6 +125,26 @@ test('a follower backs up a new log and a changed register without waiting for t
   expect(checks).toBe(1);
 });
 
+test('a follower polls less often after two slow polls, but not after one', async () => {
+  const metaStore = new MemoryMetaStore();
+  const cluster = operationsOn(await TestCluster.empty(), { metaStore });
+  const repository = new MemoryRepository();
+  const stop = new AbortController();
+  const durations = [0, 300, 0, 300, 300, 0];
+  const starts: number[] = [];
+  metaStore.marks = async () => {
+    if (starts.push(cluster.clock.now()) === durations.length) stop.abort();
+    await cluster.clock.sleep(durations[starts.length - 1]);
+    return new Map();
+  };
+  const snapshots = new Snapshots({ repository, ...fixedParts });
+  const options = { ...FOLLOW_DEFAULTS, checkMs: 3_600_000, assessMs: 0 };
+  await new Follower({ cluster, snapshots, options, emit: () => {} }, await repository.probe()).run(
+    stop.signal,
+  );
+  expect(starts.slice(1).map((at, index) => at - starts[index])).toEqual([50, 300, 50, 300, 1_200]);
+});
+
 test.for([
   [1, []],
   [2, ['metaStoreDegraded']],
