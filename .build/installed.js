@@ -11,12 +11,28 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
 export const ES_ONLY = ['@kubernetes/client-node', 'age-encryption', 'inquirer', 'marked', 'ora'];
 
 /**
+ * Makes the library load the AWS SDK with `require`. To import a CommonJS package, Node first searches its whole
+ * text for exports, which takes half as long as loading it.
+ */
+const requireSdk = {
+  name: 'require-sdk',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^@aws-sdk\/client-s3$/ }, ({ path, namespace }) =>
+      namespace === 'required' ? { path, external: true } : { path, namespace: 'required' },
+    );
+    onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
+      contents: `module.exports = require(${JSON.stringify(path)});`,
+    }));
+  },
+};
+
+/**
  * The build of the npm package. It bundles only our own code, and loads every library from `node_modules`.
  */
 export const installedPackages = {
   sourcemap: 'linked',
   // Without splitting, esbuild would move the imports of lazily loaded modules to the top of the library.
-  forLibrary: { packages: 'external', splitting: true },
+  forLibrary: { packages: 'external', splitting: true, plugins: [requireSdk] },
   async forProgram(entry) {
     const lazyImports = await findLazyImports(entry);
     const rewrite = (path, text) =>

@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type * as api from './api.ts';
 import { loadConfig } from './cli/configFile.ts';
 import { parseLogId } from './cli/options.ts';
@@ -121,11 +122,14 @@ class ConnectedLog implements api.Log {
   async *read(options: api.ReadOptions = {}): AsyncGenerator<api.Entry> {
     this.#calls.assertOpen();
     try {
-      for await (const entries of this.#log.readWhole(options))
+      for await (const entries of this.#log.readWhole(options)) {
         for (const entry of entries) {
           yield entry;
           this.#calls.assertOpen();
         }
+        // The next chunks may be in memory already. Prefetches advance only while the event loop runs.
+        await nextTurn();
+      }
     } catch (error) {
       // If the client was closed, report that instead: it is the reason why no server answers.
       this.#calls.assertOpen();

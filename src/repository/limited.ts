@@ -40,3 +40,11 @@ export function limitProbes(repository: Repository, clock: Pick<Clock, 'now'>, f
     },
   });
 }
+
+/** Wraps a repository so that its probe sends no request and guarantees nothing. */
+export function withoutProbes(repository: Repository): Repository {
+  const guarantees = { createIfAbsent: false, readAfterWrite: false, listAfterWrite: false };
+  return withMethods(repository, {
+    probe: async () => ({ ...guarantees, problems: ['It was not tested.'] }),
+  });
+}

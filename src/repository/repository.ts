@@ -24,7 +24,8 @@ export interface Repository {
    * Writes the object if and only if the key does not exist, and resolves once it is durable. It is
    * idempotent for the same bytes: a retry that finds its own first attempt returns `exists`. Throws
    * `outcomeUnknown` if the write may have happened. `probe` tests whether the storage engine really enforces
-   * "if absent". `digest` is the SHA-256 of the bytes, if the caller already has it.
+   * "if absent". `digest` is the SHA-256 of the bytes, if the caller already has it. The caller may overwrite
+   * the bytes once the call has succeeded.
    */
   putIfAbsent(key: string, bytes: Uint8Array, digest?: string): Promise<'created' | 'exists'>;
 
@@ -36,7 +37,7 @@ export interface Repository {
 
   /**
    * Read-after-write consistent. Returns `undefined` if the object does not exist, and throws `corrupt` if it
-   * does not match its signature.
+   * does not match its signature. The result belongs to the caller, who may reuse its memory.
    */
   get(key: string): Promise<Uint8Array | undefined>;
 

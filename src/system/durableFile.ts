@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { link, mkdir, open, rename, stat, unlink, writeFile } from 'node:fs/promises';
+import { type FileHandle, link, mkdir, open, rename, stat, unlink, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { PortError } from '../core/errors.ts';
 
@@ -101,11 +101,17 @@ export type Content = Uint8Array | string | AsyncIterable<string | Uint8Array>;
 async function writeNewFile(path: string, bytes: Content): Promise<void> {
   const handle = await open(path, 'wx', 0o600);
   try {
-    await writeFile(handle, bytes);
+    await (bytes instanceof Uint8Array ? writeWhole(handle, bytes) : writeFile(handle, bytes));
     await handle.sync();
   } finally {
     await handle.close();
   }
+}
+
+/** Node's `writeFile` waits for the main thread after every 512 KiB, which is slow if that thread is busy. */
+async function writeWhole(handle: FileHandle, bytes: Uint8Array): Promise<void> {
+  for (let written = 0; written < bytes.length; )
+    written += (await handle.write(bytes, written)).bytesWritten;
 }
 
 /**

@@ -1,10 +1,13 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import { takeBuffer } from './bufferPool.ts';
 import { Semaphore } from './concurrency.ts';
 
 type Collector = (options?: { readonly type: 'minor' }) => void;
 
 const GROWTH_BYTES = 36 * 1024 * 1024;
+const DISCARDED_BYTES = 8 * 1024 * 1024;
 const CHECK_MS = 50;
 const LARGE_BYTES = 16 * 1024 * 1024;
 /**
@@ -18,6 +21,8 @@ let timer: NodeJS.Timeout | undefined;
 let collector: Collector | undefined;
 /** The smallest size of all buffers since the last collection. */
 let lowest = 0;
+let closedPort: MessagePort | undefined;
+let discarded = 0;
 
 /**
  * From now on, collects garbage whenever buffers have grown by 36 MiB. V8 by itself lets well over 100 MB of
@@ -26,10 +31,36 @@ let lowest = 0;
 export function collectBuffersPromptly(): void {
   if (timer !== undefined) return;
   timer = setInterval(() => {
+    if (measureGrowth() < GROWTH_BYTES / 4) return;
+    sweepInForeground();
     // The pieces of a transfer die young, and collecting only young objects is much cheaper.
-    if (measureGrowth() >= GROWTH_BYTES / 4) loadCollector()({ type: 'minor' });
+    loadCollector()({ type: 'minor' });
     if (measureGrowth() >= GROWTH_BYTES) collect();
   }, CHECK_MS).unref();
+}
+
+/**
+ * Reports that the buffers of a bulk transfer are no longer needed, so that they are freed while they are young.
+ * Otherwise V8 marks its whole heap for every 24 MB of buffers, which costs more than the transfer.
+ */
+export function discardTransferred(bytes: number): void {
+  discarded += bytes;
+  if (discarded < DISCARDED_BYTES) return;
+  discarded = 0;
+  // glibc keeps at most twice as much free memory as the largest block that it has unmapped. If it kept less
+  // than a collection frees, the next buffers would all cause page faults.
+  if (collector === undefined) freeBuffer(new ArrayBuffer(DISCARDED_BYTES));
+  loadCollector()({ type: 'minor' });
+}
+
+/** Frees a buffer at once, and empties every view of it. No I/O may be using it. */
+export function freeBuffer(buffer: ArrayBuffer): void {
+  if (closedPort === undefined) {
+    closedPort = new MessageChannel().port1;
+    closedPort.close();
+  }
+  // A closed port takes over the buffer and drops it. Node 20 has no `ArrayBuffer.prototype.transfer`.
+  closedPort.postMessage(undefined, [buffer]);
 }
 
 /**
@@ -37,7 +68,7 @@ export function collectBuffersPromptly(): void {
  * copies of a large record do not add to the peak memory.
  */
 export function allocateBuffer(size: number): Buffer {
-  if (size < LARGE_BYTES) return Buffer.allocUnsafeSlow(size);
+  if (size < LARGE_BYTES) return takeBuffer(size);
   const buffer = Buffer.allocUnsafeSlow(Math.max(size, MAPPED_BYTES));
   collect();
   return buffer.subarray(0, size);
@@ -69,7 +100,13 @@ function measureGrowth(): number {
   return size - lowest;
 }
 
+/** A background thread would free the buffers too late if all cores are busy. */
+function sweepInForeground(): void {
+  setFlagsFromString('--no-concurrent-array-buffer-sweeping');
+}
+
 function collect(): void {
+  sweepInForeground();
   loadCollector()();
   lowest = getHeapStatistics().external_memory;
 }
@@ -77,9 +114,9 @@ function collect(): void {
 function loadCollector(): Collector {
   if (collector === undefined) {
     setFlagsFromString('--expose-gc');
-    // A background thread would free the buffers too late if all cores are busy.
-    setFlagsFromString('--no-concurrent-array-buffer-sweeping');
     collector = runInNewContext('gc') as Collector;
+    // V8 rejects cached code if its flags differ, and the process may be a user's application.
+    if (globalThis.gc === undefined) setFlagsFromString('--no-expose-gc');
   }
   return collector;
 }

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Repository } from '../../src/repository/repository.ts';
+import { recycleBuffer } from '../../src/system/bufferPool.ts';
 import { collect } from '../support/snapshots.ts';
 
 /** A new, empty repository, and a way to open more clients of it. */
@@ -40,6 +41,16 @@ export function repositoryContract(name: string, start: () => Promise<Repository
       expect(Buffer.from((await repository.get('a/b.bin')) ?? []).equals(all)).toBe(true);
       await repository.putIfAbsent('empty', new Uint8Array());
       expect(await repository.get('empty')).toHaveLength(0);
+    });
+
+    test('keeps no reference to the bytes that it takes or returns', async () => {
+      const content = randomBytes(1_200_000);
+      const written = Buffer.from(content);
+      await repository.putIfAbsent('k', written);
+      written.fill(0);
+      const [first, second] = await Promise.all([repository.get('k'), repository.get('k')]);
+      recycleBuffer(first);
+      expect([second, await repository.get('k')].map((read) => content.equals(read))).toEqual([true, true]);
     });
 
     test('putIfAbsent never overwrites an existing value', async () => {

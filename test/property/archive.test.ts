@@ -4,7 +4,11 @@ import { coverageOf, type DataObject, type Span, within, without } from '../../s
 import { sha256 } from '../../src/core/canonical.ts';
 import { crc32c } from '../../src/core/codec/common.ts';
 import { logId, logletId } from '../../src/core/ids.ts';
-import { decodeDataObject, encodeDataObject } from '../../src/repository/native/data/format.ts';
+import {
+  DataObjectBuilder,
+  decodeDataObject,
+  encodeDataObject,
+} from '../../src/repository/native/data/dataObject.ts';
 import { CLUSTER } from '../support/chains.ts';
 
 const spans: fc.Arbitrary<Span> = fc
@@ -80,13 +84,32 @@ describe('an object of entries', () => {
     to: from + BigInt(count),
   });
 
+  test('has the documented bytes, whatever the estimate of its size and the earlier use of its memory', () => {
+    const u32 = (value: number) => Buffer.from(value.toString(16).padStart(8, '0'), 'hex');
+    const starts = fc.constantFrom(0n, 9n, 995n, (1n << 63n) - 10n);
+    fc.assert(
+      fc.property(fc.array(fc.tuple(starts, payloads, fc.nat(500))), (objects) => {
+        let builder: DataObjectBuilder | undefined;
+        for (const [from, all, estimate] of objects) {
+          const head = headOf(from, all.length);
+          builder = new DataObjectBuilder(head, estimate, builder);
+          for (const entry of entriesOf(from, all)) builder.add(entry);
+          const text = Buffer.from(JSON.stringify({ ...head, from: `${from}`, to: `${head.to}` }));
+          const body = all.flatMap((payload) => [u32(payload.length), u32(crc32c(payload)), payload]);
+          const expected = Buffer.concat([Buffer.from('VLD1'), u32(text.length), text, ...body]);
+          expect(builder.finish().bytes.toString('hex')).toBe(expected.toString('hex'));
+        }
+      }),
+    );
+  });
+
   test('decodes to the original entries, and is encoded deterministically', () => {
     fc.assert(
       fc.property(fc.bigInt({ min: 0n, max: 1n << 40n }), payloads, (from, all) => {
         const [head, entries] = [headOf(from, all.length), entriesOf(from, all)];
         const bytes = encodeDataObject(head, entries);
         expect(encodeDataObject(head, entriesOf(from, all)).equals(bytes)).toBe(true);
-        const back = decodeDataObject(bytes, { ...head, sha256: sha256(bytes) });
+        const back = decodeDataObject(bytes, { ...head, sha256: sha256(bytes) }).copyEntries(head);
         expect(back.map(({ position, payload }) => [position, Buffer.from(payload)])).toEqual(
           entries.map(({ position, payload }) => [position, Buffer.from(payload)]),
         );

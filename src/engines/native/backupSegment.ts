@@ -1,11 +1,12 @@
 import { coverageOf, type DataObject, type Span } from '../../core/archive.ts';
 import type { Chain, Entry } from '../../core/chain.ts';
-import { largest } from '../../core/compare.ts';
+import { largest, sumBy } from '../../core/compare.ts';
 import { LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import type { Loglet } from '../../log/loglets/loglet.ts';
-import { entryBytes } from '../../repository/native/data/format.ts';
+import { DataObjectBuilder, entryBytes } from '../../repository/native/data/dataObject.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { TaskPool } from '../../system/concurrency.ts';
+import { discardTransferred } from '../../system/garbage.ts';
 import type { DataBackup } from './cluster.ts';
 import { compareWithBackup } from './compareBackup.ts';
 import { readSpan, type Unread } from './readSpan.ts';
@@ -111,11 +112,14 @@ function mergeable(archive: LogArchive, there: readonly DataObject[], wanted: Sp
 /** Uploads a gap as one or more objects, and resolves when all of them are durable. */
 async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<Unread | undefined> {
   const pending: Promise<void>[] = [];
-  const send = async (entries: readonly Entry[]) => {
-    const { archive, chain, loglet, uploads, progress } = work;
+  /** The builders whose objects are durable, and whose memory can be reused. */
+  const spare: DataObjectBuilder[] = [];
+  const send = async (builder: DataObjectBuilder) => {
+    const { archive, uploads, progress } = work;
     await uploads.begin(() => {
-      const sent = archive.putObject(chain.logId, loglet.segment.logletId, entries).then((object) => {
+      const sent = archive.putEncoded(builder.finish()).then((object) => {
         added.push(object);
+        spare.push(builder);
         progress(object);
       });
       // The error is thrown below, where the uploads are awaited. Until then it must not count as an
@@ -125,23 +129,41 @@ async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<
       return sent;
     });
   };
-  const reading = readSpan(work.loglet, gap);
-  let entries: Entry[] = [];
-  let bytes = 0;
+  const reading = readSpan(work.loglet, gap, work.cluster.clock);
+  let builder: DataObjectBuilder | undefined;
   for (;;) {
     const read = await reading.next();
     if (read.done === true) {
-      if (entries.length > 0) await send(entries);
+      if (builder !== undefined) await send(builder);
       await Promise.all(pending);
       return read.value;
     }
     for (const entry of read.value) {
-      entries.push(entry);
-      bytes += entryBytes(entry);
-      if (bytes < work.archive.objectBytes) continue;
-      await send(entries);
-      entries = [];
-      bytes = 0;
+      builder ??= startObject(work, entry, gap, spare.pop());
+      builder.add(entry);
+      if (builder.entryBytes < work.archive.objectBytes) continue;
+      await send(builder);
+      builder = undefined;
     }
+    // Each response was received in pieces, and then joined.
+    discardTransferred(2 * sumBy(read.value, entryBytes));
   }
+}
+
+/** A follower writes many small objects, so the size is estimated from the first entry. */
+function startObject(
+  { archive, chain, loglet }: SegmentWork,
+  first: Entry,
+  gap: Span,
+  previous?: DataObjectBuilder,
+): DataObjectBuilder {
+  const { clusterId, objectBytes } = archive;
+  const head = { clusterId, logId: chain.logId, logletId: loglet.segment.logletId, from: first.position };
+  const remainingBytes = entryBytes(first) * Number(gap.to - first.position);
+  // The last entry usually ends beyond the target size.
+  return new DataObjectBuilder(
+    head,
+    Math.min(remainingBytes, objectBytes + Math.ceil(objectBytes / 32)),
+    previous,
+  );
 }

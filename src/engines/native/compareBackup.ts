@@ -92,7 +92,7 @@ async function compareObject(
   const [from, to] = [largest(object.from, span.from), smallest(object.to, span.to)];
   if (from >= to) return 'same';
   const stored: Entry[] = [];
-  for await (const entries of readSpan(openLoglet(segment, cluster.logServers), { from, to }))
+  for await (const entries of readSpan(openLoglet(segment, cluster.logServers), { from, to }, cluster.clock))
     for (const entry of entries) stored.push(entry);
   if (stored.length === 0) return 'unknown';
   const isWhole = BigInt(stored.length) === object.to - object.from;

@@ -196,7 +196,7 @@ async function verifyLog(archive: LogArchive, log: NativePoint['logs'][number]) 
     const { objects } = await archive.manifest(manifest.key, manifest.digest);
     for (const object of coverageOf(objects, { from, to }).used) {
       try {
-        await archive.readObject(log.logId, logletId, object);
+        await archive.verifyObject(log.logId, logletId, object);
         bytes += object.sizeBytes;
       } catch (error) {
         if (!isPortError(error, 'corrupt', 'notFound')) throw error;

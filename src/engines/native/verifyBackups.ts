@@ -206,7 +206,7 @@ export async function verifyData(
         manifests.push({ key: named.key, manifest });
         digests.add(manifest.digest);
       } else {
-        await archive.readObject(logId, named.logletId, named.object);
+        await archive.verifyObject(logId, named.logletId, named.object);
         data.objects += 1;
         data.bytes += named.object.sizeBytes;
       }

@@ -21,7 +21,7 @@ import type {
   SealedLoglet,
   StripePart,
 } from '../logServer.ts';
-import { decodeFrame, encodeFrame, FRAME_TYPE, type Frame } from '../wire/frames.ts';
+import { decodeRead, encodeFrame, FRAME_TYPE, type Frame } from '../wire/frames.ts';
 import {
   appendOutcomeSchema,
   BATCH_CALLS,
@@ -215,7 +215,7 @@ export class HttpLogServer implements LogServer {
     const call = this.#reading('read', logletPath(logletId, 'entries', query));
     const reply = await this.#transport.ask(call);
     if (reply.status === 409) return decodeAnswer(call, z.never(), reply);
-    const { mark, entries } = decodeFrame(reply.body);
+    const { mark, entries } = decodeRead(reply.body);
     const strange = entries.some((entry, at) => entry.position !== from + BigInt(at) || entry.position >= to);
     if (strange)
       throw broken(call, `it contains entries that do not match the requested range [${from}, ${to})`);

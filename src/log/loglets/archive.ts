@@ -1,10 +1,12 @@
 import { type ArchiveRef, holds } from '../../core/archive.ts';
 import type { Entry, Segment } from '../../core/chain.ts';
+import { smallest, sumBy } from '../../core/compare.ts';
 import { type DrError, isPortError, type PortError, refusal } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import { type LogArchive, OBJECTS_AHEAD } from '../../repository/native/data/logArchive.ts';
+import { discardTransferred } from '../../system/garbage.ts';
 import { NativeLoglet } from './native.ts';
-import type { LogletRead, ReadRequest } from './readCopy.ts';
+import { CHUNK_BYTES, type LogletRead, type ReadRequest } from './readCopy.ts';
 import type { Servers } from './stores.ts';
 
 /** The repository from which a reader gets the archived entries of one log. */
@@ -41,7 +43,7 @@ export class ArchiveLoglet extends NativeLoglet {
     }
   }
 
-  /** Returns entries from a single object, because all of an object's entries are in memory anyway. */
+  /** Returns a chunk of a single object. A reader that keeps an entry then retains only that chunk. */
   async #entries({ from, to }: ReadRequest): Promise<readonly Entry[]> {
     const { archive, logId } = this.#requireSource();
     const manifest = await archive.manifestAt(logId, this.segment, this.#place);
@@ -49,16 +51,17 @@ export class ArchiveLoglet extends NativeLoglet {
     const span = this.#place.spans.find((one) => one.from <= from && from < one.to);
     if (object === undefined || span === undefined)
       throw new Error(`no object of the manifest holds ${from}`);
-    const reading = archive.readObject(logId, this.segment.logletId, object);
+    const wanted = { from, to: [object.to, span.to, to].reduce(smallest), maxBytes: CHUNK_BYTES };
+    const reading = archive.readChunk(logId, this.segment.logletId, object, wanted);
     // A read that starts at an object's first entry is sequential, so prefetch the next objects. If a
     // prefetch fails, the read that needs the object reports the error.
     const later =
       from === object.from ? manifest.objects.filter((one) => one.from > from && one.from < to) : [];
     for (const next of later.slice(0, OBJECTS_AHEAD))
-      archive.readObject(logId, this.segment.logletId, next).catch(() => {});
+      archive.verifyObject(logId, this.segment.logletId, next).catch(() => {});
     const entries = await reading;
-    const last = [object.to, span.to, to].reduce((a, b) => (b < a ? b : a));
-    return entries.slice(Number(from - object.from), Number(last - object.from));
+    discardTransferred(sumBy(entries, ({ payload }) => payload.length));
+    return entries;
   }
 
   #requireSource(): ArchiveSource {

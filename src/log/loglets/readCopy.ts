@@ -5,6 +5,7 @@ import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import { nextOwn, stripeAt } from '../../core/stripes.ts';
 import { askAll, type Reply } from '../askAll.ts';
 import type { Answer, LogServer } from '../logServer.ts';
+import { hasVerifiedChecksums } from '../wire/frames.ts';
 
 export interface ReadRequest {
   readonly from: Position;
@@ -17,7 +18,7 @@ export interface ReadRequest {
 }
 
 /** The number of bytes per request, which bounds the memory that a stream uses. */
-const CHUNK_BYTES = 1024 * 1024;
+export const CHUNK_BYTES: number = 1024 * 1024;
 
 export interface Sources {
   readonly servers: ReadonlyMap<ServerId, Pick<LogServer, 'read'>>;
@@ -96,10 +97,12 @@ async function readOne(
   if (!answer.ok) return answer;
   const { entries, knownCommitted } = answer.value;
   if (entries.length === 0) return { ok: false, refusal: { code: 'notServed', knownCommitted } };
+  const isVerified = hasVerifiedChecksums(entries);
   let expected = from;
   for (const entry of entries) {
     // Treat the copy as damaged if the store returns the wrong positions, or bytes that fail their checksum.
-    if (entry.position !== expected || entry.position >= to || crc32c(entry.payload) !== entry.crc)
+    const isIntact = isVerified || crc32c(entry.payload) === entry.crc;
+    if (entry.position !== expected || entry.position >= to || !isIntact)
       return { ok: false, refusal: { code: 'corrupt', position: expected } };
     expected += 1n;
   }

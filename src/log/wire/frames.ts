@@ -77,6 +77,20 @@ export function decodeFrame(frame: Buffer): Frame {
   return { mark: frame.readBigUInt64BE(8), entries };
 }
 
+const verifiedReads = new WeakSet<readonly Entry[]>();
+
+/** Like `decodeFrame`, for the response to a read. The reader need not verify its checksums again. */
+export function decodeRead(bytes: Buffer): Frame {
+  const frame = decodeFrame(bytes);
+  verifiedReads.add(frame.entries);
+  return frame;
+}
+
+/** Whether this very list is a result of `decodeRead`. */
+export function hasVerifiedChecksums(entries: readonly Entry[]): boolean {
+  return verifiedReads.has(entries);
+}
+
 function decodeEntry(frame: Buffer, view: DataView, at: number): Entry {
   if (at + ENTRY_BYTES > frame.length) throw broken('it ends inside an entry');
   const length = frame.readUInt32BE(at + 8);

@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { readdir, readFile, realpath, stat, unlink } from 'node:fs/promises';
+import { open, readdir, realpath, stat, unlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { DrError, messageOf, PortError } from '../../core/errors.ts';
+import { takeBuffer } from '../../system/bufferPool.ts';
 import { mapAhead } from '../../system/concurrency.ts';
 import {
   createFile,
@@ -28,6 +29,7 @@ import { explainMissingMount, recordMount } from './mounts.ts';
  * never listed.
  */
 const TEMPORARY = '.tmp';
+const SINGLE_READ_BYTES = 64 * 1024 * 1024;
 
 /**
  * Stores objects durably as files under a directory. A file is *linked* to its name, which fails if the name
@@ -64,7 +66,7 @@ class FileRepository implements Repository {
   }
 
   get(key: string): Promise<Uint8Array | undefined> {
-    return this.#read(key, (path) => readFile(path));
+    return this.#read(key, readWhole);
   }
 
   getRange(key: string, { from, length }: { from: number; length: number }): Promise<Uint8Array | undefined> {
@@ -197,6 +199,20 @@ export async function rememberRepository(url: string, stateDir: string): Promise
   if (!/^file:/i.test(url)) return;
   const dir = directoryOf(url);
   if (await holdsSomething(dir)) await recordMount(stateDir, dir);
+}
+
+/** Node's `readFile` waits for the main thread after every 512 KiB, which is slow if that thread is busy. */
+async function readWhole(path: string): Promise<Uint8Array> {
+  const handle = await open(path, 'r');
+  try {
+    const { size } = await handle.stat();
+    if (size === 0 || size > SINGLE_READ_BYTES) return await handle.readFile();
+    const { buffer, bytesRead } = await handle.read(takeBuffer(size), 0, size, 0);
+    // A network file system may return less than was requested.
+    return bytesRead === size ? buffer : await handle.readFile();
+  } finally {
+    await handle.close();
+  }
 }
 
 function unlessMissing(subject: string): (error: unknown) => undefined {

@@ -1,6 +1,4 @@
-import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
-import { finished } from 'node:stream/promises';
 
 /** One attempt at a request. It is aborted after `timeoutMs` without progress. */
 export interface Attempt {
@@ -51,30 +49,6 @@ export async function readChunks(body: AsyncIterable<unknown>, { progress }: Att
     progress();
   }
   return chunks;
-}
-
-/** A larger download is kept in chunks, so that its announced length cannot claim much memory. */
-const PREALLOCATED_BYTES = 12 * 1024 * 1024;
-
-/**
- * Like `readChunks`, but copies the chunks of a large response into one buffer as they arrive. They then die
- * young, which makes collecting them much cheaper.
- */
-export async function readResponse(body: IncomingMessage, { progress }: Attempt): Promise<Buffer[]> {
-  const length = Number(body.headers['content-length']);
-  const isJoined = length > SLICE_BYTES && length <= PREALLOCATED_BYTES;
-  const chunks: Buffer[] = [];
-  let end = 0;
-  // Node's parser fails if the body ends early, and passes on nothing beyond the announced length.
-  body.on('data', (chunk: Buffer) => {
-    if (isJoined) {
-      chunks[0] ??= Buffer.allocUnsafeSlow(length);
-      end += chunk.copy(chunks[0], end);
-    } else chunks.push(chunk);
-    progress();
-  });
-  await finished(body);
-  return isJoined ? chunks.map((whole) => whole.subarray(0, end)) : chunks;
 }
 
 /** An upload of at most this size is sent in one piece. */

@@ -1,7 +1,7 @@
 import { createCipheriv, createDecipheriv, getCiphers, hkdfSync, randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { sumBy } from '../../core/compare.ts';
-import { allocateBuffer } from '../../system/garbage.ts';
+import { allocateBuffer, discardTransferred } from '../../system/garbage.ts';
 
 /**
  * The payload of an age file (https://age-encryption.org/v1): a nonce, and then chunks of 64 KiB that each end
@@ -93,6 +93,7 @@ class Output {
     for (const part of parts) {
       this.bytes.set(part, this.#end);
       this.#end += part.length;
+      discardTransferred(part.length);
     }
   }
 }

@@ -23,7 +23,7 @@ describeWith('s3', 'requests that are copied from an earlier one', () => {
     await s3?.stop();
   });
 
-  /** Opens a repository that has sent its first write and read. Their templates last until `clock` moves. */
+  /** Opens a repository that has sent one request of each kind. Their templates last until `clock` moves. */
   async function open(prefix = 'dr', options = {}) {
     const Bucket = await s3.newBucket();
     const proxy = await FaultProxy.start(s3.endpoint, 1);
@@ -34,6 +34,7 @@ describeWith('s3', 'requests that are copied from an earlier one', () => {
     const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
     await repository.putIfAbsent('first', Buffer.from('first'));
     await repository.get('first');
+    await repository.storedDigest('first');
     return { Bucket, proxy, repository, clock, commands: vi.spyOn(repository.client.sdk, 'send') };
   }
 
@@ -44,6 +45,7 @@ describeWith('s3', 'requests that are copied from an earlier one', () => {
       const bytes = randomBytes(size);
       expect(await repository.putIfAbsent(`a/${size}`, bytes)).toBe('created');
       expect(Buffer.from(await repository.get(`a/${size}`))).toEqual(bytes);
+      expect(await repository.storedDigest(`a/${size}`)).toBe(sha256(bytes));
       const head = await client.send(
         new HeadObjectCommand({ Bucket, Key: `dr/a/${size}`, ChecksumMode: 'ENABLED' }),
       );
@@ -61,7 +63,8 @@ describeWith('s3', 'requests that are copied from an earlier one', () => {
     const before = proxy.requests;
     expect(await repository.putIfAbsent('first', Buffer.from('second'))).toBe('exists');
     expect(await repository.get('absent')).toBeUndefined();
-    expect(proxy.requests - before).toBe(2);
+    expect(await repository.storedDigest('absent')).toBeUndefined();
+    expect(proxy.requests - before).toBe(3);
     expect(Buffer.from(await repository.get('first')).toString()).toBe('first');
 
     proxy.isReadOnly = true;

@@ -16,13 +16,13 @@ export class MemoryRepository implements Repository {
   async putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
     mustBeKey(key);
     if (this.#objects.has(key)) return 'exists';
-    this.#objects.set(key, bytes.slice());
+    this.#objects.set(key, new Uint8Array(bytes));
     return 'created';
   }
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
     mustBeKey(key);
-    this.#objects.set(key, bytes.slice());
+    this.#objects.set(key, new Uint8Array(bytes));
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {

@@ -23,7 +23,6 @@ import { checkObject, type ObjectCheck } from '../../../repository/native/data/c
 import { objectKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { collectBuffersPromptly } from '../../../system/garbage.ts';
 import type { Reporter } from '../../../system/ports.ts';
 
 /**
@@ -81,8 +80,6 @@ export async function findSegmentsInNeed(
   const segments: SegmentInNeed[] = [];
   const needs = listNeeds(log);
   if (needs.length === 0) return [];
-  // Decrypting and hashing leave several dead copies of each object behind.
-  if (archive.repository.signed !== undefined) collectBuffersPromptly();
   const { problems } = await KnownDamage.read(archive.repository, archive.clusterId);
   const suspects = new Set(problems.map(({ key }) => key));
   for (const need of needs) {

@@ -28,6 +28,7 @@ import type { BucketClient, CopiedPart, Page, Part, StagedPart, Upload } from '.
 import { type Attempt, SLICE_BYTES } from '../progress.ts';
 import { createS3Client, during, type Exchange, type S3ClientOptions } from './client.ts';
 import { encryptionHeaders, type Protection, REPLACEABLE } from './protection.ts';
+import { findDigest, findDigestInHeaders } from './storedDigest.ts';
 import { RequestTemplates } from './templates.ts';
 
 export interface S3Options extends Protection, S3ClientOptions {}
@@ -38,15 +39,6 @@ const IF_ABSENT = { IfNoneMatch: '*' };
 const MEASURABLE_SKEW_MS = 60_000;
 /** S3 copies a range only from an object that is larger than this. */
 const COPIED_ABOVE_BYTES = 5 * 1024 * 1024;
-
-/** The storage classes whose objects can be read without restoring them first. */
-const READABLE_CLASSES = new Set([
-  'STANDARD',
-  'STANDARD_IA',
-  'ONEZONE_IA',
-  'INTELLIGENT_TIERING',
-  'GLACIER_IR',
-]);
 
 /** The requests to one bucket of any S3-compatible store. */
 export class S3Bucket implements BucketClient {
@@ -228,14 +220,17 @@ export class S3Bucket implements BucketClient {
   }
 
   async readDigest(name: string, attempt: Attempt, versionId?: string): Promise<string | undefined> {
-    const input = { ...this.#object(name), VersionId: versionId, ChecksumMode: 'ENABLED' as const };
-    const head = await this.#unlessMissing(this.sdk.send(during(attempt, new HeadObjectCommand(input))));
-    const { ChecksumSHA256: checksum, StorageClass = 'STANDARD', ArchiveStatus } = head ?? {};
-    if (!READABLE_CLASSES.has(StorageClass) || ArchiveStatus !== undefined) return undefined;
-    // The checksum of joined parts ends with their number, and is not the digest of the content.
-    return checksum === undefined || checksum.includes('-')
-      ? undefined
-      : Buffer.from(checksum, 'base64').toString('hex');
+    const isPlain = versionId === undefined;
+    const received = isPlain ? await this.#templates.send('HEAD', name, attempt) : undefined;
+    if (received?.response.statusCode === 200) return findDigestInHeaders(received.response.headers);
+    const exchange = isPlain ? { received, onSent: this.#templates.learn('HEAD', name) } : {};
+    const command = new HeadObjectCommand({
+      ...this.#object(name),
+      VersionId: versionId,
+      ChecksumMode: 'ENABLED',
+    });
+    const head = await this.#unlessMissing(this.sdk.send(during(attempt, command, exchange)));
+    return head && findDigest(head);
   }
 
   /** Returns false if the original was replaced or deleted. */

@@ -4,7 +4,8 @@ import { omitUndefined } from '../../../core/compare.ts';
 import { hasProxyVariable } from '../../../system/proxy.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
-import { type Attempt, readResponse, SLICE_BYTES, streamUpload } from '../progress.ts';
+import { type Attempt, SLICE_BYTES, streamUpload } from '../progress.ts';
+import { readResponse, SHARED_READS } from './download.ts';
 import { EnvironmentAgent } from './proxyAgent.ts';
 
 export interface S3ClientOptions extends BucketOptions {
@@ -69,7 +70,7 @@ export interface Received {
 }
 
 function selectAgents(timeoutMs: number) {
-  if (!hasProxyVariable()) return {};
+  if (!hasProxyVariable()) return { httpAgent: { onread: SHARED_READS } };
   return { httpAgent: new EnvironmentAgent(timeoutMs), httpsAgent: new EnvironmentAgent(timeoutMs) };
 }
 

@@ -2,7 +2,7 @@ import type { S3Client } from '@aws-sdk/client-s3';
 import type { Attempt } from '../progress.ts';
 import { type Exchange, type Received, type SdkRequest, transmit } from './client.ts';
 
-type Method = 'GET' | 'PUT';
+type Method = 'GET' | 'HEAD' | 'PUT';
 
 interface Template {
   readonly request: SdkRequest;

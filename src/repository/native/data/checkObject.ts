@@ -1,8 +1,10 @@
 import type { DataObject } from '../../../core/archive.ts';
 import { toBuffer } from '../../../core/codec/common.ts';
-import { ignoreCorruption, ignorePortError } from '../../../core/errors.ts';
+import { attempt, ignoreCorruption, ignorePortError, isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
-import { decodeDataObject, objectKey } from './format.ts';
+import { recycleBuffer } from '../../../system/bufferPool.ts';
+import { decodeDataObject } from './dataObject.ts';
+import { objectKey } from './format.ts';
 import type { LogArchive } from './logArchive.ts';
 
 /** `reported` means that the object was not downloaded, because the store reports the right digest. */
@@ -40,11 +42,12 @@ export async function checkObject(
   const bytes = await ignorePortError(() => repository.get(key), 'corrupt');
   if (bytes?.length !== object.sizeBytes) return 'damaged';
   const expected = { clusterId, logId, logletId, ...object };
-  const entries = ignoreCorruption(() => decodeDataObject(toBuffer(bytes), expected, object.sha256));
-  return entries === undefined ? 'damaged' : 'read';
+  const decoded = ignoreCorruption(() => decodeDataObject(toBuffer(bytes), expected, object.sha256));
+  recycleBuffer(bytes);
+  return decoded === undefined ? 'damaged' : 'read';
 }
 
 async function verify(archive: LogArchive, { logId, logletId, object }: Subject): Promise<ObjectCheck> {
-  const read = () => archive.readObject(logId, logletId, object);
-  return (await ignorePortError(read, 'corrupt', 'notFound')) === undefined ? 'damaged' : 'read';
+  const read = () => archive.verifyObject(logId, logletId, object);
+  return isPortError(await attempt(read, 'corrupt', 'notFound')) ? 'damaged' : 'read';
 }

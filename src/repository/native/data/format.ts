@@ -1,19 +1,14 @@
 import { z } from 'zod';
 import { coverageOf, type DataObject, type Span } from '../../../core/archive.ts';
-import { sha256 } from '../../../core/canonical.ts';
-import type { Entry } from '../../../core/chain.ts';
 import type { Decoded } from '../../../core/codec/chain.ts';
 import {
   clusterIdSchema,
-  crc32c,
   digestSchema,
   logIdSchema,
   logletIdSchema,
   positionSchema,
   spanSchema,
-  toJson,
 } from '../../../core/codec/common.ts';
-import { PortError } from '../../../core/errors.ts';
 import {
   logletId as asLogletId,
   type ClusterId,
@@ -21,7 +16,6 @@ import {
   type LogletId,
   type Position,
 } from '../../../core/ids.ts';
-import { LIMITS } from '../../../core/limits.ts';
 import { decodeSigned, padded } from '../snapshots/format.ts';
 
 /**
@@ -159,89 +153,4 @@ export function decodeDataManifest(bytes: Uint8Array): Decoded<DataManifest> {
   return isWhole
     ? decoded
     : { ok: false, problem: 'Its list of objects does not match its range of positions.' };
-}
-
-/**
- * Entries as a repository keeps them. Big-endian:
- *
- *   head     "VLD1" · u32 length · JSON {clusterId, logId, logletId, from, to}
- *   entries  u32 length · u32 CRC-32C of the payload · payload; from `from` on, without a hole
- *
- * It contains nothing else, so the same entries give the same bytes for every writer. Its SHA-256 is in its
- * name and in the manifest.
- */
-const MAGIC = 0x564c4431;
-const HEAD_BYTES = 8;
-const ENTRY_BYTES = 8;
-
-interface DataHead extends Span {
-  readonly clusterId: ClusterId;
-  readonly logId: LogId;
-  readonly logletId: LogletId;
-}
-
-/** The number of bytes that an entry occupies in an object. */
-export function entryBytes({ payload }: Entry): number {
-  return ENTRY_BYTES + payload.length;
-}
-
-export function encodeDataObject(head: DataHead, entries: readonly Entry[]): Buffer {
-  const text = headText(head);
-  const size = entries.reduce((sum, entry) => sum + entryBytes(entry), HEAD_BYTES + text.length);
-  const bytes = Buffer.allocUnsafe(size);
-  bytes.writeUInt32BE(MAGIC, 0);
-  bytes.writeUInt32BE(text.length, 4);
-  bytes.set(text, HEAD_BYTES);
-  let at = HEAD_BYTES + text.length;
-  for (const { payload, crc } of entries) {
-    bytes.writeUInt32BE(payload.length, at);
-    bytes.writeUInt32BE(crc, at + 4);
-    bytes.set(payload, at + ENTRY_BYTES);
-    at += ENTRY_BYTES + payload.length;
-  }
-  return bytes;
-}
-
-/**
- * Throws `PortError` `corrupt` unless the bytes are exactly the expected object, complete and intact. `found`
- * is their SHA-256. A caller that passes the expected one checks only the structure and the entries' checksums.
- */
-export function decodeDataObject(
-  bytes: Buffer,
-  expected: DataHead & { readonly sha256: string },
-  found: string = sha256(bytes),
-): Entry[] {
-  if (found !== expected.sha256) throw broken(`its SHA-256 is ${found}`);
-  const text = headText(expected);
-  const start = HEAD_BYTES + text.length;
-  if (
-    bytes.length < start ||
-    bytes.readUInt32BE(0) !== MAGIC ||
-    bytes.readUInt32BE(4) !== text.length ||
-    !bytes.subarray(HEAD_BYTES, start).equals(text)
-  )
-    throw broken('its header does not match its name');
-  const entries: Entry[] = [];
-  let at = start;
-  for (let position = expected.from; position < expected.to; position += 1n) {
-    const length = at + ENTRY_BYTES <= bytes.length ? bytes.readUInt32BE(at) : Number.POSITIVE_INFINITY;
-    const from = at + ENTRY_BYTES;
-    if (length > LIMITS.entryBytes || from + length > bytes.length)
-      throw broken(`it is truncated at position ${position}`);
-    const payload = bytes.subarray(from, from + length);
-    const crc = bytes.readUInt32BE(at + 4);
-    if (crc32c(payload) !== crc) throw broken(`entry ${position} fails its checksum`);
-    entries.push({ position, payload, crc });
-    at = from + length;
-  }
-  if (at !== bytes.length) throw broken(`${bytes.length - at} bytes follow the last entry`);
-  return entries;
-}
-
-function headText({ clusterId, logId, logletId, from, to }: DataHead): Buffer {
-  return Buffer.from(toJson({ clusterId, logId, logletId, from, to }));
-}
-
-function broken(message: string): PortError {
-  return new PortError('corrupt', { subject: 'log data object', message });
 }

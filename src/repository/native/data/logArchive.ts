@@ -6,17 +6,17 @@ import { largest } from '../../../core/compare.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import type { BackedUpLoglet } from '../../../core/evidence.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../core/ids.ts';
-import { sha256InBackground } from '../../../system/hashing.ts';
+import { recycleBuffer } from '../../../system/bufferPool.ts';
+import { sha256InBackground, sha256OfOwned } from '../../../system/hashing.ts';
 import { listed, type Repository } from '../../repository.ts';
 import { encodeDocument, withDigest } from '../snapshots/format.ts';
+import { type DecodedObject, decodeDataObject, type EncodedObject, encodeDataObject } from './dataObject.ts';
 import {
   allDataPrefix,
   type DataManifest,
   dataOfKey,
   dataPrefix,
   decodeDataManifest,
-  decodeDataObject,
-  encodeDataObject,
   type NamedData,
   objectKey,
   objectOfKey,
@@ -29,6 +29,7 @@ import {
   segmentsPrefix,
   withoutSetAside,
 } from './format.ts';
+import { Recent } from './recent.ts';
 
 /** How often a write is attempted before its unknown outcome is reported. */
 const TRIES = 3;
@@ -51,7 +52,7 @@ export class LogArchive {
   readonly clusterId: ClusterId;
   /** The target size of an object. An object ends after the entry that reaches this size. */
   readonly objectBytes: number;
-  readonly #objects = new Recent<string, readonly Entry[]>(CACHED_OBJECTS);
+  readonly #objects = new Recent<string, DecodedObject>(CACHED_OBJECTS, ({ bytes }) => recycleBuffer(bytes));
   readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
 
   constructor(deps: Pick<LogArchive, 'repository' | 'clusterId'> & { readonly objectBytes?: number }) {
@@ -136,28 +137,58 @@ export class LogArchive {
 
   /** Stores consecutive entries as one object, and resolves once it is durable. */
   async putObject(logId: LogId, logletId: LogletId, entries: readonly Entry[]): Promise<DataObject> {
-    const span = spanOf(entries);
-    const bytes = encodeDataObject({ clusterId: this.clusterId, logId, logletId, ...span }, entries);
-    const object = { ...span, sizeBytes: bytes.length, sha256: await sha256InBackground(bytes) };
+    const head = { clusterId: this.clusterId, logId, logletId, ...spanOf(entries) };
+    return await this.putEncoded({ ...head, bytes: encodeDataObject(head, entries) });
+  }
+
+  async putEncoded({ logId, logletId, from, to, bytes }: EncodedObject): Promise<DataObject> {
+    const object = { from, to, sizeBytes: bytes.length, sha256: await sha256InBackground(bytes) };
     await this.#create(objectKey(this.clusterId, logId, logletId, object), bytes, object.sha256);
     return object;
   }
 
   /** Reads and fully verifies an object. Throws `corrupt` if it does not match its key. */
-  async readObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
+  readObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
+    return this.#useObject(logId, logletId, object, (decoded) => decoded.copyEntries(object));
+  }
+
+  /** Like `readObject`, but returns only the first entries of a span, as many as fit in `maxBytes`. */
+  readChunk(
+    logId: LogId,
+    logletId: LogletId,
+    object: DataObject,
+    wanted: Span & { readonly maxBytes: number },
+  ): Promise<readonly Entry[]> {
+    return this.#useObject(logId, logletId, object, (decoded) =>
+      decoded.copyEntries(wanted, wanted.maxBytes),
+    );
+  }
+
+  /** Like `readObject`, but only leaves the object in the cache. */
+  verifyObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<void> {
+    return this.#useObject(logId, logletId, object, () => {});
+  }
+
+  #useObject<R>(
+    logId: LogId,
+    logletId: LogletId,
+    object: DataObject,
+    take: (decoded: DecodedObject) => R,
+  ): Promise<R> {
     const key = objectKey(this.clusterId, logId, logletId, object);
-    return await this.#objects.get(key, async () => {
-      const bytes = await this.repository.get(key);
-      if (bytes === undefined) throw gone(key);
+    const load = async (): Promise<DecodedObject> => {
+      const stored = await this.repository.get(key);
+      if (stored === undefined) throw gone(key);
       const expected = { clusterId: this.clusterId, logId, logletId, ...object };
-      const digest = await sha256InBackground(bytes);
+      const { bytes, digest } = await sha256OfOwned(stored);
       try {
         return decodeDataObject(toBuffer(bytes), expected, digest);
       } catch (error) {
         if (!isPortError(error)) throw error;
         throw new PortError(error.failure, { subject: `read ${key}`, message: error.message, cause: error });
       }
-    });
+    };
+    return this.#objects.use(key, load, take);
   }
 
   /** Writes the manifest that declares a segment stored. Its objects must already be durable. */
@@ -206,7 +237,7 @@ export class LogArchive {
   }
 
   async manifest(key: string, digest: string): Promise<DataManifest> {
-    return await this.#manifests.get(key, async () => {
+    const load = async (): Promise<DataManifest> => {
       const bytes = await this.repository.get(key);
       if (bytes === undefined) throw gone(key);
       const decoded = decodeDataManifest(bytes);
@@ -215,7 +246,8 @@ export class LogArchive {
         subject: `read ${key}`,
         message: decoded.ok ? 'The manifest does not match the digest in its name.' : decoded.problem,
       });
-    });
+    };
+    return await this.#manifests.use(key, load, (manifest) => manifest);
   }
 
   /** Objects are content-addressed, so if the key already exists, it holds the same bytes. */
@@ -251,32 +283,4 @@ function spanOf(entries: readonly Entry[]): Span {
 
 function gone(key: string): PortError {
   return new PortError('notFound', { subject: `read ${key}`, message: 'the object does not exist' });
-}
-
-/**
- * An LRU cache, so that a sequential reader does not fetch the same value again. Failed loads are not cached.
- */
-class Recent<K, V> {
-  readonly #most: number;
-  readonly #held = new Map<K, Promise<V>>();
-
-  constructor(most: number) {
-    this.#most = most;
-  }
-
-  async get(key: K, load: () => Promise<V>): Promise<V> {
-    const held = this.#held.get(key) ?? load();
-    this.#held.delete(key);
-    this.#held.set(key, held);
-    for (const oldest of this.#held.keys()) {
-      if (this.#held.size <= this.#most) break;
-      this.#held.delete(oldest);
-    }
-    try {
-      return await held;
-    } catch (error) {
-      if (this.#held.get(key) === held) this.#held.delete(key);
-      throw error;
-    }
-  }
 }

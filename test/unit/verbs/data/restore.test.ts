@@ -15,6 +15,7 @@ import { verifyData } from '../../../../src/engines/native/verifyBackups.ts';
 import { KnownDamage } from '../../../../src/repository/checks/knownDamage.ts';
 import { objectKey, objectOfKey } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
+import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
 import { digestInKey } from '../../../../src/repository/signed/names.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
@@ -116,6 +117,33 @@ test('refuses to plan a restore whose archives would fill the register', async (
   });
   expect(await cluster.metaStore.get(LOG)).toEqual(chain);
   expect(await planWithin(limitFor(0.5))).toMatchObject({ decision: 'apply' });
+});
+
+test('a backup reuses the memory of an object only after its upload has ended', async () => {
+  const scene = await twoSegments();
+  const { repository, clock } = scene.world;
+  const putIfAbsent = async (key, bytes) => {
+    await clock.sleep(10);
+    return await repository.putIfAbsent(key, bytes);
+  };
+  const slow = withMethods(repository, { putIfAbsent });
+  const archive = new LogArchive({ repository: slow, clusterId: CLUSTER_ID, objectBytes: 1 });
+  await backupData({ ...scene.deps, archive }, [LOG]);
+  kill(scene, 's1', 's2', 's3');
+  expect((await restored(scene)).plan).toMatchObject({ verdict: 'whole' });
+  expect(await read(scene)).toEqual(scene.all);
+});
+
+test('a plan writes nothing to the repository', async () => {
+  const scene = await twoSegments();
+  await backupData(scene.deps, [LOG]);
+  kill(scene, 's1', 's2', 's3');
+  const calls = new Set();
+  const repository = around(scene.world.repository, (name, call) => calls.add(name) && call());
+  const snapshots = new Snapshots({ ...scene.deps.cluster, repository, writtenBy: 'a test' });
+  const archive = new LogArchive({ repository, clusterId: CLUSTER_ID });
+  const plan = await observeAndPlan({ cluster: { ...scene.deps.cluster, snapshots }, archive }, LOG, none);
+  expect([plan.verdict, calls]).toEqual(['whole', new Set(['get', 'list'])]);
 });
 
 test('reads a whole segment from the repository after all its servers are lost', async () => {

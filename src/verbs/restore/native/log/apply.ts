@@ -27,6 +27,7 @@ import { shortRanges } from '../../../../plans/recap.ts';
 import { applier, type Procedure, planner, stepResult } from '../../../../plans/steps.ts';
 import { endingText, MOST_IN_FULL, titleOf } from '../../../../plans/text.ts';
 import { repositoryIdentity } from '../../../../repository/identity.ts';
+import { withoutProbes } from '../../../../repository/limited.ts';
 import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
 import { draftRestore, manifestStepSchema, type RestorePlan, restoredStepSchema } from './plan.ts';
 
@@ -188,7 +189,9 @@ export async function observeAndPlan(
   acceptLoss: ReadonlySet<LogId>,
 ): Promise<RestorePlan> {
   const register = await requireRegister(cluster, logId);
-  const state = deriveState(await observeCluster(cluster));
+  // The register decides where the chain ends, so the plan does not depend on a fence in the repository.
+  const snapshots = cluster.snapshots?.through(withoutProbes);
+  const state = deriveState(await observeCluster({ ...cluster, ...(snapshots && { snapshots }) }));
   const findings = runChecks(state).filter((one) => one.logId === undefined || one.logId === logId);
   const log = state.logs.find((one) => one.logId === logId);
   if (log === undefined) throw refusal('E_UNKNOWN_LOG', { message: `There is no log ${logId}.` });
