@@ -20,7 +20,7 @@ import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
 const ENTRY_BYTES = 4_096;
 const BATCH = MIB / ENTRY_BYTES;
-const ROUNDS = 3;
+const ROUNDS = 5;
 /** The rates are multiples of restic's. */
 const GOAL = { backupRate: 1.2, restoreRate: 1, restoreMb: 300 };
 const KINDS = ['plain', 'encrypted'] as const;

@@ -21,7 +21,8 @@ const JVM_OPTIONS = '-XX:TieredStopAtLevel=4 -Xms512m -Xmx512m';
 const WARM_UP_BATCHES = { 1: 15_000, 16: 3_000 } as const;
 /** A native store becomes idle after a second. Shorter turns keep its checkpoints out of ZooKeeper's turns. */
 const TURN_MS = 500;
-const TURNS = 16;
+/** The 99th percentile depends on a few stalls of the machine, so it needs many turns. */
+const TURNS = 40;
 
 /**
  * Compares appends to a native loglet and to a ZooKeeper loglet, and measures the pause that a writer sees

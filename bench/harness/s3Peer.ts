@@ -17,6 +17,20 @@ export interface S3Peer {
 /** RGW 20 rejects the uploads of restic over plain HTTP unless it accepts unsigned headers. */
 const FOR_RESTIC = 'rgw_sigv4_insecure = true\n';
 
+/**
+ * The server shares its cores with the programs that are measured. By default, it logs and tracks every
+ * request, and runs hundreds of threads.
+ */
+const FOR_SHARED_CORES = `rgw_thread_pool_size = 4
+debug_rgw = 0/0
+debug_rgw_access = 0/0
+[global]
+debug_osd = 0/0
+debug_objclass = 0/0
+debug_objecter = 0/0
+osd_enable_op_tracker = false
+`;
+
 export function s3Missing(): string[] {
   return findGateway() === undefined ? [HOW_TO_GET.s3 ?? 's3'] : [];
 }
@@ -28,7 +42,7 @@ export function s3Missing(): string[] {
 export async function startS3(setting: Setting): Promise<S3Peer> {
   const { defer, quick, shared } = setting;
   const launch = async (owner: Setting) => {
-    const gateway = await launchGateway(undefined, FOR_RESTIC);
+    const gateway = await launchGateway(undefined, FOR_RESTIC + FOR_SHARED_CORES);
     owner.defer(gateway.stop);
     return gateway;
   };
