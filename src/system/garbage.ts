@@ -112,11 +112,12 @@ function collect(): void {
 }
 
 function loadCollector(): Collector {
+  collector ??= runInNewContext('globalThis.gc') as Collector | undefined;
   if (collector === undefined) {
     setFlagsFromString('--expose-gc');
     collector = runInNewContext('gc') as Collector;
     // V8 rejects cached code if its flags differ, and the process may be a user's application.
-    if (globalThis.gc === undefined) setFlagsFromString('--no-expose-gc');
+    setFlagsFromString('--no-expose-gc');
   }
   return collector;
 }
