@@ -181,7 +181,7 @@ async function main(): Promise<number> {
   const machine = await describeMachine(tmpdir());
   const chosen = BENCHMARKS.filter(({ name, isFullOnly }) =>
     positionals.length === 0 ? !(values.quick && isFullOnly) : positionals.includes(name),
-  );
+  ).sort((a, b) => positionals.indexOf(a.name) - positionals.indexOf(b.name));
   let broke = 0;
   // The timings of a quick run do not matter, so it runs two benchmarks at a time.
   const results = await TaskPool.each(chosen, values.quick ? 2 : 1, async (benchmark) => {
