@@ -7,7 +7,7 @@ import { decryptPayload, encryptPayload, hasNativeCipher } from './agePayload.ts
 export interface AgeKeys {
   /** Encrypts the pieces as one object. Absent if this machine only reads. */
   readonly encrypt?: (...pieces: Uint8Array[]) => Promise<Uint8Array>;
-  /** Returns the plaintext, or one sentence that explains why decryption failed. */
+  /** Returns the plaintext, or one sentence that explains why decryption failed. It may overwrite `bytes`. */
   readonly decrypt: (bytes: Uint8Array) => Promise<Uint8Array | string>;
 }
 

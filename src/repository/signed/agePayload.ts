@@ -1,7 +1,7 @@
 import { createCipheriv, createDecipheriv, getCiphers, hkdfSync, randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { sumBy } from '../../core/compare.ts';
-import { allocateBuffer, discardTransferred } from '../../system/garbage.ts';
+import { allocateBuffer, freeBuffer } from '../../system/garbage.ts';
 
 /**
  * The payload of an age file (https://age-encryption.org/v1): a nonce, and then chunks of 64 KiB that each end
@@ -27,18 +27,18 @@ export async function encryptPayload(
   const key = deriveKey(fileKey, nonce);
   const size = sumBy(pieces, ({ length }) => length);
   const chunks = Math.max(1, Math.ceil(size / CHUNK_BYTES));
-  const file = new Output(header.length + NONCE_BYTES + size + chunks * TAG.authTagLength);
+  const file = new Output(allocateBuffer(header.length + NONCE_BYTES + size + chunks * TAG.authTagLength));
   file.add(header, nonce);
   for (let index = 0; index < chunks; index += 1) {
     if ((index + 1) % CHUNKS_PER_TURN === 0) await nextTurn();
     const cipher = createCipheriv(CIPHER, key, chunkNonce(index, chunks), TAG);
-    for (const slice of sliceChunk(pieces, index)) file.add(cipher.update(slice));
+    for (const slice of sliceChunk(pieces, index)) file.move(cipher.update(slice));
     file.add(cipher.final(), cipher.getAuthTag());
   }
   return file.bytes;
 }
 
-/** Throws unless the payload is complete and unmodified. */
+/** Overwrites the payload with its plaintext. Throws unless the payload is complete and unmodified. */
 export async function decryptPayload(fileKey: Uint8Array, payload: Uint8Array): Promise<Uint8Array> {
   const key = deriveKey(fileKey, payload.subarray(0, NONCE_BYTES));
   const body = payload.subarray(NONCE_BYTES);
@@ -47,13 +47,14 @@ export async function decryptPayload(fileKey: Uint8Array, payload: Uint8Array): 
   const lastBytes = body.length - (chunks - 1) * stride - TAG.authTagLength;
   // Only an empty file may end with an empty chunk.
   if (lastBytes < (chunks === 1 ? 0 : 1)) throw new Error('the last chunk is too short');
-  const plaintext = new Output(body.length - chunks * TAG.authTagLength);
+  const plaintext = new Output(body.subarray(0, body.length - chunks * TAG.authTagLength));
   for (let index = 0; index < chunks; index += 1) {
     if ((index + 1) % CHUNKS_PER_TURN === 0) await nextTurn();
     const chunk = body.subarray(index * stride, (index + 1) * stride);
     const decipher = createDecipheriv(CIPHER, key, chunkNonce(index, chunks), TAG);
     decipher.setAuthTag(chunk.subarray(-TAG.authTagLength));
-    plaintext.add(decipher.update(chunk.subarray(0, -TAG.authTagLength)), decipher.final());
+    plaintext.move(decipher.update(chunk.subarray(0, -TAG.authTagLength)));
+    plaintext.add(decipher.final());
   }
   return plaintext.bytes;
 }
@@ -84,16 +85,20 @@ class Output {
   readonly bytes: Uint8Array;
   #end = 0;
 
-  constructor(size: number) {
-    const { buffer, byteOffset } = allocateBuffer(size);
-    this.bytes = new Uint8Array(buffer, byteOffset, size);
+  constructor({ buffer, byteOffset, length }: Uint8Array) {
+    this.bytes = new Uint8Array(buffer, byteOffset, length);
   }
 
   add(...parts: readonly Uint8Array[]): void {
     for (const part of parts) {
       this.bytes.set(part, this.#end);
       this.#end += part.length;
-      discardTransferred(part.length);
     }
+  }
+
+  /** Adds a result of the cipher, and frees it. */
+  move(part: Buffer): void {
+    this.add(part);
+    if (part.buffer.byteLength === part.length) freeBuffer(part.buffer as ArrayBuffer);
   }
 }

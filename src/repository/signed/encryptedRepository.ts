@@ -1,5 +1,4 @@
 import { ignorePortError, PortError } from '../../core/errors.ts';
-import { recycleBuffer } from '../../system/bufferPool.ts';
 import { joinBuffers } from '../../system/garbage.ts';
 import type { Locks, ObjectLocation, Repository, RepositoryGuarantees } from '../repository.ts';
 import type { AgeKeys } from './age.ts';
@@ -58,7 +57,6 @@ export class EncryptedRepository implements Repository {
     const opened = this.#age === undefined ? NO_IDENTITY : await this.#age.decrypt(bytes);
     if (typeof opened !== 'string') {
       this.#hasOpened = true;
-      recycleBuffer(bytes);
       return opened;
     }
     if (!this.#hasFailed) this.#notify(opened);
