@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { sha256 } from '../../../src/core/canonical.ts';
 import { crc32c } from '../../../src/core/codec/common.ts';
 import { PortError } from '../../../src/core/errors.ts';
@@ -10,6 +11,7 @@ import { objectKey } from '../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../src/repository/native/data/logArchive.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
+import { Semaphore } from '../../../src/system/concurrency.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { aChain } from '../../support/chains.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
@@ -29,6 +31,7 @@ async function storeObject(repository = new MemoryRepository()) {
   const object = await open().putObject(logId, logletId, randomEntries());
   const key = objectKey(clusterId, logId, logletId, object);
   const { from, to } = object;
+  const downloads = new Semaphore(1);
   return {
     repository,
     key,
@@ -37,7 +40,7 @@ async function storeObject(repository = new MemoryRepository()) {
     /** Other entries, with valid checksums. */
     forged: encodeDataObject({ clusterId, logId, logletId, from, to }, randomEntries()),
     check: (methods = {}, isThorough = false) =>
-      checkObject(open(methods), { logId, logletId, object }, { isThorough }),
+      checkObject(open(methods), { logId, logletId, object }, { isThorough, downloads }),
     read: () => open().readObject(logId, logletId, object),
   };
 }
@@ -95,6 +98,17 @@ test('downloads an object if the store cannot report its digest, and fails if th
     expect(await check({ storedDigest: failing(failure) })).toBe('read');
   const down = failing('unavailable');
   await expect(check({ storedDigest: down, get: down })).rejects.toMatchObject({ failure: 'unavailable' });
+});
+
+test('downloads wait for their turn, but a request for a digest does not', async () => {
+  const { object, check } = await storeObject();
+  const get = vi.fn(() => new Promise(() => {}));
+  void check({ get });
+  void check({ get }, true);
+  void check({ get, storedDigest: async () => 'another digest' });
+  await nextTurn();
+  expect(await check({ storedDigest: async () => object.sha256 })).toBe('reported');
+  expect(get).toHaveBeenCalledOnce();
 });
 
 test('a forged object in an unsigned repository passes the check, but is never returned to a reader', async () => {

@@ -22,7 +22,7 @@ import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { checkObject, type ObjectCheck } from '../../../repository/native/data/checkObject.ts';
 import { objectKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
+import { Semaphore, TaskPool } from '../../../system/concurrency.ts';
 import type { Reporter } from '../../../system/ports.ts';
 
 /**
@@ -128,8 +128,9 @@ function rolledBackTail({ rebuilt, last }: LogState, { loss }: Segment): Positio
   return stored.length > 0 && stored.every((tail) => tail < loss.from) ? stored.reduce(largest) : undefined;
 }
 
-/** The number of objects that are checked concurrently. */
-const READS = 4;
+/** The number of objects that are checked concurrently, and how many of them may be in memory. */
+const CHECKS = 16;
+const DOWNLOADS = 4;
 
 interface Checking {
   /** The keys that a follower has reported as damaged. */
@@ -175,6 +176,7 @@ async function soundObjects(
   const toKey = (object: DataObject): string => objectKey(archive.clusterId, logId, logletId, object);
   // The manifest fixes the choice between overlapping objects, so that choice must not depend on an assumption.
   const overlapping = findOverlapping(all);
+  const downloads = new Semaphore(DOWNLOADS);
   let bytes = 0;
   for (;;) {
     const { used } = coverageOf(
@@ -184,9 +186,12 @@ async function soundObjects(
     const unchecked = used.filter((object) => !outcomes.has(object));
     if (unchecked.length === 0)
       return { sound: used, damaged: all.filter(isDamaged).map(toKey).sort(), outcomes };
-    await TaskPool.each(unchecked, READS, async (object) => {
+    await TaskPool.each(unchecked, CHECKS, async (object) => {
       const isThorough = overlapping.has(object) || suspects.has(toKey(object));
-      outcomes.set(object, await checkObject(archive, { logId, logletId, object }, { isThorough }));
+      outcomes.set(
+        object,
+        await checkObject(archive, { logId, logletId, object }, { isThorough, downloads }),
+      );
       bytes += object.sizeBytes;
       progress(bytes);
     });

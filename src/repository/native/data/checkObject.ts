@@ -3,6 +3,7 @@ import { toBuffer } from '../../../core/codec/common.ts';
 import { attempt, ignoreCorruption, ignorePortError, isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
 import { recycleBuffer } from '../../../system/bufferPool.ts';
+import type { Semaphore } from '../../../system/concurrency.ts';
 import { decodeDataObject } from './dataObject.ts';
 import { objectKey } from './format.ts';
 import type { LogArchive } from './logArchive.ts';
@@ -29,16 +30,25 @@ export const LARGE_OBJECT_BYTES: number = 1024 * 1024;
 export async function checkObject(
   archive: LogArchive,
   subject: Subject,
-  { isThorough }: { readonly isThorough: boolean },
+  { isThorough, downloads }: { readonly isThorough: boolean; readonly downloads: Semaphore },
 ): Promise<ObjectCheck> {
   const { repository, clusterId } = archive;
   const { logId, logletId, object } = subject;
   const key = objectKey(clusterId, logId, logletId, object);
   if (isThorough || repository.signed !== undefined || object.sizeBytes < LARGE_OBJECT_BYTES)
-    return await verify(archive, subject);
+    return await downloads.take(() => verify(archive, subject));
   // A store may reject the request for a checksum in any way. If it is down, the download fails too.
   const reported = await ignorePortError(async () => await repository.storedDigest?.(key));
-  if (reported !== undefined) return reported === object.sha256 ? 'reported' : await verify(archive, subject);
+  if (reported === object.sha256) return 'reported';
+  const check = reported === undefined ? verifyChecksums : verify;
+  return await downloads.take(() => check(archive, subject));
+}
+
+async function verifyChecksums(
+  { repository, clusterId }: LogArchive,
+  { logId, logletId, object }: Subject,
+): Promise<ObjectCheck> {
+  const key = objectKey(clusterId, logId, logletId, object);
   const bytes = await ignorePortError(() => repository.get(key), 'corrupt');
   if (bytes?.length !== object.sizeBytes) return 'damaged';
   const expected = { clusterId, logId, logletId, ...object };
