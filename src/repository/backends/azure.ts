@@ -12,6 +12,7 @@ import { filesNow } from '../../system/files.ts';
 import { errorCodes, isOverheard } from '../../system/network.ts';
 import { findExemption } from '../../system/proxy.ts';
 import type { ByteRange, Repository } from '../repository.ts';
+import { withOwnRenewal } from './azureTokens.ts';
 import { parseBucketAddress } from './bucketAddress.ts';
 import type { StoreFailure } from './bucketFailures.ts';
 import {
@@ -107,7 +108,7 @@ async function connect(
   );
   const credential: TokenCredential = { getToken: (...request) => current().getToken(...request) };
   return {
-    service: new BlobServiceClient(endpoint, credential, PIPELINE),
+    service: new BlobServiceClient(endpoint, withOwnRenewal(credential), PIPELINE),
     authenticate: async () => void (await credential.getToken('https://storage.azure.com/.default')),
   };
 }
