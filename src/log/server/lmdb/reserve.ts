@@ -46,7 +46,7 @@ export function estimateNeed(writes: readonly Write[]): Need {
 const CONTROL_BYTES = 4 * 1024 * 1024;
 const GROWTH_BYTES = 8 * 1024 * 1024;
 /** The growth for journaled appends. Flushing more zeros at once would block the journal's writes. */
-const SMALL_GROWTH_BYTES = 16 * 1024;
+const SMALL_GROWTH_BYTES = 128 * 1024;
 const ZEROS = Buffer.alloc(256 * 1024);
 
 /** The room that entries must leave for other commits, both in the free pages and at the end of the file. */
