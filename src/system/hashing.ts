@@ -14,7 +14,7 @@ export async function sha256InBackground(bytes: Uint8Array): Promise<string> {
   return Buffer.from(await subtle.digest('SHA-256', bytes)).toString('hex');
 }
 
-/** Starting a thread costs about as much as hashing this many bytes. */
+/** A command that reads only a few objects does not start a thread. */
 const WORKER_AFTER_BYTES = 24 * 1024 * 1024;
 
 /** V8 counts a returning buffer as a new one, and several at once would trigger a full garbage collection. */

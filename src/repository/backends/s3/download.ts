@@ -16,7 +16,7 @@ const downloading = new WeakSet<Socket>();
 
 /**
  * Makes plain TCP sockets read into one large buffer. Node would otherwise allocate a buffer for every 64 KiB,
- * which triples the CPU time of a download. TLS gains little, because its records have only 16 KiB.
+ * which triples the CPU time of a download. TLS sockets keep Node's own buffers.
  */
 export const SHARED_READS: OnReadOpts = {
   buffer: readBuffer,
