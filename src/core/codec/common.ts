@@ -21,7 +21,8 @@ export const incarnationSchema = z.uuid().transform((text) => text as Incarnatio
 export const logIdSchema = name.transform((text) => text as LogId);
 export const serverIdSchema = name.transform((text) => text as ServerId);
 
-const ulidText = z.string().regex(/^[0-7][0-9A-HJKMNP-TV-Z]{25}$/, 'a ULID');
+export const ULID = /^[0-7][0-9A-HJKMNP-TV-Z]{25}$/;
+const ulidText = z.string().regex(ULID, 'a ULID');
 export const logletIdSchema = ulidText.transform((text) => text as LogletId);
 export const recoveryIdSchema = ulidText.transform((text) => text as RecoveryId);
 export const pointIdSchema = ulidText;

@@ -1,65 +1,17 @@
 import { constants, deflateSync, inflateSync } from 'node:zlib';
-import { z } from 'zod';
 import { cachedJson, canonicalJson } from '../canonical.ts';
 import type { Segment } from '../chain.ts';
 import type { NodesetMember } from '../durability.ts';
 import { LIMITS } from '../limits.ts';
-import {
-  logletIdSchema,
-  nodesetMemberSchema,
-  positionSchema,
-  sequencerSchema,
-  toJson,
-  UNTIL_FIRST_PROBLEM,
-} from './common.ts';
+import { toJson, UNTIL_FIRST_PROBLEM } from './common.ts';
 import { mostSegmentBytes } from './plainSize.ts';
 import { compiled, isEqual } from './remembered.ts';
+import { type Columns, columnsSchema, HAS_COLUMN } from './segmentColumns.ts';
 import { segmentSchema } from './shapes.ts';
-
-/**
- * The packed form of consecutive segments (docs/internals/formats.md, "Packed segments"). Values that repeat
- * are stored once in tables, indexes and positions are stored as differences, and the result is compressed.
- * Little remains except the random part of each id: a segment takes 25 to 60 bytes, instead of about 500 as
- * JSON.
- */
-const column = <T extends z.ZodType>(item: T) => z.array(item).max(LIMITS.segmentsPerChain);
-const reference = z.number().int().min(0);
-
-const columnsSchema = z.strictObject({
-  firstIndex: segmentSchema.shape.index,
-  start: positionSchema,
-  tables: z.strictObject({
-    members: column(nodesetMemberSchema),
-    sequencers: column(sequencerSchema),
-    /** All fields of a segment that have no column of their own. */
-    details: column(
-      segmentSchema.omit({
-        index: true,
-        logletId: true,
-        start: true,
-        end: true,
-        nodeset: true,
-        copies: true,
-        sequencer: true,
-      }),
-    ),
-  }),
-  logletIds: column(logletIdSchema).min(1),
-  /** `null` for a segment that has no end. */
-  lengths: column(positionSchema.nullable()),
-  nodesets: column(z.array(reference).min(1).max(LIMITS.nodesetSize)),
-  copies: column(z.array(reference).max(LIMITS.nodesetSize)),
-  sequencers: column(reference.nullable()),
-  details: column(reference),
-});
-type Columns = z.infer<typeof columnsSchema>;
 
 /** These limit the memory that a small, highly compressed input can claim. Over 600,000 segments fit. */
 const INFLATED_BYTES = 256 * 1024 * 1024;
 const EXPANDED_BYTES = 500 * 1024 * 1024;
-
-/** Columns of this size take as long to validate as a typical document. */
-const BYTES_PER_USE = 2_048;
 
 /** Collects distinct values, and numbers them in the order of their first use. */
 class Table<T extends object> {
@@ -81,8 +33,13 @@ class Table<T extends object> {
 }
 
 /**
- * Packs one or more segments. They must have consecutive indexes, and each must start where the previous one
- * ends.
+ * Returns the packed form of consecutive segments (docs/internals/formats.md, "Packed segments"). Values that repeat
+ * are stored once in tables, indexes and positions are stored as differences, and the result is compressed.
+ * Little remains except the random part of each id: a segment takes 25 to 60 bytes, instead of about 500 as
+ * JSON.
+ *
+ * There must be at least one segment. Their indexes must be consecutive, and each must start where the
+ * previous one ends.
  */
 export function packSegments(segments: readonly Segment[]): string {
   return compress(JSON.stringify(toColumns(segments)));
@@ -152,10 +109,12 @@ function toColumns(segments: readonly Segment[]): StoredColumns {
     return references;
   };
   // Neighbouring segments nearly always have the same details, and a comparison is faster than a look-up.
-  let latest = { value: {}, number: 0 };
+  let latest = { value: {}, size: 0, number: 0 };
   const addDetails = (segment: Segment): number => {
-    const value = pickDetails(segment);
-    if (!isEqual(value, latest.value)) latest = { value, number: details.add(value) };
+    if (hasDetails(segment, latest)) return latest.number;
+    const entries = Object.entries(segment).filter(([key]) => !COLUMN_KEYS.has(key));
+    const value = Object.fromEntries(entries);
+    latest = { value, size: entries.length, number: details.add(value) };
     return latest.number;
   };
   return {
@@ -174,9 +133,18 @@ function toColumns(segments: readonly Segment[]): StoredColumns {
   };
 }
 
-function pickDetails(segment: Segment): object {
-  const { index, logletId, start, end, nodeset, copies, sequencer, ...details } = segment;
-  return details;
+type Members = Readonly<Record<string, unknown>>;
+
+const COLUMN_KEYS: ReadonlySet<string> = new Set(Object.keys(HAS_COLUMN));
+
+function hasDetails(segment: Members, { value, size }: { value: Members; size: number }): boolean {
+  let count = 0;
+  for (const key in segment) {
+    if (COLUMN_KEYS.has(key)) continue;
+    if (!(key in value && isEqual(segment[key], value[key]))) return false;
+    count += 1;
+  }
+  return count === size;
 }
 
 /**
@@ -193,9 +161,7 @@ type Unpacked = Segment[] | 'damaged' | 'unknown version';
 
 function decodeColumns(read: () => string): Unpacked {
   try {
-    const json = read();
-    const schema = compiled(columnsSchema, Math.ceil(json.length / BYTES_PER_USE));
-    const columns = schema.safeParse(JSON.parse(json), UNTIL_FIRST_PROBLEM);
+    const columns = compiled(columnsSchema).safeParse(JSON.parse(read()), UNTIL_FIRST_PROBLEM);
     return columns.success ? toSegments(columns.data) : 'unknown version';
   } catch {
     return 'damaged';
@@ -222,17 +188,17 @@ function toSegments({ tables, ...columns }: Columns): Segment[] {
     const length = at(columns.lengths, row);
     const sequencer = at(columns.sequencers, row);
     const copies = at(columns.copies, row);
-    next += length ?? 0n;
-    return {
-      index: columns.firstIndex + row,
-      logletId,
-      start,
-      ...(length !== null && { end: next }),
-      nodeset: membersAt(at(columns.nodesets, row)),
-      ...at(tables.details, at(columns.details, row)),
-      ...(sequencer !== null && { sequencer: at(tables.sequencers, sequencer) }),
-      ...(copies.length > 0 && { copies: membersAt(copies) }),
-    };
+    const index = columns.firstIndex + row;
+    const nodeset = membersAt(at(columns.nodesets, row));
+    next += BigInt(length ?? 0);
+    // Spreading the optional members would take several times as long.
+    const segment: { -readonly [Key in keyof Segment]: Segment[Key] } = Object.assign(
+      length === null ? { index, logletId, start, nodeset } : { index, logletId, start, end: next, nodeset },
+      at(tables.details, at(columns.details, row)),
+    );
+    if (sequencer !== null) segment.sequencer = at(tables.sequencers, sequencer);
+    if (copies.length > 0) segment.copies = membersAt(copies);
+    return segment;
   });
   if (mostSegmentBytes(segments) > EXPANDED_BYTES) throw new RangeError('too large');
   // The last segment has the highest index and positions, so this checks the limits of all segments.
