@@ -32,6 +32,8 @@ const shapes = new Shapes(true, (key) => `${quoted(key)}:`);
  * Returns the canonical JSON of an immutable object that many values share, and caches it for all of them.
  */
 export function cachedJson(part: object): string {
+  const known = textsOfParts.get(part);
+  if (known !== undefined) return known;
   const text = canonicalJson(part);
   textsOfParts.set(part, text);
   return text;

@@ -248,11 +248,13 @@ export function rewrittenSegments(before: Chain, after: Chain): number[] {
       if (now === undefined)
         return segment.index >= first || (segment.end ?? segment.start) > after.trimPoint;
       const isEndUnchanged = segment.end === undefined || segment.end === now.end;
-      return !isEndUnchanged || (segment !== now && logletOf(segment) !== logletOf(now));
+      return !isEndUnchanged || (segment !== now && !isSameLoglet(segment, now));
     })
     .map(({ index }) => index);
 }
 
-function logletOf({ logletId, start, nodeset, durability, sequencer }: Segment): string {
-  return canonicalJson({ logletId, start, nodeset, durability, ...(sequencer && { sequencer }) });
+const LOGLET_FIELDS = ['logletId', 'start', 'nodeset', 'durability', 'sequencer'] as const;
+
+function isSameLoglet(a: Segment, b: Segment): boolean {
+  return LOGLET_FIELDS.every((key) => a[key] === b[key] || canonicalJson(a[key]) === canonicalJson(b[key]));
 }

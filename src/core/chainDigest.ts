@@ -1,5 +1,6 @@
 import { createHash, type Hash } from 'node:crypto';
 import { cachedJson, canonicalJson } from './canonical.ts';
+import { quoted, Shapes } from './jsonPieces.ts';
 
 /** The fields of a chain that determine how it is hashed. The digest covers all of its fields. */
 interface HasSegments {
@@ -27,6 +28,9 @@ const CACHED_SEGMENTS = 4_096;
 /** Keyed by the first segment, which successive versions share until the log is trimmed. */
 const checkpoints = new WeakMap<object, Checkpoint>();
 const digests = new WeakMap<object, string>();
+const shapes = new Shapes(true, (key) => `${quoted(key)}:`);
+
+type Members = Readonly<Record<string, unknown>>;
 
 /**
  * Returns the SHA-256 of a chain's canonical JSON. The chain and its segments must not be modified
@@ -38,8 +42,9 @@ export function digestChain(chain: HasSegments): string {
   return digest;
 }
 
-function computeDigest({ segments, ...head }: HasSegments): string {
-  const { opening, closing } = surroundSegments(head);
+function computeDigest(chain: HasSegments): string {
+  const { segments } = chain;
+  const { opening, closing } = surroundSegments(chain);
   const lastIndex = segments.at(-1)?.index ?? 0;
   const settled = segments.slice(0, -1 - (lastIndex % CHECKPOINT_EVERY));
   const hash = hashSettled(opening, settled);
@@ -47,11 +52,15 @@ function computeDigest({ segments, ...head }: HasSegments): string {
 }
 
 /** Returns the canonical JSON before the first segment, and after the last. */
-function surroundSegments(head: object): { readonly opening: string; readonly closing: string } {
-  const members = Object.entries(head);
-  const before = canonicalJson(Object.fromEntries(members.filter(([key]) => key < 'segments'))).slice(1, -1);
-  const after = canonicalJson(Object.fromEntries(members.filter(([key]) => key > 'segments'))).slice(1, -1);
-  return { opening: `{${before && `${before},`}"segments":[`, closing: `]${after && `,${after}`}}` };
+function surroundSegments(chain: object): { readonly opening: string; readonly closing: string } {
+  let [before, after] = ['', ''];
+  for (const { key, label } of shapes.membersOf(chain)) {
+    const member = (chain as Members)[key];
+    if (member === undefined || key === 'segments') continue;
+    if (key < 'segments') before += `${label}${canonicalJson(member)},`;
+    else after += `,${label}${canonicalJson(member)}`;
+  }
+  return { opening: `{${before}"segments":[`, closing: `]${after}}` };
 }
 
 /** Returns a new hash of the opening and these segments, each of which is followed by a comma. */

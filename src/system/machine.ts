@@ -39,7 +39,8 @@ function timer(ms: number, signal: AbortSignal | undefined): Promise<void> {
 
 /** The machine's source of randomness. ULIDs of one process ascend. */
 export function systemRandom(): Random {
-  const nextUlid = monotonicFactory();
+  // The default source calls OpenSSL for each character, whereas `randomInt` draws from a buffer.
+  const nextUlid = monotonicFactory(() => randomInt(256) / 256);
   return { ulid: () => nextUlid(), uuid: () => randomUUID(), below: (bound) => randomInt(bound) };
 }
 

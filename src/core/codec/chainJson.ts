@@ -1,28 +1,32 @@
-import type { Chain, Segment } from '../chain.ts';
+import type { Chain } from '../chain.ts';
 import { quoted } from '../jsonPieces.ts';
 import { toJson } from './common.ts';
 
 /** The texts of a longer chain would take too much memory. */
 const CACHED_SEGMENTS = 4_096;
-const segmentTexts = new WeakMap<Segment, string>();
+const texts = new WeakMap<object, string>();
 
-/** Returns the same text as `toJson`, but serializes only once the segments that successive versions share. */
+/** Returns the same text as `toJson`, but serializes only once the parts that successive versions share. */
 export function toJsonWithChain<T extends { readonly chain: Chain }>(value: T): string {
   const { chain } = value;
   if (chain.segments.length > CACHED_SEGMENTS) return toJson(value);
-  const segments = `[${chain.segments.map(toSegmentText).join(',')}]`;
+  const segments = `[${chain.segments.map(toText).join(',')}]`;
   return withMemberText(value, 'chain', withMemberText(chain, 'segments', segments));
 }
 
-function toSegmentText(segment: Segment): string {
-  const text = segmentTexts.get(segment) ?? toJson(segment);
-  segmentTexts.set(segment, text);
+function toText(part: unknown): string {
+  if (typeof part === 'bigint') return `"${part}"`;
+  if (part === null || typeof part !== 'object') return JSON.stringify(part);
+  const known = texts.get(part);
+  if (known !== undefined) return known;
+  const text = toJson(part);
+  texts.set(part, text);
   return text;
 }
 
 function withMemberText(object: object, name: string, text: string): string {
   const members = Object.entries(object)
     .filter(([, member]) => member !== undefined)
-    .map(([key, member]) => `${quoted(key)}:${key === name ? text : toJson(member)}`);
+    .map(([key, member]) => `${quoted(key)}:${key === name ? text : toText(member)}`);
   return `{${members.join(',')}}`;
 }

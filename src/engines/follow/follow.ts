@@ -153,12 +153,13 @@ export class Follower implements BackupFollower {
       this.#marks = await this.#readMarks();
       const pool = new TaskPool(LOGS_AT_A_TIME);
       let isWhole = true;
-      for (const [logId, follower] of this.#followers)
-        if (which === 'all' || this.#marks.get(logId) !== before.get(logId) || follower.isDue)
+      for (const [logId, follower] of this.#followers) {
+        const hasMoved = this.#marks.get(logId) !== before.get(logId);
+        if (which === 'all' || hasMoved || follower.isDue)
           await pool.begin(async () => {
-            if (!signal.aborted)
-              isWhole = (await follower.check(signal, { hasMoved: which === 'moved' })) && isWhole;
+            if (!signal.aborted) isWhole = (await follower.check(signal, { hasMoved })) && isWhole;
           });
+      }
       await pool.end();
       if (which === 'all') await this.#checkHealth();
       return isWhole;

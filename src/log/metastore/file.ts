@@ -30,6 +30,9 @@ import { roomAt } from '../../system/files.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../metaStore.ts';
 import { holds, indexAfter } from './sameCluster.ts';
 
+/** Limits the memory of the values that one call of `history` keeps. */
+const KEPT_SEGMENTS = 1_024;
+
 /**
  * Stores registers in a local directory, which several processes may share without a lock. Each value is a
  * file, numbered one higher than the previous value. The file is *linked* to that name, so if several writers
@@ -115,12 +118,18 @@ class FileMetaStore implements MetaStore {
   async *history(logId: LogId, after?: ChainIdentity): AsyncIterable<Chain> {
     const register = registerPath(this.#dir, logId);
     const subject = `history ${logId}`;
-    const read = async (revision: number) => {
+    const highest = await translated(subject, () => this.#highest(logId));
+    // The search for `after` runs backwards, and has already read the values that a follower needs.
+    const newest = new Map<number, Chain>();
+    const read = async (revision: number): Promise<Chain> => {
+      const known = newest.get(revision);
+      if (known !== undefined) return known;
       // Yield to the event loop, so that a long history does not block other calls.
       await setImmediate();
-      return await translated(subject, () => readRevision(register, logId, revision));
+      const chain = await translated(subject, () => readRevision(register, logId, revision));
+      if ((newest.size + 1) * chain.segments.length <= KEPT_SEGMENTS) newest.set(revision, chain);
+      return chain;
     };
-    const highest = await translated(subject, () => this.#highest(logId));
     let revision = await indexAfter(after, highest, (place) => read(place + 1).catch(orDamaged));
     while (revision < highest) {
       revision += 1;

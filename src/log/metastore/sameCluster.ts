@@ -1,4 +1,4 @@
-import { type Chain, type ChainIdentity, identityOf } from '../../core/chain.ts';
+import { type Chain, type ChainIdentity, chainDigest } from '../../core/chain.ts';
 import { orDamaged, refusal } from '../../core/errors.ts';
 import { compareMoments } from '../../core/generation.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
@@ -76,8 +76,7 @@ export function evidenceOfCluster(clusterId: ClusterId, cache: ChainCache): Chai
 /** Whether a register holds exactly what is expected; `undefined` stands for an empty one. */
 export function holds(current: Chain | undefined, expected: ChainIdentity | undefined): boolean {
   if (current === undefined || expected === undefined) return current === undefined && expected === undefined;
-  const held = identityOf(current);
-  return compareMoments(held, expected) === 0 && held.digest === expected.digest;
+  return compareMoments(current, expected) === 0 && chainDigest(current) === expected.digest;
 }
 
 /**

@@ -37,6 +37,7 @@ export interface MetaStoreServer {
 
 /** Room for a chain of some 250,000 segments. */
 const BODY_BYTES = 256 * 1024 * 1024;
+const JOINED_CHARS = 128 * 1024;
 
 /**
  * Serves a MetaStore over HTTP. Throws `E_NEEDS_TLS` rather than listen on an exposed address without
@@ -103,7 +104,7 @@ function addRoutes(http: HttpServer, store: MetaStore): void {
   server.post('/v1/batch/prove-writable', changes, batch(proveWritable));
   server.get('/v1/logs/:logId/history', reads, async (request, reply) => {
     const lines = chainLines(store.history(parseLogId(request), parseAfter(request)));
-    return reply.type('application/x-ndjson').send(Readable.from(lines));
+    return reply.type('application/x-ndjson').send(await joinIfShort(lines));
   });
 }
 
@@ -153,6 +154,19 @@ async function* chainLines(chains: AsyncIterable<Chain>): AsyncGenerator<string>
   } catch (error) {
     yield `${toJson(failureReply(error).body.error)}\n`;
   }
+}
+
+/** A follower asks for a few values at a time, and a stream would cost more than they do. */
+async function joinIfShort(lines: AsyncGenerator<string>): Promise<Buffer | Readable> {
+  let text = '';
+  while (text.length < JOINED_CHARS) {
+    const line = await lines.next();
+    if (line.done === true) return Buffer.from(text);
+    text += line.value;
+  }
+  const stream = Readable.from(lines);
+  stream.unshift(text);
+  return stream;
 }
 
 /**

@@ -333,13 +333,9 @@ function parsedJson(text: string): unknown {
 function measureJson(text: string): { readonly values: number; readonly depth: number } {
   let values = 0;
   let depth = 0;
-  let isInString = false;
   for (let index = 0; index < text.length && depth <= DEEPEST; index += 1) {
     const character = text.charCodeAt(index);
-    if (isInString) {
-      if (character === BACKSLASH) index += 1;
-      else if (character === QUOTE) isInString = false;
-    } else if (character === QUOTE) isInString = true;
+    if (character === QUOTE) index = findClosingQuote(text, index);
     else if (character === COMMA) values += 1;
     else if (character === OPEN_LIST || character === OPEN_OBJECT) {
       values += 1;
@@ -347,6 +343,16 @@ function measureJson(text: string): { readonly values: number; readonly depth: n
     } else if (character === CLOSE_LIST || character === CLOSE_OBJECT) depth -= 1;
   }
   return { values, depth };
+}
+
+/** A quote is escaped if an odd number of backslashes precede it. */
+function findClosingQuote(text: string, opening: number): number {
+  for (let at = text.indexOf('"', opening + 1); at >= 0; at = text.indexOf('"', at + 1)) {
+    let backslashes = 0;
+    while (text.charCodeAt(at - backslashes - 1) === BACKSLASH) backslashes += 1;
+    if (backslashes % 2 === 0) return at;
+  }
+  return text.length;
 }
 
 const [QUOTE, COMMA, BACKSLASH, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { identityOf } from '../../../src/core/chain.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
+import { PortError } from '../../../src/core/errors.ts';
 import { clusterId, logId } from '../../../src/core/ids.ts';
 import { openFileMetaStore } from '../../../src/log/metastore/file.ts';
 import { HttpMetaStore } from '../../../src/log/metastore/http.ts';
@@ -58,6 +59,35 @@ describe('the MetaStore server', () => {
     stops.push(() => server.stop());
     return server;
   };
+
+  test.each([3, 60])('sends all %i values of a history in order, and then its failure', async (count) => {
+    const chains = [aChain()];
+    while (chains.length < count) chains.push(extended(chains.at(-1)));
+    store.history = async function* () {
+      yield* chains;
+      throw new PortError('corrupt', { subject: 'history', message: 'a bad disk' });
+    };
+    const client = new HttpMetaStore({ url: (await serve()).url });
+    stops.push(() => client.close());
+    const received = [];
+    const read = async () => {
+      for await (const chain of client.history(LOG)) received.push(chain);
+    };
+    await expect(read()).rejects.toMatchObject({ failure: 'corrupt' });
+    expect(received).toEqual(chains);
+  });
+
+  test.each(['', '"', '\\', '\\"', '\\\\'])(
+    'counts only the brackets outside the string %j',
+    async (text) => {
+      const url = `${(await serve()).url}/v1/batch/get`;
+      const headers = { 'content-type': 'application/json' };
+      const post = async (body: string) => (await fetch(url, { method: 'POST', headers, body })).text();
+      const deep = '['.repeat(200) + ']'.repeat(200);
+      expect(await post(`[${JSON.stringify(text)},${deep}]`)).toContain('levels deep');
+      expect(await post(JSON.stringify([text + deep]))).not.toContain('levels deep');
+    },
+  );
   const connect = (url: string, { token, ...more }: { token?: string; requestTimeoutMs?: number } = {}) => {
     const credentials = token === undefined ? {} : { token };
     const client = new HttpMetaStore({ url, ...more, credentials: () => credentials });

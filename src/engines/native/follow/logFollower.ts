@@ -54,7 +54,7 @@ export class LogFollower {
 
   /**
    * Returns whether the check succeeded. The next check retries whatever failed. Ends early if it is told to
-   * stop. `hasMoved` means that the only reason for the check is a change of the register.
+   * stop. `hasMoved` means that the register has changed since the last check.
    */
   async check(signal: AbortSignal, { hasMoved = false } = {}): Promise<boolean> {
     const { logId } = this.status;
