@@ -24,15 +24,15 @@ interface Contender {
 export const append: Benchmark = {
   name: 'append',
   async run(setting) {
-    const { quick, say } = setting;
+    const { quick, goalsOnly, say } = setting;
     const missing = etcdMissing();
     const contenders = [
       await ours(setting, quick ? 64 : 512),
       ...(missing.length === 0 ? await etcds(setting) : []),
     ];
     const lines: Line[] = [];
-    for (const sizeBytes of quick ? [SMALL_BYTES] : [SMALL_BYTES, 4096]) {
-      for (const clients of quick ? [64] : [1, 64, 512]) {
+    for (const sizeBytes of quick || goalsOnly ? [SMALL_BYTES] : [SMALL_BYTES, 4096]) {
+      for (const clients of quick || goalsOnly ? [64] : [1, 64, 512]) {
         say(`${clients} clients, ${sizeBytes} bytes`);
         lines.push(...(await compare(contenders, { sizeBytes, clients, quick })));
       }

@@ -37,7 +37,8 @@ export const backupFollow: Benchmark = {
     const s3Pids = listChildren().filter((pid) => !others.includes(pid));
     const repository = { flags: s3?.flags ?? ['--repo', `file://${setting.dir}/repo`], pids: s3Pids };
     const outcomes: Outcome[] = [];
-    for (const rate of setting.quick ? RATES.slice(0, 1) : RATES)
+    const rates = setting.goalsOnly ? [GOAL.changesPerSecond] : RATES;
+    for (const rate of setting.quick ? rates.slice(0, 1) : rates)
       outcomes.push(await follow(setting, rate, repository));
     return {
       lines: outcomes.flatMap(({ lines }) => lines),
@@ -300,6 +301,8 @@ class Changes {
         return current?.version === next.version ? current : undefined;
       } catch (error) {
         if (!isPortError(error)) throw error;
+        // A closed connection fails at once, and the loop would block the cleanup after a signal.
+        await sleep(10);
       }
     }
   }

@@ -23,7 +23,6 @@ const BATCH = MIB / ENTRY_BYTES;
 const ROUNDS = 5;
 /** The rates are multiples of restic's. */
 const GOAL = { backupRate: 1.2, restoreRate: 1, restoreMb: 300 };
-const KINDS = ['plain', 'encrypted'] as const;
 const READER = fileURLToPath(new URL('harness/readLog.js', import.meta.url));
 
 /** A log whose entries are all in its first segment, and a file of the same size for restic. */
@@ -42,7 +41,7 @@ export const dataBackup: Benchmark = {
     const lines: Line[] = [];
     for (const storage of stage.storages) {
       const works: Work[] = [];
-      for (const name of KINDS) {
+      for (const name of listKinds(setting)) {
         let config = '';
         works.push({
           name,
@@ -105,6 +104,10 @@ export const dataRestore: Benchmark = {
   },
 };
 
+function listKinds({ goalsOnly }: Setting): ('plain' | 'encrypted')[] {
+  return goalsOnly ? ['plain'] : ['plain', 'encrypted'];
+}
+
 async function fillLog(setting: Setting): Promise<Stage> {
   const mebibytes = setting.sizeMib ?? (setting.quick ? 1 : 1_024);
   const storages = [inDirectory(setting)];
@@ -133,7 +136,7 @@ async function backUp(config: string, { mebibytes }: Stage): Promise<void> {
 async function backUpAll(setting: Setting, stage: Stage, storage: Storage) {
   setting.say(`backing up ${storage.label}`);
   const configs = [];
-  for (const name of KINDS) {
+  for (const name of listKinds(setting)) {
     const config = await configureRepository(stage.cluster, storage, name);
     await backUp(config, stage);
     configs.push({ name, config });
@@ -165,16 +168,16 @@ async function undoRestore(cluster: BenchCluster, lost: Chain, config: string): 
 
 /** Compares throughput, so a higher ratio is better. */
 async function compare(
-  { quick, say }: Setting,
+  setting: Setting,
   { mebibytes, storage }: Stage & { readonly storage: Storage },
   works: readonly Work[],
   leastRatio: number,
 ): Promise<Line[]> {
-  say(`measuring ${storage.label}`);
-  const found = await interleaved(works, { rounds: quick ? 1 : ROUNDS });
+  setting.say(`measuring ${storage.label}`);
+  const found = await interleaved(works, { rounds: setting.quick ? 1 : ROUNDS });
   const rates = new Map([...found].map(([name, times]) => [name, perSecond(times, mebibytes, 'MiB')]));
   const restic = rates.get('restic');
-  return KINDS.map((name): Line => {
+  return listKinds(setting).map((name): Line => {
     const ours = rates.get(name);
     if (ours === undefined) throw new Error('nothing was measured');
     const what = name === 'plain' ? storage.label : `${storage.label}, signed and encrypted`;

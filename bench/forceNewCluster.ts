@@ -44,11 +44,13 @@ export const forceNewCluster: Benchmark = {
     await vlogDr(['log', 'append', '1', '--config', cluster.configFile], { stdin: entries });
     const before = () => loseTwoDisks(cluster);
     const works: Work[] = [{ name: 'ours', before, run: () => cluster.must(...FORCE) }];
-    const scripts = writeScripts(cluster);
-    for (const [name, script] of Object.entries(scripts))
+    const scripts = Object.entries(writeScripts(cluster)).filter(
+      ([name]) => name === BY_THE_MANUAL || !setting.goalsOnly,
+    );
+    for (const [name, script] of scripts)
       works.push({ name, before, run: () => runProgram('/bin/sh', ['-ec', script]) });
     const found = await interleaved(works, { rounds: setting.quick ? 1 : 9 });
-    const lines = Object.keys(scripts).map((name): Line => {
+    const lines = scripts.map(([name]): Line => {
       const [ours, measured] = [found.get('ours'), found.get(name)];
       if (ours === undefined || measured === undefined) throw new Error('nothing was measured');
       const ratio = ours.median / measured.median;

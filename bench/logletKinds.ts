@@ -46,7 +46,7 @@ export const logletKinds: Benchmark = {
     };
     const lines: Line[] = [];
     for (const writers of [1, 16] as const) lines.push(...(await compareAppends(setting, logs, writers)));
-    lines.push(...(await measureSwitches(setting, cluster)));
+    if (!setting.goalsOnly) lines.push(...(await measureSwitches(setting, cluster)));
     const notes = [
       'Delos (OSDI 2020) reports a 5 times lower p99 for its native loglet than for ZooKeeper',
       'both kinds keep three copies and flush two of them before they acknowledge; ' +

@@ -31,20 +31,22 @@ export const longChain: Benchmark = {
 
 async function onEtcd(setting: Setting): Promise<Line[]> {
   const segments = setting.segments ?? SEGMENTS;
-  const short = await recover(setting, Math.ceil(segments / 10));
   const long = await recover(setting, segments);
   const what = `${segments.toLocaleString('en')} segments on etcd`;
+  const goal = { says: `≤ ${RECONFIGURE_MS / 1_000} s`, met: long.reconfigure <= RECONFIGURE_MS };
+  const reconfigure = { what: `${what}: reconfigure`, ours: await statisticsOf(long.reconfigurations), goal };
+  if (setting.goalsOnly) return [reconfigure];
+  const short = await recover(setting, Math.ceil(segments / 10));
   const growth = async (step: 'reconfigure' | 'plan' | 'rebuild'): Promise<Line> => {
     const times = long[step] / short[step];
     return { what: `${step}, ten times the segments`, ours: await statisticsOf([times], '×') };
   };
-  const goal = { says: `≤ ${RECONFIGURE_MS / 1_000} s`, met: long.reconfigure <= RECONFIGURE_MS };
   return [
     {
       what: `${what}: register`,
       ours: await statisticsOf([long.registerKb], 'kB'),
     },
-    { what: `${what}: reconfigure`, ours: await statisticsOf(long.reconfigurations, 'ms'), goal },
+    reconfigure,
     { what: `${what}: plan after a fence`, ours: await statisticsOf([long.plan], 'ms') },
     {
       what: `${what}: rebuild, one server dead`,

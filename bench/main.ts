@@ -14,7 +14,7 @@ import { describeMachine, type Machine } from './harness/machine.ts';
 import { tableOf } from './harness/print.ts';
 import { watchStolenShare } from './harness/processUsage.ts';
 import { ROOT } from './harness/programs.ts';
-import { writeResults } from './harness/resultsPage.ts';
+import { writeGoals, writeResults } from './harness/resultsPage.ts';
 import { logletKinds } from './logletKinds.ts';
 import { longChain } from './longChain.ts';
 import { manyLogs } from './manyLogs.ts';
@@ -36,9 +36,10 @@ import { stripes } from './stripes.ts';
 import { virtualisation } from './virtualisation.ts';
 
 /**
- * `npm run bench -- [NAME…] [--quick] [--size MIB] [--segments N]` runs the named benchmarks, or all of them,
- * and prints one table. It writes the machine, the versions and every sample to `bench/results/NAME.json`.
- * `--write` also updates their tables in the docs. The exit code is 1 only if a benchmark failed to run.
+ * `npm run bench -- [NAME…] [--quick] [--goals] [--size MIB] [--segments N]` runs the named benchmarks, or all
+ * of them, and prints one table. It writes the machine, the versions and every sample to
+ * `bench/results/NAME.json`. `--write` also updates their tables in the docs, or with `--goals` the table of
+ * goals. The exit code is 1 only if a benchmark failed to run.
  */
 const BENCHMARKS: readonly Benchmark[] = [
   startup,
@@ -69,10 +70,29 @@ const BENCHMARKS: readonly Benchmark[] = [
   restateAssess,
 ];
 
+/** The benchmarks that have a goal. The short ones come first, so that a miss shows early. */
+const WITH_GOALS: readonly Benchmark[] = [
+  logletKinds,
+  backupFollow,
+  forceNewCluster,
+  longChain,
+  append,
+  dataRestore,
+  restateRestore,
+  manyLogs,
+  restateArchive,
+  restateLink,
+  rebuild,
+  dataBackup,
+  restateStandby,
+  restateReplay,
+];
+
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     quick: { type: 'boolean', default: false },
+    goals: { type: 'boolean', default: false },
     size: { type: 'string' },
     segments: { type: 'string' },
     write: { type: 'boolean', default: false },
@@ -101,8 +121,13 @@ async function cleanUpAll(): Promise<void> {
   for (const cleanups of allCleanups.toReversed()) await cleanUp(cleanups);
 }
 
+/** The cleanup after a signal. It makes the running benchmark fail, and the next one must not start. */
+let stopping: Promise<void> | undefined;
+
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
-  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
+  process.once(signal, () => {
+    stopping ??= cleanUpAll().finally(() => process.exit(130));
+  });
 
 const resources = new Map<string, Promise<unknown>>();
 
@@ -116,6 +141,7 @@ async function createSetting(name: string, cleanups: Cleanups): Promise<Setting>
   cleanups.push(() => rm(dir, { recursive: true, force: true }));
   return {
     quick: values.quick,
+    goalsOnly: values.goals,
     ...(values.size !== undefined && { sizeMib: Number(values.size) }),
     ...(values.segments !== undefined && { segments: Number(values.segments) }),
     dir,
@@ -126,15 +152,17 @@ async function createSetting(name: string, cleanups: Cleanups): Promise<Setting>
 }
 
 async function runOne(benchmark: Benchmark, machine: Machine): Promise<Outcome> {
+  await stopping;
   const cleanups: Cleanups = [];
   allCleanups.push(cleanups);
   const began = performance.now();
   try {
     const setting = await createSetting(benchmark.name, cleanups);
     const readStolenShare = watchStolenShare();
-    const outcome = noteStolenShare(await benchmark.run(setting), readStolenShare());
+    const measured = await benchmark.run(setting);
+    const outcome = noteStolenShare(values.goals ? pickGoals(measured) : measured, readStolenShare());
     await keep(benchmark.name, { quick: values.quick, machine, ...outcome });
-    if (values.write)
+    if (values.write && !values.goals)
       await writeResults(
         new Map([[benchmark.name, outcome]]),
         machine,
@@ -145,6 +173,11 @@ async function runOne(benchmark: Benchmark, machine: Machine): Promise<Outcome> 
   } finally {
     await cleanUp(cleanups);
   }
+}
+
+/** The notes describe the method, and belong to the benchmark's own table. */
+function pickGoals({ lines, missing = [] }: Outcome): Outcome {
+  return { lines: lines.filter(({ goal }) => goal !== undefined), missing };
 }
 
 function noteStolenShare(outcome: Outcome, share: number): Outcome {
@@ -178,10 +211,16 @@ async function main(): Promise<number> {
     process.stderr.write('--write cannot be combined with --quick, whose timings mean nothing.\n');
     return 2;
   }
+  if (values.write && values.goals && (positionals[0] ?? values.size ?? values.segments) !== undefined) {
+    process.stderr.write('--goals --write records one run of all goals, so it takes no names or sizes.\n');
+    return 2;
+  }
   const machine = await describeMachine(tmpdir());
-  const chosen = BENCHMARKS.filter(({ name, isFullOnly }) =>
-    positionals.length === 0 ? !(values.quick && isFullOnly) : positionals.includes(name),
-  ).sort((a, b) => positionals.indexOf(a.name) - positionals.indexOf(b.name));
+  const chosen = (values.goals && positionals.length === 0 ? WITH_GOALS : BENCHMARKS)
+    .filter(({ name, isFullOnly }) =>
+      positionals.length === 0 ? !(values.quick && isFullOnly) : positionals.includes(name),
+    )
+    .sort((a, b) => positionals.indexOf(a.name) - positionals.indexOf(b.name));
   let broke = 0;
   // The timings of a quick run do not matter, so it runs two benchmarks at a time.
   const results = await TaskPool.each(chosen, values.quick ? 2 : 1, async (benchmark) => {
@@ -195,6 +234,7 @@ async function main(): Promise<number> {
   });
   await cleanUpAll();
   const outcomes = new Map(results.flat());
+  if (values.write && values.goals && broke === 0) await writeGoals(outcomes, machine);
   const about = aboutOf(machine);
   process.stdout.write(`${tableOf(outcomes)}\n${about}\n`);
   return broke;

@@ -35,7 +35,8 @@ export const manyLogs: Benchmark = {
     const lines: Line[] = [];
     for (const variant of setting.quick ? variants.slice(0, 1) : variants)
       lines.push(...(await measure(setting, variant)));
-    if (!setting.quick && s3Missing().length === 0) lines.push(await countRepositoryRequests(setting));
+    if (!setting.quick && !setting.goalsOnly && s3Missing().length === 0)
+      lines.push(await countRepositoryRequests(setting));
     return {
       lines,
       missing: [...etcdMissing(), ...s3Missing()],

@@ -22,9 +22,9 @@ export const rebuild: Benchmark = {
     const missing = etcdMissing();
     const lines: Line[] = [];
     const medians = new Map<number, number>();
-    const usual = setting.quick ? [200] : [1_000, 10_000, 100_000];
+    const usual = setting.quick ? [200] : [...(setting.goalsOnly ? [] : [1_000]), 10_000, 100_000];
     for (const segments of setting.segments === undefined ? usual : [setting.segments]) {
-      const one = await measure(setting, segments, missing.length === 0);
+      const one = await measure(setting, segments, missing.length === 0 && !setting.goalsOnly);
       lines.push(...one.lines);
       medians.set(segments, one.median);
     }

@@ -107,8 +107,8 @@ async function measureApart(setting: Setting, running: Running): Promise<Outcome
 
 async function measureLoad(setting: Setting, running: Running, layout: string): Promise<Outcome> {
   const lag = await measureLag(setting, running);
-  const [lines, notes] = [[lag.line], [lag.note]];
-  for (const utilization of UTILIZATIONS) {
+  const [lines, notes] = [[lag.line], [] as string[]];
+  for (const utilization of setting.goalsOnly ? [] : UTILIZATIONS) {
     const latency = await measureLatency(setting, running, Math.ceil(utilization * lag.rate));
     lines.push(...latency.lines);
     notes.push(...(latency.notes ?? []));
@@ -122,7 +122,7 @@ async function measureLoad(setting: Setting, running: Running, layout: string): 
 async function measureLag(
   { say }: Setting,
   { calls, follower }: Running,
-): Promise<{ line: Line; note: string; rate: number }> {
+): Promise<{ line: Line; rate: number }> {
   say(`lag at up to ${GOAL.callsPerSecond} calls/s`);
   await calls.sustain(GOAL.callsPerSecond, WARM_UP_MS);
   const [rate, samples] = await Promise.all([
@@ -130,10 +130,13 @@ async function measureLag(
     follower.sampleLag(LAG_MS),
   ]);
   const ours = await statisticsOf(samples);
-  const goal = { says: 'p99 ≤ 1 s', met: ours.p99 <= GOAL.lagMs };
+  const goal = { says: '≤ 1 s', met: ours.p99 <= GOAL.lagMs };
   return {
-    line: { what: `archive lag at ${Math.round(rate)} calls/s`, ours, goal },
-    note: `The lag's p99 is ${Math.round(ours.p99)} ms, from ${samples.length} samples.`,
+    line: {
+      what: `archive lag at ${Math.round(rate)} calls/s, p99`,
+      ours: { ...ours, median: ours.p99 },
+      goal,
+    },
     rate,
   };
 }

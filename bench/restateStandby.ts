@@ -66,9 +66,9 @@ export const restateStandby: Benchmark = {
     const scaling = await compare('until the first payment', 'firstMs');
     const lines: Line[] = [
       {
-        what: `lag at ${Math.round(rate)} payments/s`,
-        ours: lag,
-        goal: { says: 'p99 ≤ 5 s', met: lag.p99 <= GOAL.lagMs },
+        what: `lag at ${Math.round(rate)} payments/s, p99`,
+        ours: { ...lag, median: lag.p99 },
+        goal: { says: '≤ 5 s', met: lag.p99 <= GOAL.lagMs },
       },
       {
         what: 'from the confirmation to the first payment',
@@ -82,7 +82,6 @@ export const restateStandby: Benchmark = {
     return {
       lines,
       notes: [
-        `The lag's p99 is ${Math.round(lag.p99)} ms, from ${lag.samples.length} samples.`,
         `With six nodes, ${PARTITIONS} partitions, both followers and the S3 server, the machine ` +
           `sustains ${Math.round(sustained)} payments/s.`,
       ],

@@ -7,6 +7,8 @@ export interface Setting {
    * meaningful.
    */
   readonly quick: boolean;
+  /** Measurements without a goal may be skipped. The others keep their sizes and their number of rounds. */
+  readonly goalsOnly: boolean;
   /** The amount of log data, if `--size` was given. */
   readonly sizeMib?: number;
   /** The number of segments to rebuild, if `--segments` was given. */

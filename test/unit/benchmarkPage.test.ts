@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Machine } from '../../bench/harness/machine.ts';
-import { replaceResults } from '../../bench/harness/resultsPage.ts';
+import { replaceGoals, replaceResults } from '../../bench/harness/resultsPage.ts';
 
 const PAGE = `# Results
 
@@ -41,4 +41,23 @@ test('new results keep the description, show each figure once, and have no empty
 
 test('results from another machine name their hardware', () => {
   expect(rewriteSeal('Graviton')).toContain('Commit `new`, Node 20.0.0, 2 × Graviton, load 3,');
+});
+
+test('a missed goal stays on the page until all goals are measured again', () => {
+  const ms = (median: number) => ({ median, min: median, max: median, unit: 'ms' });
+  const versions = { 'vlog-dr': 'new', node: '20.0.0' };
+  const machine = { cores: 2, cpu: 'Xeon', loadAverage: [3], fdatasyncMs: ms(0.2), versions } as Machine;
+  const timed = (median: number) => ({
+    what: 'all',
+    ours: ms(median),
+    goal: { says: '≤ 50 ms', met: median <= 50 },
+  });
+  const missed = replaceGoals(PAGE, new Map([['seal', { lines: [timed(60)], missing: ['etcd'] }]]), machine);
+  expect(missed).toContain('old table');
+
+  const lines = [timed(40), { what: 'one', ours: ms(10) }];
+  const page = replaceResults(missed, new Map([['seal', { lines }]]), machine, ['seal', 'read']);
+  expect(page).toContain('| [seal](#seal): all | 60.0 ms | ≤ 50 ms: NOT MET |\n\n- NOT COMPARED: etcd');
+  expect(page).toContain('| one | 10.0 ms |');
+  expect(page).not.toContain('40.0 ms');
 });
