@@ -16,7 +16,7 @@ if (major === 20) leaveParserUnoptimised();
 const { CodeCache, SAVED_AFTER_MS } = await import('./codeCache.js');
 const argv = process.argv.slice(2);
 // A large plan keeps much data alive, and by default V8 lets garbage grow to several times that size before it collects.
-if (argv[0] === 'rebuild-metastore') setFlagsFromString('--heap-growing-percent=25');
+if (argv[0] === 'rebuild-metastore') setFlagsFromString('--heap-growing-percent=15');
 if (argv[0] === 'serve') tuneForAppends();
 // V8 accepts cached code only under the flags with which it was saved, so the flags must be set by now.
 const bundle = load(fileURLToPath(new URL('../dist/bundle/main.cjs', import.meta.url)), argv[0]);

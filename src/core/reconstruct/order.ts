@@ -25,7 +25,7 @@ export function byLog<T extends object>(
   return (all, logId) => sortedOut(all).get(logId) ?? [];
 }
 
-const logletsIn = byLog((state: LogletState) => state.descriptor.logId);
+export const logletsIn = byLog((state: LogletState) => state.descriptor.logId);
 const chainsIn = byLog(({ chain }: ChainEvidence) => chain.logId);
 const registersIn = byLog(({ logId }: Observation['registers'][number]) => logId);
 /** Returns the trims of a log that a server has recorded. */

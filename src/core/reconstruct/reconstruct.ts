@@ -19,7 +19,7 @@ import { type EndOfChain, endOfChain } from './end.ts';
 import { findHiddenSibling } from './hiddenSiblings.ts';
 import { type LogletInfo, type MergedLoglets, mergeLoglets, successorTerms } from './logletInfo.ts';
 import { computeLoss, findAcceptedLoss, type Loss, lossFrom } from './loss.ts';
-import { chainsOf, copiesOf, inOrder, once } from './order.ts';
+import { chainsOf, copiesOf, inOrder, logletsIn, once } from './order.ts';
 import { findProblems, type LogProblem } from './problems.ts';
 import { judgeSegment, type SegmentVerdict, toLaterCopy, uncovered } from './segments.ts';
 import { dismissedIn, findTrim, listTrims, retiredStores, type TrimFinding, versionSeen } from './trim.ts';
@@ -176,12 +176,14 @@ function damagedServers(observation: Observation, logId: LogId, merged: MergedLo
   const undecidable = new Set(merged.undecidable);
   const holdsUndecidable = (loglets: readonly LogletState[]) =>
     undecidable.size > 0 && loglets.some((state) => undecidable.has(state.descriptor.logletId));
-  const mayHaveLostMark = ({ partial, activatedAt, descriptor }: LogletState) =>
-    partial === true && activatedAt === undefined && descriptor.logId === logId;
+  const mayHaveLostMark = ({ partial, activatedAt }: LogletState) =>
+    partial === true && activatedAt === undefined;
   const damaged = observation.servers.filter(
     ({ answer }) =>
       answer.kind === 'answered' &&
-      (answer.damaged.length > 0 || holdsUndecidable(answer.loglets) || answer.loglets.some(mayHaveLostMark)),
+      (answer.damaged.length > 0 ||
+        holdsUndecidable(answer.loglets) ||
+        logletsIn(answer.loglets, logId).some(mayHaveLostMark)),
   );
   return new Set(damaged.map((server) => server.serverId));
 }

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { storeId } from '../../../../src/core/ids.ts';
+import { logId, storeId } from '../../../../src/core/ids.ts';
+import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
 import { inOrder } from '../../../../src/core/reconstruct/order.ts';
-import { logsIn } from '../../../../src/core/reconstruct/reconstruct.ts';
+import { logsIn, reconstructLog } from '../../../../src/core/reconstruct/reconstruct.ts';
 import { healthyWorld, ids, kinds, World } from '../../../support/evidence.ts';
 
 describe('conflicting descriptors of one loglet', () => {
@@ -170,4 +171,26 @@ test.each([
 test('inOrder computes its result only once per observation', () => {
   const observation = healthyWorld().observe();
   expect(inOrder(observation)).toBe(inOrder(observation));
+});
+
+test('the copies of other logs are not examined again for each log', () => {
+  const seen = healthyWorld().observe();
+  let reads = 0;
+  const get = (state, key) => {
+    reads += 1;
+    return state[key];
+  };
+  const [logOfWorld] = logsIn(seen);
+  const servers = seen.servers.map(({ answer, ...server }) => {
+    const others = answer.loglets.map(
+      (state) => new Proxy({ ...state, descriptor: { ...state.descriptor, logId: logId('other') } }, { get }),
+    );
+    return { ...server, answer: { ...answer, loglets: [...answer.loglets, ...others] } };
+  });
+  const observation = { ...seen, servers };
+  reconstructLog(observation, logOfWorld, NO_CONSENT);
+  expect(reads).toBeGreaterThan(0);
+  reads = 0;
+  expect(reconstructLog(observation, logOfWorld, NO_CONSENT).verdict).toBe('proven');
+  expect(reads).toBe(0);
 });
