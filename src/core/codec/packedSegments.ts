@@ -33,10 +33,10 @@ class Table<T extends object> {
 }
 
 /**
- * Returns the packed form of consecutive segments (docs/internals/formats.md, "Packed segments"). Values that repeat
- * are stored once in tables, indexes and positions are stored as differences, and the result is compressed.
- * Little remains except the random part of each id: a segment takes 25 to 60 bytes, instead of about 500 as
- * JSON.
+ * Returns the packed form of consecutive segments (docs/internals/formats.md, "Packed segments"). Values that
+ * repeat are stored once in tables, indexes and positions are stored as differences, and the result is
+ * compressed. Little remains except the random part of each id: a segment takes 25 to 60 bytes, instead of
+ * about 500 as JSON.
  *
  * There must be at least one segment. Their indexes must be consecutive, and each must start where the
  * previous one ends.
