@@ -100,6 +100,12 @@ async function follow(
       ...(hasGoal && { goal }),
     });
   }
+  if (hasGoal && steady.length === 0)
+    lines.push({
+      what: `${at}, stored while it kept up`,
+      ours: await statisticsOf([0], 'versions'),
+      goal: { says: `p99 ≤ ${GOAL.lagMs} ms`, met: false },
+    });
   if (behind.length > 0)
     lines.push({
       what: `${at}, lag from its death until it caught up`,
