@@ -25,8 +25,8 @@ await bundle.runAsProcess(argv);
 function tuneForAppends() {
   // With a pool of 8 KiB, a server would allocate native memory several times for each batch of appends.
   Buffer.poolSize = 64 * 1024;
-  // A server's heap hardly grows, so V8 leaves it little room, but counts dead buffers against that room. Appends
-  // would then wait for a full collection every second or two. The flag would slow the start if it were set earlier.
+  // A server's heap hardly grows, so V8 may leave it little room, and counts dead buffers against that room.
+  // Appends then wait for frequent full collections. The flag would slow the start if it were set earlier.
   setTimeout(() => setFlagsFromString('--heap-growing-percent=300'), SAVED_AFTER_MS + 1_000).unref();
 }
 
