@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
-import { type FileHandle, link, mkdir, open, rename, stat, unlink, writeFile } from 'node:fs/promises';
+import { mkdir, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { PortError } from '../core/errors.ts';
+import { type FileCalls, fsync, POOLED_CALLS } from './fileCalls.ts';
 
 /** Checks for a file system error with one of these codes, or with any code if none is given. */
 export function isFileError(error: unknown, ...codes: string[]): error is NodeJS.ErrnoException {
@@ -29,14 +30,14 @@ const syncs = new Map<string, { readonly done: Promise<void>; isWaiting: boolean
  * Makes the names in a directory durable. Concurrent callers share an fsync, but only one that starts after
  * their call, because an earlier one may have missed their change.
  */
-export function syncDirectory(dir: string): Promise<void> {
+export function syncDirectory(dir: string, calls: FileCalls = POOLED_CALLS): Promise<void> {
   const previous = syncs.get(dir);
   if (previous?.isWaiting === true) return previous.done;
   const run = async (): Promise<void> => {
     await previous?.done.catch(() => undefined);
     sync.isWaiting = false;
     try {
-      await fsyncPath(dir);
+      await fsyncPath(dir, calls);
     } finally {
       if (syncs.get(dir) === sync) syncs.delete(dir);
     }
@@ -46,9 +47,9 @@ export function syncDirectory(dir: string): Promise<void> {
   return sync.done;
 }
 
-export async function fsyncPath(path: string): Promise<void> {
-  const handle = await open(path, 'r');
-  await handle.sync().finally(() => handle.close());
+export async function fsyncPath(path: string, calls: FileCalls = POOLED_CALLS): Promise<void> {
+  const fd = await calls.open(path, 'r');
+  await fsync(fd).finally(() => calls.close(fd));
 }
 
 /** Other users of this machine do not need to read logs, plans or tokens. */
@@ -98,20 +99,23 @@ async function isDirectory(path: string): Promise<boolean> {
 export type Content = Uint8Array | string | AsyncIterable<string | Uint8Array>;
 
 /** Writes a new file and its bytes durably; its name becomes durable with its directory. */
-async function writeNewFile(path: string, bytes: Content): Promise<void> {
-  const handle = await open(path, 'wx', 0o600);
+async function writeNewFile(path: string, content: Content, calls: FileCalls): Promise<void> {
+  const fd = await calls.open(path, 'wx', 0o600);
   try {
-    await (bytes instanceof Uint8Array ? writeWhole(handle, bytes) : writeFile(handle, bytes));
-    await handle.sync();
+    if (typeof content === 'string' || content instanceof Uint8Array) await calls.write(fd, content);
+    else for await (const piece of content) await calls.write(fd, piece);
+    await fsync(fd);
   } finally {
-    await handle.close();
+    await calls.close(fd);
   }
 }
 
-/** Node's `writeFile` waits for the main thread after every 512 KiB, which is slow if that thread is busy. */
-async function writeWhole(handle: FileHandle, bytes: Uint8Array): Promise<void> {
-  for (let written = 0; written < bytes.length; )
-    written += (await handle.write(bytes, written)).bytesWritten;
+async function removeTemporary(path: string, calls: FileCalls): Promise<void> {
+  try {
+    await calls.unlink(path);
+  } catch {
+    // A temporary file that remains is never mistaken for a stored value.
+  }
 }
 
 /**
@@ -130,25 +134,26 @@ export function temporaryName(dir: string): string {
 export async function createFile(
   path: string,
   bytes: Content,
-  options: { temporaryDir?: string; linked?: () => void } = {},
+  options: { temporaryDir?: string; linked?: () => void; calls?: FileCalls } = {},
 ): Promise<'created' | 'exists'> {
+  const { calls = POOLED_CALLS } = options;
   const temporary = temporaryName(options.temporaryDir ?? dirname(path));
   try {
-    await writeNewFile(temporary, bytes);
-    const outcome = await linkNew(temporary, path, options.linked);
+    await writeNewFile(temporary, bytes, calls);
+    const outcome = await linkNew(() => calls.link(temporary, path), options.linked);
     // Sync even if the name existed: its writer may not have made it durable yet, and our caller now relies
     // on it.
-    await syncDirectory(dirname(path));
+    await syncDirectory(dirname(path), calls);
     return outcome;
   } finally {
-    await unlink(temporary).catch(() => {});
+    await removeTemporary(temporary, calls);
   }
 }
 
 /** If a disk or a file server fails during the call, the link may still have been created. */
-async function linkNew(from: string, to: string, linked?: () => void): Promise<'created' | 'exists'> {
+async function linkNew(link: () => void | Promise<void>, linked?: () => void): Promise<'created' | 'exists'> {
   try {
-    await link(from, to);
+    await link();
   } catch (error) {
     if (isFileError(error, 'EEXIST')) return 'exists';
     if (isFileError(error, 'EIO', 'ESTALE', 'ETIMEDOUT')) linked?.();
@@ -162,10 +167,10 @@ async function linkNew(from: string, to: string, linked?: () => void): Promise<'
 export async function replaceFile(path: string, bytes: Content): Promise<void> {
   const temporary = temporaryName(dirname(path));
   try {
-    await writeNewFile(temporary, bytes);
+    await writeNewFile(temporary, bytes, POOLED_CALLS);
     await rename(temporary, path);
   } catch (error) {
-    await unlink(temporary).catch(() => {});
+    await removeTemporary(temporary, POOLED_CALLS);
     throw error;
   }
   await syncDirectory(dirname(path));

@@ -1,9 +1,10 @@
 import { randomUUID } from 'node:crypto';
-import { createReadStream } from 'node:fs';
-import { open, readdir, realpath, stat, unlink } from 'node:fs/promises';
+import { createReadStream, fstatSync, read, readFile } from 'node:fs';
+import { readdir, realpath, stat, unlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { DrError, messageOf, PortError } from '../../core/errors.ts';
 import { takeBuffer } from '../../system/bufferPool.ts';
 import { mapAhead } from '../../system/concurrency.ts';
@@ -15,6 +16,7 @@ import {
   makeDirectory,
   replaceFile,
 } from '../../system/durableFile.ts';
+import { POOLED_CALLS } from '../../system/fileCalls.ts';
 import {
   isRepositoryKey,
   type ObjectPart,
@@ -30,6 +32,8 @@ import { explainMissingMount, recordMount } from './mounts.ts';
  */
 const TEMPORARY = '.tmp';
 const SINGLE_READ_BYTES = 64 * 1024 * 1024;
+const readAt = promisify(read);
+const readToEnd = promisify(readFile);
 
 /**
  * Stores objects durably as files under a directory. A file is *linked* to its name, which fails if the name
@@ -84,7 +88,6 @@ class FileRepository implements Repository {
   }
 
   async *list(prefix: string): AsyncIterable<string> {
-    await this.#assertExists(`list ${prefix}`);
     // Start at the prefix's last directory. Descending from the root would read the names of all logs once
     // for each log.
     yield* this.#below(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix);
@@ -113,8 +116,11 @@ class FileRepository implements Repository {
     };
     await this.#assertExists(`put ${key}`);
     try {
-      await makeDirectory(dirname(path));
-      await this.#assertWithin(dirname(path));
+      await this.#assertWithin(dirname(path)).catch(async (error: unknown) => {
+        if (!isFileError(error)) throw error;
+        await makeDirectory(dirname(path));
+        await this.#assertWithin(dirname(path));
+      });
       return await write(path, linked);
     } catch (error) {
       const subject = `put ${key}`;
@@ -128,7 +134,9 @@ class FileRepository implements Repository {
    * in memory.
    */
   async *#below(parent: string, prefix: string): AsyncIterable<string> {
-    for (const name of await this.#names(parent)) {
+    const names = await this.#names(parent);
+    if (names.length === 0) await this.#assertExists(`list ${prefix}`);
+    for (const name of names) {
       const key = parent + name;
       if (!key.startsWith(prefix)) continue;
       if (name.endsWith('/')) yield* this.#below(key, prefix);
@@ -203,15 +211,16 @@ export async function rememberRepository(url: string, stateDir: string): Promise
 
 /** Node's `readFile` waits for the main thread after every 512 KiB, which is slow if that thread is busy. */
 async function readWhole(path: string): Promise<Uint8Array> {
-  const handle = await open(path, 'r');
+  const fd = await POOLED_CALLS.open(path, 'r');
   try {
-    const { size } = await handle.stat();
-    if (size === 0 || size > SINGLE_READ_BYTES) return await handle.readFile();
-    const { buffer, bytesRead } = await handle.read(takeBuffer(size), 0, size, 0);
+    // Opening the file has fetched its size.
+    const { size } = fstatSync(fd);
+    if (size === 0 || size > SINGLE_READ_BYTES) return await readToEnd(fd);
+    const { buffer, bytesRead } = await readAt(fd, takeBuffer(size), 0, size, 0);
     // A network file system may return less than was requested.
-    return bytesRead === size ? buffer : await handle.readFile();
+    return bytesRead === size ? buffer : await readToEnd(fd);
   } finally {
-    await handle.close();
+    await POOLED_CALLS.close(fd);
   }
 }
 
