@@ -74,11 +74,39 @@ function hashSettled(opening: string, segments: readonly object[]): Hash {
   const hash = isUsable ? known.hash.copy() : createHash('sha256').update(opening);
   const added = segments.slice(isUsable ? known.segments.length : 0);
   if (added.length === 0) return hash;
-  const toText = added.length > CACHED_SEGMENTS ? canonicalJson : cachedJson;
+  const toText = added.length > CACHED_SEGMENTS ? segmentJson : cachedJson;
   for (let from = 0; from < added.length; from += CHECKPOINT_EVERY) {
     const texts = added.slice(from, from + CHECKPOINT_EVERY).map(toText);
     hash.update(`${texts.join(',')},`);
   }
   checkpoints.set(first, { opening, segments, hash: hash.copy() });
   return hash;
+}
+
+/** Returns the canonical JSON of a segment. It is faster for the members that nearly all segments have. */
+function segmentJson(segment: object): string {
+  const { durability, end, index, kind, logletId, nodeset, sequencer, snapshotRequired, start } =
+    segment as Members;
+  const { incarnation, serverId } = (sequencer ?? {}) as Members;
+  const required =
+    snapshotRequired === undefined ? '' : `"snapshotRequired":${canonicalJson(snapshotRequired)},`;
+  const isUsual =
+    typeof start === 'bigint' &&
+    typeof end === 'bigint' &&
+    typeof kind === 'string' &&
+    typeof logletId === 'string' &&
+    typeof incarnation === 'string' &&
+    typeof serverId === 'string' &&
+    Number.isSafeInteger(index) &&
+    durability !== undefined &&
+    nodeset !== undefined &&
+    Object.keys(sequencer as object).length === 2 &&
+    Object.keys(segment).length === (required === '' ? 8 : 9);
+  if (!isUsual) return canonicalJson(segment);
+  return (
+    `{"durability":${canonicalJson(durability)},"end":"${end}","index":${index},"kind":${quoted(kind)},` +
+    `"logletId":${quoted(logletId)},"nodeset":${canonicalJson(nodeset)},` +
+    `"sequencer":{"incarnation":${quoted(incarnation)},"serverId":${quoted(serverId)}},` +
+    `${required}"start":"${start}"}`
+  );
 }

@@ -32,7 +32,7 @@ export type Answer<T> =
  */
 export type InventoryItem = Frozen<z.infer<typeof inventoryItemSchema>>;
 export interface InventoryQuery extends Frozen<z.infer<typeof inventoryQuerySchema>> {
-  /** Loglets that the caller does not need. A server may list them all the same. */
+  /** Loglets that the caller does not need, in ascending order. A server may list them all the same. */
   readonly except?: readonly LogletId[];
 }
 

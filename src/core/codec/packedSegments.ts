@@ -1,9 +1,10 @@
-import { constants, deflateSync, inflateSync } from 'node:zlib';
+import { inflateSync } from 'node:zlib';
 import { cachedJson, canonicalJson } from '../canonical.ts';
 import type { Segment } from '../chain.ts';
 import type { NodesetMember } from '../durability.ts';
 import { LIMITS } from '../limits.ts';
 import { toJson, UNTIL_FIRST_PROBLEM } from './common.ts';
+import { type BackgroundZlib, PiecewiseDeflate } from './piecewiseDeflate.ts';
 import { mostSegmentBytes } from './plainSize.ts';
 import { compiled, isEqual } from './remembered.ts';
 import { type Columns, columnsSchema, HAS_COLUMN } from './segmentColumns.ts';
@@ -19,13 +20,18 @@ class Table<T extends object> {
   readonly #numbers = new Map<string, number>();
   readonly #key: (value: T) => string;
 
+  /** `key` is a shortcut. Different values with the same key are told apart by their JSON. */
   constructor(key: (value: T) => string) {
     this.#key = key;
   }
 
   readonly add = (value: T): number => {
-    const key = this.#key(value);
-    const known = this.#numbers.get(key);
+    let key = this.#key(value);
+    let known = this.#numbers.get(key);
+    if (known !== undefined && !isEqual(this.values[known], value)) {
+      key = canonicalJson(value);
+      known = this.#numbers.get(key);
+    }
     if (known !== undefined) return known;
     this.#numbers.set(key, this.values.length);
     return this.values.push(value) - 1;
@@ -65,9 +71,15 @@ export function packChecked(segments: readonly Segment[], known: number): string
   return isSound ? compress(json) : undefined;
 }
 
-/** Random ids contain many short matches by chance, and this strategy does not waste space on them. */
+const deflate = new PiecewiseDeflate();
+
 function compress(json: string): string {
-  return deflateSync(json, { strategy: constants.Z_FILTERED }).toString('base64');
+  return deflate.compress(json).toString('base64');
+}
+
+/** Does most of the compression for the successor of these packed segments, which must be intact. */
+export function preparePacking(packed: string, zlib: BackgroundZlib): Promise<void> {
+  return deflate.prepare(Buffer.from(packed, 'base64'), zlib);
 }
 
 /** The table of sequencers can have a value for every segment, so only those of these rows are taken. */
@@ -95,16 +107,14 @@ function placeOf([first]: readonly Segment[]): object {
 }
 
 function toColumns(segments: readonly Segment[]): StoredColumns {
-  const members = new Table<NodesetMember>(
-    (one) => `${one.serverId} ${one.storeId} ${one.location} ${one.stripe}`,
-  );
-  const sequencers = new Table<NonNullable<Segment['sequencer']>>(
-    (one) => `${one.serverId} ${one.incarnation} ${one.stripes && JSON.stringify(one.stripes)}`,
-  );
+  const members = new Table<NodesetMember>(({ storeId }) => storeId);
+  const sequencers = new Table<NonNullable<Segment['sequencer']>>(({ incarnation }) => incarnation);
   const details = new Table<object>(canonicalJson);
   const nodesets = new Map<readonly NodesetMember[], number[]>();
   const addNodeset = (nodeset: readonly NodesetMember[]): number[] => {
-    const references = nodesets.get(nodeset) ?? nodeset.map(members.add);
+    const known = nodesets.get(nodeset);
+    if (known !== undefined) return known;
+    const references = nodeset.map(members.add);
     nodesets.set(nodeset, references);
     return references;
   };
@@ -122,7 +132,7 @@ function toColumns(segments: readonly Segment[]): StoredColumns {
     logletIds: segments.map(({ logletId }) => logletId),
     lengths: segments.map(({ start, end }) => (end === undefined ? null : String(end - start))),
     nodesets: segments.map(({ nodeset }) => addNodeset(nodeset)),
-    copies: segments.map(({ copies = [] }) => copies.map(members.add)),
+    copies: segments.map(({ copies }) => copies?.map(members.add) ?? NO_COPIES),
     sequencers: segments.map(({ sequencer }) => (sequencer === undefined ? null : sequencers.add(sequencer))),
     details: segments.map(addDetails),
     tables: {
@@ -132,6 +142,8 @@ function toColumns(segments: readonly Segment[]): StoredColumns {
     },
   };
 }
+
+const NO_COPIES: readonly number[] = [];
 
 type Members = Readonly<Record<string, unknown>>;
 

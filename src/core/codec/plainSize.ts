@@ -22,8 +22,9 @@ export function jsonBytes(value: object): number {
 }
 
 function mostBytes({ nodeset, durability, copies, loss, lost, archive, sequencer }: Segment): number {
-  let sum = FIXED_BYTES.most;
-  for (const value of [nodeset, durability, copies, loss, lost, archive, sequencer?.stripes])
+  let sum = FIXED_BYTES.most + sharedBytes(nodeset) + sharedBytes(durability);
+  if ((copies ?? loss ?? lost ?? archive ?? sequencer?.stripes) === undefined) return sum;
+  for (const value of [copies, loss, lost, archive, sequencer?.stripes])
     if (value !== undefined) sum += sharedBytes(value);
   return sum;
 }

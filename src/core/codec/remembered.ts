@@ -42,7 +42,7 @@ class Remembered<T extends object> {
  * Compiling a schema takes as long as this many parses. Waiting for that many uses spares short commands the
  * cost.
  */
-const USES_BEFORE_COMPILING = 64;
+const USES_BEFORE_COMPILING = 256;
 const inUse = new WeakMap<z.ZodType, { uses: number; schema: z.ZodType }>();
 
 /**

@@ -57,7 +57,7 @@ export class Inventories {
 
   /** A server of release d245e23f or earlier cannot leave loglets out. */
   async *#readLogExcept(logId: LogId, except: readonly LogletId[]): AsyncIterable<InventoryItem> {
-    const request = { logIds: [logId], except: except.slice(0, EXCEPTED_PER_REQUEST).join(' ') };
+    const request = { logIds: [logId], except: encodeExcepted(except) };
     const items = await this.#excepting.use(() => toArray(this.#readPaged(request, new Map(), new Map())));
     yield* items ?? this.#readLog(logId);
   }
@@ -140,6 +140,15 @@ export class Inventories {
       throw isPortError(error) && !isPortError(error, 'corrupt') ? error : broken(call, describeError(error));
     }
   }
+}
+
+/** Every server of a cluster receives the same list. */
+const exceptedTexts = new WeakMap<readonly LogletId[], string>();
+
+function encodeExcepted(ids: readonly LogletId[]): string {
+  const text = exceptedTexts.get(ids) ?? ids.slice(0, EXCEPTED_PER_REQUEST).join(' ');
+  exceptedTexts.set(ids, text);
+  return text;
 }
 
 async function* decodeLines(call: Call, chunks: AsyncIterable<Uint8Array>): AsyncIterable<InventoryItem> {

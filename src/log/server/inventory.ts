@@ -69,10 +69,10 @@ async function* listItems<Loglet>(
     if (trim !== undefined) yield { item: 'log', trim };
   }
   const budget = { bytes: CHUNK_BYTES };
-  const unwanted = new Set(except);
+  const isUnwanted = matchAscending(except ?? []);
   let loglets = 0;
   for (const logletId of paged<LogletId>((page) => store.logletIds({ ...query, ...page }))) {
-    if (unwanted.has(logletId)) continue;
+    if (isUnwanted(logletId)) continue;
     let item: InventoryItem | Loglet | undefined;
     try {
       // The check is synchronous unless it pauses, because an asynchronous step for each loglet would cost
@@ -94,6 +94,20 @@ async function* listItems<Loglet>(
     }
   }
   yield { item: 'end', loglets };
+}
+
+/**
+ * Returns a test for ids that arrive in ascending order. For a long chain, it is much faster than a `Set`. If
+ * either side is out of order, it may miss an id, but it never matches one that is not in the list.
+ */
+function matchAscending(ids: readonly LogletId[]): (id: LogletId) => boolean {
+  let at = 0;
+  return (id) => {
+    while (at < ids.length && (ids[at] as LogletId) < id) at += 1;
+    if (ids[at] !== id) return false;
+    at += 1;
+    return true;
+  };
 }
 
 /** A damaged record is reported, never omitted. Any other error is thrown again. */

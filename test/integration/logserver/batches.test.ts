@@ -63,4 +63,14 @@ test('an inventory leaves out the loglets that the client does not need', async 
   for (const descriptor of [first, second]) await server.provision(GENERATION, descriptor);
   const items = await all(server.inventory({ logId: first.logId, except: [first.logletId] }));
   expect(items.slice(1)).toMatchObject([{ state: { descriptor: second } }, { item: 'end', loglets: 1 }]);
+
+  const [lowest, highest] = ['0', '7'].map((digit) => digit.repeat(26));
+  for (const except of [
+    [lowest, highest],
+    [highest, first.logletId, lowest],
+    [first.logletId, first.logletId],
+  ]) {
+    const listed = await all(server.inventory({ logId: first.logId, except }));
+    expect(listed.map(({ state }) => state?.descriptor.logletId)).toContain(second.logletId);
+  }
 });

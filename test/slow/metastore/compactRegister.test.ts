@@ -51,6 +51,18 @@ test('the compact form keeps every field of a trimmed chain', () => {
   expect(decodeRegister(LOG, encodeRegister(LOG, chain))).toStrictEqual({ ok: true, value: chain });
 });
 
+test('the compact form tells apart members with one store id, and sequencers with one incarnation', () => {
+  const base = longChain(12);
+  const [{ nodeset, sequencer }] = base.segments;
+  const segments = base.segments.map((segment, at) => ({
+    ...segment,
+    nodeset: nodeset.map((member) => ({ ...member, location: `local/z${at % 3}/r1` })),
+    sequencer: { ...sequencer, serverId: nodeset[at % 3].serverId },
+  }));
+  const chain = { ...base, segments };
+  expect(decodeRegister(LOG, ` ${compact(chain)}`)).toStrictEqual({ ok: true, value: chain });
+});
+
 test('a changed or truncated compact register never decodes to another chain', () => {
   const chain = longChain(3);
   const text = compact(chain);

@@ -37,6 +37,23 @@ describe('the digest of a chain', () => {
     },
   );
 
+  test('equals the hash of its canonical JSON if a very long chain has unusual segments', () => {
+    const sequencer = { serverId: 's"1', incarnation: 'é' };
+    const usual = { end: 7n, kind: 'native', nodeset: [{ b: 1, a: 2 }], durability: {}, sequencer };
+    const changes = [
+      {},
+      { snapshotRequired: false },
+      { snapshotRequired: undefined, copies: [] },
+      { loss: { from: 1n } },
+      { sequencer: { ...sequencer, stripes: [] } },
+      { sequencer: { serverId: 's1', stripes: [] } },
+      ...Object.keys(usual).map((key) => ({ [key]: undefined })),
+    ];
+    const toSegment = (_, index) => ({ ...segment(index), ...usual, ...changes[index % changes.length] });
+    const chain = chainWith(Array.from({ length: 4_300 }, toSegment));
+    expect(digestChain(chain)).toBe(sha256(canonicalJson(chain)));
+  });
+
   test('hashes a linear amount of text for all versions of a growing chain', () => {
     const update = vi.spyOn(Hash.prototype, 'update');
     const hashedBy = (versions: number): number => {

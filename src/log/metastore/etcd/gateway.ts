@@ -284,8 +284,13 @@ function isAboutTheRequest({ reason, effect }: EtcdError): boolean {
  * an absent number as zero, so a misspelt `mod_revision` in a comparison means "must not exist" and can
  * succeed. Every request is therefore validated strictly before it is sent.
  */
-const base64 = z.string().regex(/^[A-Za-z0-9+/]+={0,2}$/, 'base64');
+const base64 = z.string().refine(isBase64, 'base64');
 const int64 = z.string().regex(/^(0|[1-9][0-9]{0,18})$/, 'a whole number as text');
+
+/** For a long register, a round trip is several times as fast as a regular expression. */
+function isBase64(text: string): boolean {
+  return text !== '' && Buffer.from(text, 'base64').toString('base64') === text;
+}
 
 export const rangeRequest = z.strictObject({
   key: base64,
