@@ -33,6 +33,7 @@ import {
 } from '../http/connection.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../metaStore.ts';
 import { holds } from './sameCluster.ts';
+import { ShortHistories } from './shortHistories.ts';
 
 interface HttpMetaStoreOptions extends Pick<ConnectionOptions, 'url' | 'credentials'> {
   readonly requestTimeoutMs?: number;
@@ -52,6 +53,7 @@ export class HttpMetaStore implements MetaStore {
   readonly #gets = this.#batched('get', { changes: false });
   readonly #writes = this.#batched('compare-and-set', { changes: true });
   readonly #proofs = this.#batched('prove-writable', { changes: false });
+  readonly #histories = new ShortHistories((call) => this.#send(call));
 
   constructor({ requestTimeoutMs = 5_000, ...options }: HttpMetaStoreOptions) {
     this.#url = options.url.replace(/\/+$/, '');
@@ -93,10 +95,12 @@ export class HttpMetaStore implements MetaStore {
     successBody(call, await this.#proofs({ call, json: toJson({ logId }) }));
   }
 
-  history(logId: LogId, after?: ChainIdentity): AsyncIterable<Chain> {
+  async *history(logId: LogId, after?: ChainIdentity): AsyncIterable<Chain> {
+    const short = after && (await this.#histories.read(logId, after));
+    if (short) return yield* short;
     const query = after === undefined ? '' : `?after=${encodeURIComponent(toJson(after))}`;
     const chains = this.#chains({ subject: `history ${logId}`, path: `${pathOf(logId)}/history${query}` });
-    return after === undefined ? chains : skipThrough(after, chains);
+    yield* after === undefined ? chains : skipThrough(after, chains);
   }
 
   async health(): Promise<MetaStoreHealth> {

@@ -21,6 +21,7 @@ import {
   sendJson,
 } from '../serving/httpServer.ts';
 import { batchRequestSchema } from '../wire/batch.ts';
+import { encodeShortHistory, SHORT_HISTORIES_PATH } from './shortHistories.ts';
 
 interface MetaStoreServerOptions extends Serving {
   /** The MetaStore to serve. The caller owns it, so `stop` does not close it. */
@@ -61,7 +62,7 @@ const CALLS_AT_A_TIME = 8;
 const batchItemSchema = z.strictObject({ logId: logIdSchema, body: z.unknown().optional() });
 
 /** A call that concerns one register. It returns the body of the response. */
-type RegisterCall = (request: FastifyRequest, logId: LogId, body: unknown) => Promise<object>;
+type RegisterCall = (request: FastifyRequest, logId: LogId, body: unknown) => Promise<object | null>;
 
 function addRoutes(http: HttpServer, store: MetaStore): void {
   const { routes: server, audit } = http;
@@ -86,6 +87,8 @@ function addRoutes(http: HttpServer, store: MetaStore): void {
     await store.proveWritable(logId);
     return {};
   };
+  const shortHistory: RegisterCall = (_, logId, after) =>
+    encodeShortHistory(store.history(logId, parsed(chainIdentitySchema, after)));
   const single = (call: RegisterCall) => async (request: FastifyRequest, reply: FastifyReply) =>
     sendJson(reply, await call(request, parseLogId(request), request.body));
   const batch = (call: RegisterCall) => async (request: FastifyRequest, reply: FastifyReply) => {
@@ -102,6 +105,7 @@ function addRoutes(http: HttpServer, store: MetaStore): void {
   server.post('/v1/batch/get', reads, batch(get));
   server.post('/v1/batch/compare-and-set', changes, batch(compareAndSet));
   server.post('/v1/batch/prove-writable', changes, batch(proveWritable));
+  server.post(SHORT_HISTORIES_PATH, reads, batch(shortHistory));
   server.get('/v1/logs/:logId/history', reads, async (request, reply) => {
     const lines = chainLines(store.history(parseLogId(request), parseAfter(request)));
     return reply.type('application/x-ndjson').send(await joinIfShort(lines));

@@ -31,9 +31,9 @@ export class LogFollower {
   readonly #isUnsafe: boolean;
   /**
    * True if this follower wrote the last version, which suggests that no client in `required` mode writes
-   * them first.
+   * them first. It is unknown before the first write.
    */
-  #isFirst = false;
+  #isFirst: boolean | undefined;
   #isResumed = false;
   #failures = 0;
   /** When a comparison last found nothing wrong, unless anything has failed since. */
@@ -187,6 +187,7 @@ export class LogFollower {
       history: versionsInHistory(cluster, chain),
       logServers: cluster.logServers,
     });
+    this.#isFirst ??= !this.#isUnsafe && chain.snapshots.mode !== 'required';
     const ensured = await snapshots.ensureSnapshot(chain, {
       lower: past.at,
       fillGaps: true,

@@ -51,7 +51,7 @@ export interface EnsureOptions {
   /** Must resolve before anything is written. It runs concurrently with the lookup of existing documents. */
   readonly guard?: () => Promise<void>;
   /**
-   * The snapshot of the previous version, if the caller has just written it. The lookups are then skipped,
+   * The snapshot of the previous version, if the caller has written or read it. The lookups are then skipped,
    * and the write itself reveals an existing document. Use this only if create-if-absent is reliable.
    */
   readonly after?: SnapshotDocument | undefined;
