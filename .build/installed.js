@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
+const ZOD = join(ROOT, '.build/zod.cjs');
 
 /**
  * The dependencies that exist only as ES modules. The CLI is CommonJS, and Node 20.18 cannot `require` them,
@@ -44,6 +45,7 @@ export const installedPackages = {
 const fromNodeModules = {
   name: 'from-node-modules',
   setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^zod$/ }, ({ importer }) => (importer === ZOD ? undefined : { path: ZOD }));
     onResolve({ filter: /^[@a-z]/ }, ({ path }) =>
       ES_ONLY.includes(path) ? { path, namespace: 'es-only' } : { path, external: true },
     );
