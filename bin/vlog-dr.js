@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 // Check the version first, because older Node versions would fail partway through a command with a confusing error.
 const [major, minor, patch] = process.versions.node.split('.').map(Number);
@@ -15,19 +15,33 @@ if (major === 20) leaveParserUnoptimised();
 
 const { CodeCache, SAVED_AFTER_MS } = await import('./codeCache.js');
 const argv = process.argv.slice(2);
-// A large plan keeps much data alive, and by default V8 lets garbage grow to several times that size before it collects.
-if (argv[0] === 'rebuild-metastore') setFlagsFromString('--heap-growing-percent=15');
+if (argv[0] === 'rebuild-metastore') tuneForLargePlans();
 if (argv[0] === 'serve') tuneForAppends();
 // V8 accepts cached code only under the flags with which it was saved, so the flags must be set by now.
 const bundle = load(fileURLToPath(new URL('../dist/bundle/main.cjs', import.meta.url)), argv[0]);
 await bundle.runAsProcess(argv);
 
+/**
+ * A large plan keeps much data alive, and by default V8 lets garbage grow to several times that size before it
+ * collects. A small heap gets more room, because it would otherwise be collected all the time.
+ */
+function tuneForLargePlans() {
+  setFlagsFromString('--heap-growing-percent=50');
+  const watch = setInterval(() => {
+    if (getHeapStatistics().used_heap_size < 144 * 1024 * 1024) return;
+    setFlagsFromString('--heap-growing-percent=10');
+    clearInterval(watch);
+  }, 100).unref();
+}
+
 function tuneForAppends() {
   // With a pool of 8 KiB, a server would allocate native memory several times for each batch of appends.
   Buffer.poolSize = 64 * 1024;
   // A server's heap hardly grows, so V8 may leave it little room, and counts dead buffers against that room.
-  // Appends then wait for frequent full collections. The flag would slow the start if it were set earlier.
-  setTimeout(() => setFlagsFromString('--heap-growing-percent=300'), SAVED_AFTER_MS + 1_000).unref();
+  // Appends then wait for frequent full collections. A parallel scavenge waits for its slowest thread, which is
+  // late if all cores are busy. The flags would slow the start if they were set earlier.
+  const flags = '--heap-growing-percent=300 --no-parallel-scavenge';
+  setTimeout(() => setFlagsFromString(flags), SAVED_AFTER_MS + 1_000).unref();
 }
 
 /**

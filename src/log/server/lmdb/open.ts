@@ -94,6 +94,8 @@ function openRoot(path: string, readOnly: boolean): RootDatabase<Buffer, string>
     // A commit must not be seen by readers before it is on the disk.
     overlappingSync: false,
     eventTurnBatching: false,
+    // By default, the writing thread starts after five puts, and then has to be woken for the others.
+    ...{ txnStartThreshold: 1_024 },
     ...(readOnly && { readOnly }),
   });
 }
