@@ -70,22 +70,22 @@ const BENCHMARKS: readonly Benchmark[] = [
   restateAssess,
 ];
 
-/** The benchmarks that have a goal. The short ones come first, so that a miss shows early. */
+/** The benchmarks that have a goal. Those with small margins come first, so that a miss shows early. */
 const WITH_GOALS: readonly Benchmark[] = [
-  logletKinds,
-  backupFollow,
-  forceNewCluster,
   longChain,
+  logletKinds,
+  forceNewCluster,
+  backupFollow,
+  restateArchive,
+  restateRestore,
+  rebuild,
+  manyLogs,
+  restateReplay,
   append,
   dataRestore,
-  restateRestore,
-  manyLogs,
-  restateArchive,
-  restateLink,
-  rebuild,
   dataBackup,
+  restateLink,
   restateStandby,
-  restateReplay,
 ];
 
 const { values, positionals } = parseArgs({

@@ -20,7 +20,7 @@ class Table<T extends object> {
   readonly #numbers = new Map<string, number>();
   readonly #key: (value: T) => string;
 
-  /** `key` is a shortcut. Different values with the same key are told apart by their JSON. */
+  /** `key` is a shortcut. Different values with the same key are distinguished by their JSON. */
   constructor(key: (value: T) => string) {
     this.#key = key;
   }

@@ -51,7 +51,7 @@ test('the compact form keeps every field of a trimmed chain', () => {
   expect(decodeRegister(LOG, encodeRegister(LOG, chain))).toStrictEqual({ ok: true, value: chain });
 });
 
-test('the compact form tells apart members with one store id, and sequencers with one incarnation', () => {
+test('the compact form distinguishes members with one store id, and sequencers with one incarnation', () => {
   const base = longChain(12);
   const [{ nodeset, sequencer }] = base.segments;
   const segments = base.segments.map((segment, at) => ({
