@@ -9,7 +9,8 @@ export const SAVED_AFTER_MS = 5_000;
 const DAY_MS = 86_400_000;
 const DIGEST_BYTES = 20;
 /** The libraries that short commands load. None of them depends on the module that requires it. */
-const CACHED_LIBRARIES = /[\\/]node_modules[\\/](zod|yaml|undici|commander|@aws-sdk|@smithy)[\\/]/;
+const CACHED_LIBRARIES =
+  /[\\/]node_modules[\\/](zod|yaml|undici|commander|cli-table3|ulidx|@node-rs|@aws-sdk|@smithy)[\\/]/;
 
 /**
  * The compiled code of one command, kept in one file between its runs. Compiling takes longer than most
@@ -58,7 +59,7 @@ export class CodeCache {
 
   /** Leaves an ES module to Node, and also a file with `import()`, which fails in cached code. */
   #compileLibrary(source, file) {
-    if (!CACHED_LIBRARIES.test(file) || /\bimport\s*\(/.test(source)) return undefined;
+    if (!CACHED_LIBRARIES.test(file) || hasDynamicImport(source)) return undefined;
     return attempt(() => this.compile(`${file} ${hash('sha1', source)}`, Module.wrap(source), file));
   }
 
@@ -89,6 +90,12 @@ export class CodeCache {
       attempt(() => rmSync(unfinished, { force: true }));
     }
   }
+}
+
+/** Type annotations in comments often name `import()` too. */
+function hasDynamicImport(source) {
+  const call = /\bimport\s*\(/;
+  return call.test(source) && call.test(source.replace(/^\s*(\/\*)?\* @\w+ [^*\n]*/gm, ''));
 }
 
 function decode(file) {
