@@ -47,8 +47,8 @@ export class EtcdBatches {
     (reads) => this.#read(reads),
     (keys) => keys.length / OPERATIONS,
   );
-  /** Returns whether the comparisons held and the puts were applied. */
-  readonly change = merged<Change, boolean>(
+  /** Returns the revision of the puts, or false if a comparison failed. */
+  readonly change = merged<Change, bigint | false>(
     (changes) => this.#change(changes),
     ({ compare, puts }) =>
       Math.max(
@@ -92,14 +92,14 @@ export class EtcdBatches {
     return reads.map(({ length }) => values.splice(0, length));
   }
 
-  async #change(changes: readonly Change[]): Promise<boolean[] | undefined> {
-    const { succeeded } = await this.#gateway.change(TXN, {
+  async #change(changes: readonly Change[]): Promise<(bigint | false)[] | undefined> {
+    const { succeeded, header } = await this.#gateway.change(TXN, {
       compare: changes.flatMap(({ compare }) => compare),
       success: changes.flatMap(({ puts }) => puts.map(([key, value]) => put(key, value))),
       failure: [],
     });
     // If a merged transaction fails, nothing was written, and it is not known whose comparison failed.
-    return succeeded || changes.length === 1 ? changes.map(() => succeeded) : undefined;
+    return succeeded || changes.length === 1 ? changes.map(() => succeeded && header.revision) : undefined;
   }
 
   /** Only one key gets a value of the largest size, because each probe asks for room for a single value. */

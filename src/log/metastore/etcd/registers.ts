@@ -55,7 +55,7 @@ export class EtcdRegisters extends RegisterCodec<KeyRevision> {
   readonly #batches: EtcdBatches;
   /** The change in progress that also writes the cluster key. */
   #firstChange: Promise<boolean> | undefined;
-  /** The large value that was decoded last. */
+  /** The large value that was decoded or written last. */
   #large: { readonly written: KeyRevision; readonly chain: Chain } | undefined;
 
   constructor(gateway: EtcdGateway, prefix: string, clusterId: ClusterId | undefined) {
@@ -146,7 +146,7 @@ export class EtcdRegisters extends RegisterCodec<KeyRevision> {
     return await this.#firstChange;
   }
 
-  #change(before: ChangeBasis, chain: Chain, text: string): Promise<boolean> {
+  async #change(before: ChangeBasis, chain: Chain, text: string): Promise<boolean> {
     const { register, identity, cluster } = this.keys;
     const { clusterId, logId } = chain;
     const puts: [string, string][] = [
@@ -154,7 +154,7 @@ export class EtcdRegisters extends RegisterCodec<KeyRevision> {
       [identity(logId), identityText(identityOf(chain))],
     ];
     if (before.cluster === undefined) puts.push([cluster, toJson({ schemaVersion: 1, clusterId })]);
-    return this.#batches.change({
+    const place = await this.#batches.change({
       compare: [
         lastWrittenAt(register(logId), before.written?.place ?? 0n),
         unchanged(identity(logId), before.identity),
@@ -162,6 +162,10 @@ export class EtcdRegisters extends RegisterCodec<KeyRevision> {
       ],
       puts,
     });
+    if (place === false) return false;
+    const count = (before.written?.count ?? 0n) + 1n;
+    if (text.length >= LARGE_CHARS) this.#large = { written: { place, count, text }, chain };
+    return true;
   }
 
   /** Proves that a value of `sizeBytes` could be written to this register, without changing it. */
