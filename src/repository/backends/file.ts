@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
-import { createReadStream, fstatSync, read, readFile } from 'node:fs';
-import { readdir, realpath, stat, unlink } from 'node:fs/promises';
+import { createReadStream, fstatSync, read } from 'node:fs';
+import { readdir, readFile, realpath, stat, unlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
@@ -33,7 +33,6 @@ import { explainMissingMount, recordMount } from './mounts.ts';
 const TEMPORARY = '.tmp';
 const SINGLE_READ_BYTES = 64 * 1024 * 1024;
 const readAt = promisify(read);
-const readToEnd = promisify(readFile);
 
 /**
  * Stores objects durably as files under a directory. A file is *linked* to its name, which fails if the name
@@ -215,10 +214,11 @@ async function readWhole(path: string): Promise<Uint8Array> {
   try {
     // Opening the file has fetched its size.
     const { size } = fstatSync(fd);
-    if (size === 0 || size > SINGLE_READ_BYTES) return await readToEnd(fd);
+    // Given a descriptor, Node's `readFile` would ignore a read error and return a truncated file.
+    if (size === 0 || size > SINGLE_READ_BYTES) return await readFile(path);
     const { buffer, bytesRead } = await readAt(fd, takeBuffer(size), 0, size, 0);
     // A network file system may return less than was requested.
-    return bytesRead === size ? buffer : await readToEnd(fd);
+    return bytesRead === size ? buffer : await readFile(path);
   } finally {
     await POOLED_CALLS.close(fd);
   }

@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, rename, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, rename, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -44,6 +44,13 @@ describe('the file repository', () => {
     for (const call of calls) await expect(call()).rejects.toMatchObject({ failure: 'unavailable' });
     await rename(`${dir}-gone`, dir);
     expect(await collect(repository.list(''))).toEqual(['a/k']);
+  });
+
+  test.skipIf(process.platform !== 'linux')('does not take a failed read for the end of a file', async () => {
+    const repository = await openFileRepository(url);
+    // This directory can be opened and has the size 0, but reading it fails.
+    await symlink('/proc', join(dir, 'k'));
+    expect(await repository.get('k')).toBeUndefined();
   });
 
   test('leaves no temporary file behind', async () => {
