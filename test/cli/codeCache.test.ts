@@ -28,10 +28,13 @@ test('an updated library of the same length does not run its old code', async ()
     expect(await runLibrary(`console.log('${word}')`)).toBe(`${word}\n`);
 });
 
-test('a library can use import() on every run', async () => {
-  const source = "import('node:path').then(({ posix }) => console.log(posix.sep))";
-  expect([await runLibrary(source), await runLibrary(source)]).toEqual(['/\n', '/\n']);
-});
+test.each(['', "/** @type {import('x')} */ "])(
+  'a library can use import() after %j on every run',
+  async (comment) => {
+    const source = `${comment}import('node:path').then(({ posix }) => console.log(posix.sep))`;
+    expect([await runLibrary(source), await runLibrary(source)]).toEqual(['/\n', '/\n']);
+  },
+);
 
 test.each(['assess', 'rebuild-metastore'])('%s reuses the code of its first run', async (command) => {
   const compiled = join(dir, 'vlog-dr', 'compiled');

@@ -90,7 +90,8 @@ describeWith('etcd', 'an etcd that was rolled back or compacted', () => {
     await cp(data, `${data}.large`, { recursive: true });
     await etcd.begin('m1');
     const [lost, forked] = [extended(first, 1n), extended(first, 2n)];
-    await append(etcd.store({ prefix }), [lost], first);
+    const writer = etcd.store({ prefix });
+    await append(writer, [lost], first);
     const revision = await revisionOf(prefix);
     const reader = etcd.store({ prefix });
     expect(await reader.get(LOG)).toEqual(lost);
@@ -98,6 +99,8 @@ describeWith('etcd', 'an etcd that was rolled back or compacted', () => {
     onTestFinished(() => downloads.mockRestore());
     expect(await reader.get(LOG)).toEqual(lost);
     expect(await downloads.mock.results[0].value).toEqual({ holds: true, values: [] });
+    expect(await writer.get(LOG)).toEqual(lost);
+    expect(await downloads.mock.results[1].value).toEqual({ holds: true, values: [] });
 
     await etcd.kill('m1');
     await rm(data, { recursive: true });
@@ -106,6 +109,7 @@ describeWith('etcd', 'an etcd that was rolled back or compacted', () => {
     await append(etcd.store({ prefix }), [forked], first);
     expect(await revisionOf(prefix)).toBe(revision);
     expect(await reader.get(LOG)).toEqual(forked);
+    expect(await writer.get(LOG)).toEqual(forked);
 
     // An edit by hand leaves the identity key as it was.
     const key = base64(`${prefix}/logs/1`);
