@@ -287,7 +287,7 @@ function isAboutTheRequest({ reason, effect }: EtcdError): boolean {
 const base64 = z.string().refine(isBase64, 'base64');
 const int64 = z.string().regex(/^(0|[1-9][0-9]{0,18})$/, 'a whole number as text');
 
-/** For a long register, a round trip is several times as fast as a regular expression. */
+/** For a long register, a round trip is faster than a regular expression. */
 function isBase64(text: string): boolean {
   return text !== '' && Buffer.from(text, 'base64').toString('base64') === text;
 }
