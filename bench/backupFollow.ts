@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Chain, extendChain, identityOf, lastSegment, trimChain } from '../src/core/chain.ts';
 import { isPortError } from '../src/core/errors.ts';
 import { type LogId, logId, logletId } from '../src/core/ids.ts';
-import type { FollowEvent } from '../src/engines/follow/status.ts';
+import type { FollowEvent } from '../src/engines/common/follow/status.ts';
 import { splitLines } from '../src/log/http/connection.ts';
 import { documentRefs } from '../src/repository/native/snapshots/read.ts';
 import type { Benchmark, Line, Outcome, Setting } from './harness/benchmark.ts';

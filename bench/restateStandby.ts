@@ -6,7 +6,7 @@ import { restateClusterAt } from '../src/engines/restate/connect.ts';
 import { openSandbox, paths, type Sandbox, urlOf } from '../src/lab/sandbox/layout.ts';
 import { nodeConfigPath } from '../src/lab/sandbox/restate/members.ts';
 import { createSecondSite } from '../src/lab/sandbox/restate/secondSite.ts';
-import type { StepReport } from '../src/plans/runs/journal.ts';
+import type { StepReport } from '../src/runs/journal.ts';
 import { TaskPool } from '../src/system/concurrency.ts';
 import { systemClock } from '../src/system/machine.ts';
 import { retry } from '../src/system/retry.ts';

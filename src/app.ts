@@ -15,11 +15,11 @@ import { nativeOnly } from './config/parse.ts';
 import { omitUndefined } from './core/compare.ts';
 import { refusal } from './core/errors.ts';
 import { parseDuration } from './core/quantities.ts';
+import { openRepositoryAt } from './engines/common/openRepository.ts';
 import type { MetaStoreAdmin } from './engines/metastore/admin.ts';
-import { connect, openMetaStoreAt, openRepositoryAt } from './engines/native/connect.ts';
-import { openPlanTarget } from './engines/planTarget.ts';
+import { connect, openMetaStoreAt } from './engines/native/connect.ts';
 import { registerKeep } from './engines/restate/registers/keep.ts';
-import { playbooksDir, RunsDirectory } from './plans/runs/directory.ts';
+import { playbooksDir, RunsDirectory } from './runs/directory.ts';
 import {
   openLogServerAt,
   ping,
@@ -33,6 +33,7 @@ import { BIN, startWatchdog, systemClock, systemRandom } from './system/machine.
 import type { Reporter } from './system/ports.ts';
 import { runSubprocess } from './system/subprocess.ts';
 import type { App } from './verbs/app.ts';
+import { openPlanTarget } from './verbs/planTarget.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
@@ -154,10 +155,11 @@ export async function createApp(
       return server;
     },
     clocks: async (loaded) => {
-      const { readClocks } = await import('./engines/clocks.ts');
+      const { readClocks } = await import('./engines/common/clocks.ts');
       return await readClocks(loaded, context.clock);
     },
-    certificates: async (loaded) => (await import('./engines/certificates.ts')).readCertificates(loaded),
+    certificates: async (loaded) =>
+      (await import('./engines/common/certificates.ts')).readCertificates(loaded),
     proveWritable,
     readInventory: (dataDir) => readInventory(resolve(io.cwd, dataDir)),
     openDataDir: async (dataDir) => {

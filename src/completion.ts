@@ -6,7 +6,7 @@ import { EXIT } from './core/errorCatalogue.ts';
 import { usageError } from './core/errors.ts';
 import { logId } from './core/ids.ts';
 import { listOf } from './core/text.ts';
-import { formatId } from './engines/backups.ts';
+import { formatId } from './engines/native/backup/snapshots.ts';
 import { loadPlaybooks } from './guide/library.ts';
 import { SCENARIOS } from './lab/drill/scenarios.ts';
 import type { App } from './verbs/app.ts';

@@ -1,7 +1,7 @@
 import { loadConfig } from './cli/configFile.ts';
 import { causeOf } from './core/errors.ts';
 import type { ServerId } from './core/ids.ts';
-import { credentialsNow } from './engines/credentials.ts';
+import { credentialsNow } from './engines/common/credentials.ts';
 import type { Credentials } from './log/http/connection.ts';
 import { HttpLogServer } from './log/http/httpLogServer.ts';
 import type { LogServer } from './log/logServer.ts';

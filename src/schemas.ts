@@ -6,8 +6,8 @@ import { EXIT } from './core/errorCatalogue.ts';
 import { usageError } from './core/errors.ts';
 import { assessmentSchema } from './core/findings/assessment.ts';
 import { placeResultSchema } from './core/placement/members.ts';
-import { applicationResultSchema } from './core/restate/application.ts';
-import { logTailSchema, restateLogResultSchema } from './core/restate/rebuildPlan.ts';
+import { applicationResultSchema } from './core/restate/application/application.ts';
+import { logTailSchema, restateLogResultSchema } from './core/restate/rebuild/rebuildPlan.ts';
 import { verificationSchema } from './core/verification.ts';
 import {
   backupsDiffResultSchema,
@@ -15,15 +15,11 @@ import {
   backupsPruneResultSchema,
   backupsShowResultSchema,
   backupsVerifyResultSchema,
-} from './engines/backupReports.ts';
+} from './engines/common/backupReports.ts';
+import { followEventSchema } from './engines/common/follow/status.ts';
 import { doctorResultSchema } from './engines/doctor/result.ts';
-import { followEventSchema } from './engines/follow/status.ts';
-import { admitResultSchema } from './engines/native/admit/plan.ts';
-import { fenceResultSchema } from './engines/native/fence/plan.ts';
-import { reconfigureResultSchema } from './engines/native/reconfigure/plan.ts';
-import { testRestoreResultSchema } from './engines/native/restore/testSnapshots.ts';
-import { retireResultSchema } from './engines/native/retire/plan.ts';
-import { ackedResultSchema } from './engines/native/verifyAcked.ts';
+import { testRestoreResultSchema } from './engines/native/backup/testSnapshots.ts';
+import { ackedResultSchema } from './engines/native/verify/verifyAcked.ts';
 import { standbyEventSchema } from './engines/restate/standby/follower.ts';
 import {
   guideSchema,
@@ -46,11 +42,13 @@ import {
   sandboxVerbSchema,
 } from './lab/sandbox/results.ts';
 import { plannedResult } from './plans/plan.ts';
+import { admitResultSchema } from './verbs/admit/plan.ts';
 import type { App } from './verbs/app.ts';
 import { backupResultSchema } from './verbs/backup/results.ts';
 import { pointTestedSchema } from './verbs/backups/testPoint.ts';
 import { restateTestedSchema } from './verbs/backups/testRestate.ts';
 import { emptyNodesResultSchema } from './verbs/empty-nodes/plan.ts';
+import { fenceResultSchema } from './verbs/fence/plan.ts';
 import { forceNewClusterResultSchema } from './verbs/force-new-cluster/schema.ts';
 import { historyDiffSchema, historyQuerySchema, historyShowSchema } from './verbs/history/results.ts';
 import { initResultSchema } from './verbs/init/write.ts';
@@ -68,6 +66,7 @@ import {
 } from './verbs/log/results.ts';
 import { rebuildResultSchema } from './verbs/rebuild-metastore/native/schema.ts';
 import { registersPlanSchema } from './verbs/rebuild-metastore/restate/schema.ts';
+import { reconfigureResultSchema } from './verbs/reconfigure/plan.ts';
 import { repairResultSchema } from './verbs/repair/native/plan.ts';
 import { restateRepairResultSchema } from './verbs/repair/restate/plan.ts';
 import { restoreResultSchema } from './verbs/restore/native/log/plan.ts';
@@ -82,6 +81,7 @@ import {
   pointsListSchema,
   pointsVerifiedSchema,
 } from './verbs/restore-point/results.ts';
+import { retireResultSchema } from './verbs/retire/plan.ts';
 import { runResultSchema, runsResultSchema } from './verbs/runs/command.ts';
 import { severalLogsResultDocumentSchema } from './verbs/savedPlans.ts';
 import { sealResultSchema } from './verbs/seal/native/plan.ts';

@@ -9,8 +9,13 @@ import type { CredentialFiles } from './config/config.ts';
 import { causeOf, DrError } from './core/errors.ts';
 import { clusterId, serverId } from './core/ids.ts';
 import type { Room } from './core/logletState.ts';
-import { credentialsNow } from './engines/credentials.ts';
-import type { LogServerLaunch, MetaStoreLaunch, RunningServer, ServingLaunch } from './engines/drivers.ts';
+import type {
+  LogServerLaunch,
+  MetaStoreLaunch,
+  RunningServer,
+  ServingLaunch,
+} from './engines/clusters/drivers.ts';
+import { credentialsNow } from './engines/common/credentials.ts';
 import type { LogServer } from './log/logServer.ts';
 import { parseAccess } from './log/serving/access.ts';
 import type { ServerTls, Serving } from './log/serving/httpServer.ts';

@@ -13,9 +13,10 @@ const LAYERS = [
   'repository',
   'log',
   'config',
+  'runs',
+  'engines',
   'cli',
   'plans',
-  'engines',
   'verbs',
   'guide',
   'lab',
@@ -23,27 +24,54 @@ const LAYERS = [
 ];
 
 /**
- * The layers of `src/engines/restate`, lowest first. The first two files declare the interfaces that every
- * layer uses, and the last two assemble the layers into a connection.
+ * The layers within some folders, lowest first. An engine's first files declare the interfaces that all its
+ * layers use, and its last files assemble the layers into a connection.
  */
-const RESTATE_LAYERS = [
-  'cluster.ts',
-  'context.ts',
-  'format/',
-  'client/',
-  'nodes/',
-  'registers/',
-  'observe/',
-  'moments/',
-  'load/',
-  'archive/',
-  'backup/',
-  'history/',
-  'standby/',
-  'follow/',
-  'restateCluster.ts',
-  'connect.ts',
-];
+const INNER_LAYERS = {
+  'src/engines/': [
+    'common/',
+    'hosts/',
+    'metastore/',
+    'native/',
+    'restate/',
+    'clusters/',
+    'assess/',
+    'doctor/',
+    'daemon/',
+  ],
+  'src/engines/native/': [
+    'cluster.ts',
+    'connection.ts',
+    'client/',
+    'observe/',
+    'registers/',
+    'reconfigure/',
+    'load/',
+    'backup/',
+    'verify/',
+    'follow/',
+    'connect.ts',
+  ],
+  'src/engines/restate/': [
+    'cluster.ts',
+    'context.ts',
+    'connection.ts',
+    'format/',
+    'client/',
+    'nodes/',
+    'registers/',
+    'observe/',
+    'moments/',
+    'load/',
+    'archive/',
+    'backup/',
+    'history/',
+    'standby/',
+    'follow/',
+    'restateCluster.ts',
+    'connect.ts',
+  ],
+};
 
 /**
  * Directories whose code must not use the clock, randomness, files or sockets, with the only packages that
@@ -58,7 +86,8 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/engines/native': ['zod', 'node:path'],
   'src/engines/assess': [],
   'src/engines/doctor': ['zod'],
-  'src/engines/follow': ['zod'],
+  'src/engines/common/follow': ['zod'],
+  'src/engines/daemon': ['zod'],
   'src/engines/restate/follow': ['zod'],
   'src/engines/restate/standby': ['zod'],
   'src/engines/metastore/newCluster': ['zod'],
@@ -80,7 +109,7 @@ const PURE = [
   'src/engines/metastore/newCluster/plan.ts',
   'src/engines/metastore/newCluster/schema.ts',
   'src/plans/plan.ts',
-  'src/plans/runs/journal.ts',
+  'src/runs/journal.ts',
   'src/plans/text.ts',
   'src/repository/native/data/format.ts',
   'src/repository/native/snapshots/format.ts',
@@ -146,10 +175,9 @@ test('a file imports only from its own layer and lower ones', () => {
   expect(upward).toEqual([]);
 });
 
-test('a file of the Restate engine belongs to a layer, and imports no higher one', () => {
-  const rank = (file: string): number =>
-    RESTATE_LAYERS.findIndex((layer) => file.startsWith(`src/engines/restate/${layer}`));
-  const own = files.filter((file) => file.startsWith('src/engines/restate/'));
+test.each(Object.entries(INNER_LAYERS))('a file in %s imports no higher layer', (folder, layers) => {
+  const rank = (file: string): number => layers.findIndex((layer) => file.startsWith(folder + layer));
+  const own = files.filter((file) => file.startsWith(folder));
   expect(own.filter((file) => rank(file) < 0)).toEqual([]);
   const upward = own.flatMap((file) =>
     (imports.get(file) ?? [])
@@ -160,23 +188,16 @@ test('a file of the Restate engine belongs to a layer, and imports no higher one
 });
 
 test('the plan flow knows neither engine', () => {
-  const own = files.filter((file) => file.startsWith('src/plans/'));
+  const own = files.filter((file) => /^src\/(plans|runs)\//.test(file));
   expect(own.filter((file) => /restate|native/i.test(texts.get(file) ?? ''))).toEqual([]);
   const drivers = own.flatMap((file) => imports.get(file) ?? []);
   expect(drivers.filter((target) => /^src\/(log|repository)\//.test(target))).toEqual([]);
 });
 
-test('an engine uses the command line only to join the plan flow', () => {
-  const users = files.filter(
-    (file) =>
-      file.startsWith('src/engines/') && imports.get(file)?.some((target) => target.startsWith('src/cli/')),
-  );
-  expect(users).toEqual([
-    'src/engines/native/openEvidence.ts',
-    'src/engines/native/severalLogs/flow.ts',
-    'src/engines/native/severalLogs/plan.ts',
-    'src/engines/planTarget.ts',
-  ]);
+test('the Restate engine does not import the native engine', () => {
+  const own = files.filter((file) => file.startsWith('src/engines/restate/'));
+  const targets = own.flatMap((file) => imports.get(file) ?? []);
+  expect(targets.filter((target) => target.startsWith('src/engines/native/'))).toEqual([]);
 });
 
 test('side-effect-free directories import only their allowed packages', () => {
@@ -231,7 +252,7 @@ test('only the step runner journals the steps of a plan, so no step can run unle
       /^src\/(verbs|plans|engines)\//.test(file) && /journal\s*\.step\b/.test(code(texts.get(file) ?? '')),
   );
   // `earlierPlans.ts` is allowed because it only adapts the journal of an earlier release and forwards each step.
-  expect(journaling).toEqual(['src/engines/earlierPlans.ts', 'src/plans/steps.ts']);
+  expect(journaling).toEqual(['src/plans/steps.ts', 'src/verbs/earlierPlans.ts']);
 });
 
 test('only core/findings creates findings', () => {
@@ -244,7 +265,7 @@ test('only core/findings creates findings', () => {
 });
 
 test('plans depend only on pure modules', () => {
-  const plans = files.filter((file) => /^src\/(verbs|engines\/native)\/.*\/(.*P|p)lan\.ts$/.test(file));
+  const plans = files.filter((file) => /^src\/verbs\/.*(P|\/p)lan\.ts$/.test(file));
   expect(plans.length).toBeGreaterThan(0);
   const reached = plans.flatMap((plan) => [...closure(plan)].map((file) => [plan, file] as const));
   expect(

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FollowEvent } from '../../src/engines/follow/status.ts';
+import type { FollowEvent } from '../../src/engines/common/follow/status.ts';
 import type { Setting } from './benchmark.ts';
 import { BIN } from './programs.ts';
 

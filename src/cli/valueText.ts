@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import type { z } from 'zod';
-import type { objectValuesSchema } from '../core/restate/objectSchemas.ts';
-import { diffValues, type ObjectDifference } from '../core/restate/objectState.ts';
-import { escapeText, formatObject } from '../core/restate/objectText.ts';
+import type { objectValuesSchema } from '../core/restate/objects/objectSchemas.ts';
+import { diffValues, type ObjectDifference } from '../core/restate/objects/objectState.ts';
+import { escapeText, formatObject } from '../core/restate/objects/objectText.ts';
 import type { Output } from './app.ts';
 
 /**

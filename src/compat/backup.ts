@@ -1,5 +1,5 @@
-import type { BackupsListResult } from '../engines/backupReports.ts';
-import type { FollowEvent } from '../engines/follow/status.ts';
+import type { BackupsListResult } from '../engines/common/backupReports.ts';
+import type { FollowEvent } from '../engines/common/follow/status.ts';
 import type { App } from '../verbs/app.ts';
 import type { BackupResult } from '../verbs/backup/results.ts';
 import { ignoreFlags } from './ignoredFlags.ts';

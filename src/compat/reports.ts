@@ -1,7 +1,7 @@
 import { pasteable } from '../cli/typed.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
 import { describeRunHead, fenced, list, report, section, table } from '../guide/report.ts';
-import { listSteps } from '../plans/runs/store.ts';
+import { listSteps } from '../runs/store.ts';
 import type { App } from '../verbs/app.ts';
 import { describeRunPlan, toStepRow } from '../verbs/runs/command.ts';
 import { renderPage } from './html.ts';

@@ -6,8 +6,8 @@ import {
   positionSchema,
   serverIdSchema,
 } from '../core/codec/common.ts';
-import { backupsListResultSchema } from '../engines/backupReports.ts';
-import { registersBackupSchema } from '../engines/restate/backup/registerSets.ts';
+import { backupsListResultSchema } from '../engines/common/backupReports.ts';
+import { registersBackupSchema } from '../engines/common/restateReports.ts';
 import { drillResultSchema } from '../lab/drill/result.ts';
 
 /**

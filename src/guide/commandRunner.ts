@@ -5,7 +5,7 @@ import type { ExitCode } from '../core/errorCatalogue.ts';
 import { ignoreDrError } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { parseMoment } from '../core/moment.ts';
-import type { AnyConnection } from '../engines/connection.ts';
+import type { AnyConnection } from '../engines/clusters/connection.ts';
 import { toAbsoluteTime } from '../engines/restate/moments/relativeTime.ts';
 import type { Prompter } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
 import { type ConsentFlag, isConsentFlag } from '../core/consent.ts';
-import type { JournalRecord } from '../plans/runs/journal.ts';
+import type { JournalRecord } from '../runs/journal.ts';
 import { type Playbook, playbookSchema } from './format.ts';
 
 const answerValue = z.union([z.string(), z.array(z.string())]);

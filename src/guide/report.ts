@@ -1,6 +1,6 @@
 import { shellText } from '../core/commandLine.ts';
 import { durationText, listed, momentText } from '../core/text.ts';
-import type { JournalRecord, RunHead, RunSummary } from '../plans/runs/journal.ts';
+import type { JournalRecord, RunHead, RunSummary } from '../runs/journal.ts';
 import type { Playbook } from './format.ts';
 import { type EventOf, listEvents, Progress, stepEvents, type TimedEvent } from './progress.ts';
 

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
 import { findingSchema, type ReportedFinding, type WithCommand } from '../core/findings/causes.ts';
-import { runSummarySchema } from '../plans/runs/journal.ts';
+import { runSummarySchema } from '../runs/journal.ts';
 import { playbookSchema } from './format.ts';
 import { playbookEventSchema } from './progress.ts';
 

@@ -8,13 +8,13 @@ import { type ErrorCode, EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { refusal } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
 import { type Advice, adviceText, inflect, listOf } from '../core/text.ts';
+import type { RunHead, RunOutcome, StepReport } from '../runs/journal.ts';
+import { listSteps, type OpenRun, type RunStore } from '../runs/store.ts';
+import { explainFailure } from './effect.ts';
 import { planFileText, type SavedPlan } from './file.ts';
 import { type Decision, hasWork, type Plan } from './plan.ts';
 import { recapConsents } from './recap.ts';
 import { type Reviewable, reviewText } from './review.ts';
-import { explainFailure } from './runs/effect.ts';
-import type { RunHead, RunOutcome, StepReport } from './runs/journal.ts';
-import { listSteps, type OpenRun, type RunStore } from './runs/store.ts';
 
 /** The cluster to which a plan applies, as the flow sees it. The engines supply it. */
 export interface PlanTarget {
@@ -37,7 +37,7 @@ export interface PlanApp<Connection> extends Cli, Files {
 }
 
 /** The result of an apply, as data for `--json` and as text. */
-export interface Applied {
+export interface ApplyResult {
   readonly results: object;
   readonly text: string;
   /** The suggested next command. The default is `assess`. */
@@ -60,7 +60,7 @@ export interface PlanKind<P extends Plan, Context> extends Reviewable<P> {
   refuseUnlessApplicable(plan: P): void;
   /** The cluster may not show that the plan was applied, so `apply FILE` refuses it after a finished run. */
   readonly isSingleUse?: true;
-  apply(plan: P, context: Context): Promise<Applied>;
+  apply(plan: P, context: Context): Promise<ApplyResult>;
 }
 
 /**
@@ -92,7 +92,7 @@ export function exitByDecision(plan: Plan): ExitCode {
   return plan.decision === 'refuse' ? EXIT.attention : EXIT.done;
 }
 
-interface Planned<P extends Plan> {
+interface PlanningResult<P extends Plan> {
   readonly plan: P;
   readonly kind: PlanKind<P, never>;
   readonly evidence?: EvidenceOptions;
@@ -105,7 +105,7 @@ interface Planned<P extends Plan> {
 export async function finishPlan<P extends Plan, Connection>(
   app: PlanApp<Connection>,
   connection: NoInfer<Connection>,
-  { plan, kind, evidence = NO_EVIDENCE }: Planned<P>,
+  { plan, kind, evidence = NO_EVIDENCE }: PlanningResult<P>,
   options: Options<Declaring<'planOut'>>,
 ): Promise<ExitCode> {
   const target = app.planTarget(connection);
@@ -166,12 +166,12 @@ export async function resumeRun<P extends Plan, Connection>(
 }
 
 /** The outcome of an applied plan: the `--json` document, the text, the next command and the exit code. */
-interface Done extends Pick<Applied, 'text' | 'exit'> {
+interface PlanOutcome extends Pick<ApplyResult, 'text' | 'exit'> {
   readonly document: object;
   readonly next: Advice;
 }
 
-function print(app: Cli, { document, text, next, exit }: Done): ExitCode {
+function print(app: Cli, { document, text, next, exit }: PlanOutcome): ExitCode {
   app.out.result(document, () => text, next);
   return exit;
 }
@@ -182,7 +182,7 @@ export async function runPlan<P extends Plan, Connection>(
   connection: NoInfer<Connection>,
   { consent, begun, ...saved }: SavedPlan<P> & Pick<RunHead, 'consent'> & { begun?: string | undefined },
   kind: PlanKind<P, never>,
-): Promise<Done> {
+): Promise<PlanOutcome> {
   const target = app.planTarget(connection);
   const { runs } = target;
   const { plan } = saved;
@@ -204,7 +204,7 @@ export async function runPlan<P extends Plan, Connection>(
     proposeResume('was interrupted');
     await finish();
   });
-  let applied: Applied;
+  let applied: ApplyResult;
   let earlier: readonly StepReport[] = [];
   try {
     if (begun !== undefined) earlier = listSteps((await runs.show(begun)).records);
@@ -229,9 +229,9 @@ export async function runPlan<P extends Plan, Connection>(
  * would otherwise use the old one.
  */
 function textAfter(
-  { text, next = nextCommand('assess') }: Applied,
+  { text, next = nextCommand('assess') }: ApplyResult,
   { into }: EvidenceOptions,
-): Pick<Done, 'text' | 'next'> {
+): Pick<PlanOutcome, 'text' | 'next'> {
   if (into === undefined) return { text, next };
   const flags = { cluster: [['--metastore', into] as const], playbooks: [] };
   return {

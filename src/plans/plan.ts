@@ -3,7 +3,7 @@ import { digestOf } from '../core/canonical.ts';
 import { clusterIdSchema, consentFlagSchema, type Frozen } from '../core/codec/common.ts';
 import type { Consents } from '../core/consent.ts';
 import { evidenceOptionsSchema } from '../core/evidence.ts';
-import { stepReportSchema } from './runs/journal.ts';
+import { stepReportSchema } from '../runs/journal.ts';
 
 /** The fields that all plans share. `kind` names the command that makes and applies the plan. */
 export const planHead = {

@@ -3,8 +3,9 @@ import { fitted } from '../cli/terminal/terminal.ts';
 import { grouped } from '../core/compare.ts';
 import { decodeLogStep } from '../core/logSteps.ts';
 import { listOf } from '../core/text.ts';
+import type { Steps } from '../runs/step.ts';
 import { hasWork, type Plan, type PlanAction } from './plan.ts';
-import { flattenSteps, listActions, type StepLister, type Steps } from './steps.ts';
+import { flattenSteps, listActions, type StepLister } from './steps.ts';
 import { withTarget } from './text.ts';
 
 /** How a kind of plan is shown to the operator. */

@@ -1,49 +1,9 @@
-import type { Frozen } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
 import { encodeLogStep } from '../core/logSteps.ts';
 import { listOf } from '../core/text.ts';
+import type { Journal } from '../runs/journal.ts';
+import type { Step, Steps } from '../runs/step.ts';
 import { type Draft, hasWork, type Plan, type PlanAction, withPlanId } from './plan.ts';
-import type { Journal } from './runs/journal.ts';
-
-/**
- * One step of an apply. A plan prints the same list of steps that the apply runs, so the operator consents to
- * everything that can happen. A step must be idempotent: if a run is killed in the middle of it, the resumed
- * run repeats it.
- */
-export interface Step<Context> {
-  /** Unique within a run, and stored in journals, so it must not change between releases. */
-  readonly name: string;
-  readonly describe: string;
-  /**
-   * Replaces `describe` in a long plan, unless `--verbose` is given. Steps with the same summary share one
-   * line. `false` leaves out a step that only checks, waits or repeats a listed step.
-   */
-  readonly summary?: string | false;
-  /** The step has no effect in a cluster without a repository. */
-  readonly needsRepository?: true;
-  /**
-   * The step changes neither the cluster nor a repository, so an error after it may still say that nothing
-   * was changed.
-   */
-  readonly isReadOnly?: true;
-  /** Decides at run time whether the step is run. The plan marks such a step "if needed". */
-  readonly isNeeded?: (context: Context) => boolean;
-  readonly run: (context: Context) => Promise<unknown>;
-  /** Called if this step fails. The run continues unless this handler throws. */
-  readonly onError?: (error: unknown, context: Context) => void;
-  /** The nested steps that this step's `run` function executes. */
-  readonly inner?: Steps<never>;
-  readonly result?: StepResult<unknown>;
-}
-
-/** Steps that are not simply run in order, for example because several logs are handled at once. */
-export interface StepGroup<Context> {
-  readonly inner: Steps<never>;
-  readonly run: (context: Context) => Promise<unknown>;
-}
-
-/** `false` and `undefined` stand for steps that a plan does not need. */
-export type Steps<Context> = readonly (Step<Context> | StepGroup<Context> | false | undefined)[];
 
 /** The steps of one run, and a function that computes the result once they are done. */
 export interface Procedure<Context, Result> {
@@ -51,36 +11,8 @@ export interface Procedure<Context, Result> {
   readonly result: (context: Context) => Result | Promise<Result>;
 }
 
-interface Journaled {
+interface JournalContext {
   readonly journal: Journal;
-}
-
-/**
- * A value that one step produces for later ones. A resumed run reads it from the journal. If several steps
- * set it, the last one counts.
- */
-export class StepResult<T> {
-  readonly schema: { parse(stored: unknown): T };
-  /** `undefined` until a step has set it. */
-  optional: T | undefined;
-
-  constructor(schema: { parse(stored: unknown): T }) {
-    this.schema = schema;
-  }
-
-  get value(): T {
-    if (this.optional === undefined) throw new Error('a result was read before its step was run');
-    return this.optional;
-  }
-
-  from<Context>(step: Step<Context> & { readonly run: (context: Context) => Promise<T> }): Step<Context> {
-    return { ...step, result: this };
-  }
-}
-
-/** Creates a step result whose value has the read-only form of the schema's type. */
-export function stepResult<T>(schema: { parse(stored: unknown): T }): StepResult<Frozen<T>> {
-  return new StepResult(schema as { parse(stored: unknown): Frozen<T> });
 }
 
 /** The named steps, including nested ones, in the order in which they begin. */
@@ -116,7 +48,7 @@ export function planner<Args extends unknown[], P extends Plan>(
  * Runs a procedure. A step that is not in its list is refused before it begins, even if a group tries to run
  * it.
  */
-export async function runProcedure<Context extends Journaled, Result>(
+export async function runProcedure<Context extends JournalContext, Result>(
   { steps, result }: Procedure<Context, Result>,
   context: Context,
 ): Promise<Result> {
@@ -137,13 +69,13 @@ export async function runProcedure<Context extends Journaled, Result>(
 }
 
 /** Builds the function that runs the steps of the plan in its context. */
-export function applier<P, Context extends Journaled & { readonly plan: P }, Result>(
+export function applier<P, Context extends JournalContext & { readonly plan: P }, Result>(
   listSteps: (plan: P) => Procedure<Context, Result>,
 ): (context: Context) => Promise<Result> {
   return (context) => runProcedure(listSteps(context.plan), context);
 }
 
-export async function runSteps<Context extends Journaled>(
+export async function runSteps<Context extends JournalContext>(
   steps: Steps<Context>,
   context: Context,
 ): Promise<void> {
@@ -154,7 +86,7 @@ export async function runSteps<Context extends Journaled>(
   }
 }
 
-async function runStep<Context extends Journaled>(step: Step<Context>, context: Context): Promise<void> {
+async function runStep<Context extends JournalContext>(step: Step<Context>, context: Context): Promise<void> {
   const { name, run, result, onError } = step;
   try {
     const value = await context.journal.step(

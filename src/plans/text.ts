@@ -80,13 +80,13 @@ export const MOST_IN_FULL = 2;
 /** Logs beyond this many groups are only counted, so that the output fits on a screen. */
 const MOST_GROUPS = 12;
 
-interface Said {
+interface LogStatement {
   readonly logId: string;
   readonly text: string;
 }
 
 /** Prints one line for all logs that share the same text: `Logs 1–60: …`. */
-export function byLogs(all: readonly Said[], indent = ''): string[] {
+export function byLogs(all: readonly LogStatement[], indent = ''): string[] {
   const groups = [...grouped(all, ({ text }) => text)];
   const shown = groups
     .slice(0, MOST_GROUPS)

@@ -1,9 +1,10 @@
 import type { CommandTable } from '../cli/app.ts';
 import type { AnyConfig } from '../config/config.ts';
-import type { AnyConnection, Connection } from '../engines/connection.ts';
-import type { Drivers } from '../engines/drivers.ts';
+import type { AnyConnection } from '../engines/clusters/connection.ts';
+import type { Drivers } from '../engines/clusters/drivers.ts';
+import type { Connection } from '../engines/native/connection.ts';
 import type { PlanApp } from '../plans/flow.ts';
-import type { RunStore } from '../plans/runs/store.ts';
+import type { RunStore } from '../runs/store.ts';
 
 /** All the dependencies that a command can receive. */
 export interface App extends PlanApp<AnyConnection>, Drivers {

@@ -1,8 +1,8 @@
 import type { Options } from '../cli/options.ts';
 import type { CertificateValidity } from '../core/certificates.ts';
 import { messageOf } from '../core/errors.ts';
-import type { MetricsLaunch } from '../engines/drivers.ts';
-import { listCertificateMetrics } from '../engines/follow/metrics.ts';
+import type { MetricsLaunch } from '../engines/clusters/drivers.ts';
+import { listCertificateMetrics } from '../engines/common/follow/metrics.ts';
 import type { App } from './app.ts';
 
 const CERTIFICATES_EVERY_MS = 5 * 60_000;

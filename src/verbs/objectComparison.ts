@@ -1,6 +1,6 @@
-import type { ReplayResult } from '../core/restate/objectHistory.ts';
-import { labelObject, type ServiceState } from '../core/restate/objectState.ts';
-import { type DamageCriteria, hasCriteria } from '../core/restate/stateRepair.ts';
+import type { ReplayResult } from '../core/restate/objects/objectHistory.ts';
+import { labelObject, type ServiceState } from '../core/restate/objects/objectState.ts';
+import { type DamageCriteria, hasCriteria } from '../core/restate/objects/stateRepair.ts';
 import { listOf, logsText } from '../core/text.ts';
 import type { AdminClient } from '../engines/restate/history/adminClient.ts';
 import type { Changes } from '../engines/restate/history/changes.ts';

@@ -1,10 +1,10 @@
 import { findCloseNames } from '../core/closeNames.ts';
 import { shellText } from '../core/commandLine.ts';
 import { grouped } from '../core/compare.ts';
-import type { Change } from '../core/restate/objectHistory.ts';
-import { labelObject, listObjects, type ObjectId, parseLabel } from '../core/restate/objectState.ts';
-import { escapeText, parseObject } from '../core/restate/objectText.ts';
-import { type DamageCriteria, mayBeDamage, namesWriter } from '../core/restate/stateRepair.ts';
+import type { Change } from '../core/restate/objects/objectHistory.ts';
+import { labelObject, listObjects, type ObjectId, parseLabel } from '../core/restate/objects/objectState.ts';
+import { escapeText, parseObject } from '../core/restate/objects/objectText.ts';
+import { type DamageCriteria, mayBeDamage, namesWriter } from '../core/restate/objects/stateRepair.ts';
 import { listOf } from '../core/text.ts';
 
 /** Matches the names that an operator typed or pasted with those that exist. */

@@ -2,8 +2,8 @@ import { z } from 'zod';
 import type { Files } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
 import { usageError } from '../core/errors.ts';
-import { labelObject, type ObjectId, toObjectId } from '../core/restate/objectState.ts';
-import { escapeText } from '../core/restate/objectText.ts';
+import { labelObject, type ObjectId, toObjectId } from '../core/restate/objects/objectState.ts';
+import { escapeText } from '../core/restate/objects/objectText.ts';
 import type { AdminClient } from '../engines/restate/history/adminClient.ts';
 import {
   listKeyedServices,

@@ -1,26 +1,19 @@
 import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
 import { ignoreDrError } from '../core/errors.ts';
-import { upgradePlan } from '../engines/earlierPlans.ts';
-import { admitPlanSchema } from '../engines/native/admit/plan.ts';
-import { dismissPlanSchema } from '../engines/native/dismissal.ts';
-import { fencePlanSchema } from '../engines/native/fence/plan.ts';
-import { reconfigurePlanSchema } from '../engines/native/reconfigure/plan.ts';
-import { retirePlanSchema } from '../engines/native/retire/plan.ts';
-import { type LogVerb, severalLogsKind } from '../engines/native/severalLogs/flow.ts';
-import {
-  type LogPlan,
-  severalLogsResultSchema,
-  severalLogsShape,
-} from '../engines/native/severalLogs/plan.ts';
 import { decodeSavedPlan, type SavedPlan } from '../plans/file.ts';
 import type { PlanKind } from '../plans/flow.ts';
 import { plannedResult } from '../plans/plan.ts';
+import { admitPlanSchema } from './admit/plan.ts';
 import type { App } from './app.ts';
+import { upgradePlan } from './earlierPlans.ts';
 import { emptyNodesPlanSchema } from './empty-nodes/plan.ts';
+import { fencePlanSchema } from './fence/plan.ts';
 import { forceNewClusterPlanSchema } from './force-new-cluster/schema.ts';
+import { dismissPlanSchema } from './log/dismissal.ts';
 import { planSchema } from './rebuild-metastore/native/schema.ts';
 import { registersPlanSchema } from './rebuild-metastore/restate/schema.ts';
+import { reconfigurePlanSchema } from './reconfigure/plan.ts';
 import { repairPlanSchema } from './repair/native/plan.ts';
 import { restateRepairPlanSchema } from './repair/restate/plan.ts';
 import { restorePlanSchema } from './restore/native/log/plan.ts';
@@ -28,8 +21,11 @@ import { restorePointPlanSchema } from './restore/native/point/plan.ts';
 import { restoreClusterPlanSchema } from './restore/restate/repository/plan.ts';
 import { restoreStatePlanSchema } from './restore/restate/state/schema.ts';
 import { restoreRegistersPlanSchema } from './restore/restate/volumes/plan.ts';
+import { retirePlanSchema } from './retire/plan.ts';
 import { sealPlanSchema } from './seal/native/plan.ts';
 import { endLogPlanSchema } from './seal/restate/plan.ts';
+import { type LogVerb, severalLogsKind } from './severalLogs.ts';
+import { type LogPlan, severalLogsResultSchema, severalLogsShape } from './severalLogsPlan.ts';
 import { abandonPlanSchema, promotePlanSchema } from './standby/schema.ts';
 
 const severalLogsPlanSchema = z.strictObject({

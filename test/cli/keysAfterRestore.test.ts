@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { stringify } from 'yaml';
-import { readKeys } from '../../src/engines/signing.ts';
+import { readKeys } from '../../src/engines/common/signing.ts';
 import { openFileRepository } from '../../src/repository/backends/file.ts';
 import { listLineage, writeOrigin } from '../../src/repository/restate/bases/origins.ts';
 import { SignedRepository } from '../../src/repository/signed/signedRepository.ts';

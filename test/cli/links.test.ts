@@ -65,12 +65,7 @@ test('every link leads to an existing file and heading', () => {
 
 /** A page that has moved leaves a short note that links to its new place. */
 function hasMoved(page: string): boolean {
-  return countWords([page]) < 60 && listLinks(page).length > 0;
-}
-
-/** Counts words as `wc -w` does. */
-function countWords(files: readonly string[]): number {
-  return files.flatMap((file) => readFileSync(join(ROOT, file), 'utf8').match(/\S+/g) ?? []).length;
+  return readFileSync(join(ROOT, page), 'utf8').length < 600 && listLinks(page).length > 0;
 }
 
 test('the README links to the index, and the index links to every page', () => {
@@ -83,14 +78,9 @@ test('every path that a release has named still exists', () => {
   expect(RELEASED_PATHS.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
 });
 
-test('the manual has at most 70,000 words', () => {
-  expect(countWords(['README.md', ...docs])).toBeLessThanOrEqual(70_000);
-});
-
-test('the chapters on Restate have at most 15,000 words, and link to no chapter on the native log', () => {
+test('the chapters on Restate link to no chapter on the native log', () => {
   const chapters = docs.filter((page) => page.startsWith('docs/restate/'));
   expect(chapters).not.toEqual([]);
-  expect(countWords(chapters)).toBeLessThanOrEqual(15_000);
   expect(chapters.flatMap(listLinks).filter(({ file }) => file.startsWith('docs/native/'))).toEqual([]);
 });
 

@@ -9,7 +9,7 @@ import { parseMetaStore } from '../../src/config/normalize.ts';
 import { parseConfigText } from '../../src/config/parse.ts';
 import { digestOf } from '../../src/core/canonical.ts';
 import { NO_EVIDENCE } from '../../src/core/evidence.ts';
-import { nameTarget } from '../../src/engines/planTarget.ts';
+import { nameTarget } from '../../src/verbs/planTarget.ts';
 import { CLUSTER } from '../contract/logServerWorld.ts';
 import { runMain, validated } from '../support/inProcess.ts';
 import { HttpCluster } from '../support/logserver/httpCluster.ts';

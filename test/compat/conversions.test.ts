@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { upgradePlan, upgradeStepResult } from '../../src/engines/earlierPlans.ts';
 import { upgradePlaybook } from '../../src/guide/earlierPlaybooks.ts';
 import { upgradeDamageLists } from '../../src/log/wire/earlierReplies.ts';
+import { upgradePlan, upgradeStepResult } from '../../src/verbs/earlierPlans.ts';
 
 /** Cases that the recorded fixtures do not contain. */
 

@@ -7,7 +7,7 @@ import { parseCommandLine } from '../../src/cli/program.ts';
 import { COMMAND_TABLE } from '../../src/commands.ts';
 import { ERROR_CATALOGUE } from '../../src/core/errorCatalogue.ts';
 import { EXPLAINED } from '../../src/core/findings/finding.ts';
-import { listMetrics } from '../../src/engines/follow/metrics.ts';
+import { listMetrics } from '../../src/engines/common/follow/metrics.ts';
 import { openApiDocument } from '../../src/log/server/http/openapi.ts';
 import { CliSandbox } from '../support/cli.ts';
 import { runMain } from '../support/inProcess.ts';

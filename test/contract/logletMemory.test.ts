@@ -1,5 +1,5 @@
 import { lastSegment } from '../../src/core/chain.ts';
-import { backupData } from '../../src/engines/native/backupData.ts';
+import { backupData } from '../../src/engines/native/backup/backupData.ts';
 import type { SuccessorRequest } from '../../src/log/client/reconfigure/provision.ts';
 import { openLoglet } from '../../src/log/loglets/kinds.ts';
 import { LogArchive } from '../../src/repository/native/data/logArchive.ts';

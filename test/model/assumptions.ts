@@ -1,4 +1,4 @@
-import type { Selection } from '../../src/core/restate/selection.ts';
+import type { Selection } from '../../src/core/restate/objects/selection.ts';
 import { draftRestoreCluster } from '../../src/verbs/restore/restate/repository/plan.ts';
 
 /** The statements of a plan that excuse a result. Each is looked up in the text that the operator reads. */

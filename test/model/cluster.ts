@@ -1,7 +1,7 @@
 import { PortError } from '../../src/core/errors.ts';
 import type { RegisterSet } from '../../src/core/registerSet.ts';
 import type { NodeEvidence, NodeIdent } from '../../src/core/restate/evidence.ts';
-import { makeLogletId } from '../../src/core/restate/loglets.ts';
+import { makeLogletId } from '../../src/core/restate/logs/loglets.ts';
 import { CHAINS, NODES, PARTITIONS, RULES, SCHEMA } from '../../src/core/restate/values.ts';
 import type { RecordAccess, RestateCluster } from '../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes, encodePartitionTable } from '../../src/engines/restate/format/encode.ts';

@@ -1,4 +1,4 @@
-import type { Progress } from '../../src/core/restate/history.ts';
+import type { Progress } from '../../src/core/restate/restore/history.ts';
 import { encodeDocument, withDigest } from '../../src/repository/native/snapshots/format.ts';
 import type { Repository } from '../../src/repository/repository.ts';
 import { decodeBase } from '../../src/repository/restate/bases/format.ts';

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { DrError, ignorePortError } from '../../src/core/errors.ts';
-import type { Selection } from '../../src/core/restate/selection.ts';
+import type { Selection } from '../../src/core/restate/objects/selection.ts';
 import { RULES, SCHEMA } from '../../src/core/restate/values.ts';
-import { requireBackups } from '../../src/engines/backups.ts';
+import { requireBackups } from '../../src/engines/restate/connection.ts';
 import { decodeValue, formatJson } from '../../src/engines/restate/format/flexbuffers.ts';
 import { selectTime } from '../../src/engines/restate/moments/select.ts';
 import { openSource, readRecords } from '../../src/engines/restate/moments/source.ts';

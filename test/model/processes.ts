@@ -1,11 +1,11 @@
 import { toJson } from '../../src/core/codec/common.ts';
 import { DrError, isPortError } from '../../src/core/errors.ts';
 import { logId } from '../../src/core/ids.ts';
-import { requireBackups } from '../../src/engines/backups.ts';
-import type { FollowEvent } from '../../src/engines/follow/status.ts';
+import type { FollowEvent } from '../../src/engines/common/follow/status.ts';
 import { backupRecords } from '../../src/engines/restate/backup/backupRecords.ts';
 import { beginPointBase } from '../../src/engines/restate/backup/createPoint.ts';
 import { ClusterClock } from '../../src/engines/restate/client/clusterClock.ts';
+import { requireBackups } from '../../src/engines/restate/connection.ts';
 import { BaseKeeper } from '../../src/engines/restate/follow/baseKeeper.ts';
 import { DataFollower } from '../../src/engines/restate/follow/dataFollower.ts';
 import { RecordFollower } from '../../src/engines/restate/follow/recordFollower.ts';

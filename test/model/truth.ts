@@ -1,4 +1,4 @@
-import { formatInvocationId } from '../../src/core/restate/invocationId.ts';
+import { formatInvocationId } from '../../src/core/restate/application/invocationId.ts';
 import type { Rng } from '../simulation/sim/rng.ts';
 import { type Command, encodeCommand, type Schema } from './formats.ts';
 import type { TrueTime } from './time.ts';

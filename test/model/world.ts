@@ -1,5 +1,5 @@
-import type { RestateConnection } from '../../src/engines/connection.ts';
 import type { RestateCluster } from '../../src/engines/restate/cluster.ts';
+import type { RestateConnection } from '../../src/engines/restate/connection.ts';
 import type { Repository } from '../../src/repository/repository.ts';
 import { SetBackups } from '../../src/repository/restate/registerSets.ts';
 import { silentReporter, withMethods } from '../../src/system/ports.ts';

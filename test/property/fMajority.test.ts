@@ -9,7 +9,7 @@ import {
   type StorageMember,
   sealSystem,
   writeSystem,
-} from '../../src/core/restate/loglets.ts';
+} from '../../src/core/restate/logs/loglets.ts';
 import { STORAGE_STATES } from '../../src/core/restate/values.ts';
 import { subsetsOf } from '../support/subsets.ts';
 

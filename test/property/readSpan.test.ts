@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { readSpan } from '../../src/engines/native/readSpan.ts';
+import { readSpan } from '../../src/engines/native/client/readSpan.ts';
 import { CHUNK_BYTES } from '../../src/log/loglets/readCopy.ts';
 
 const ZEROS = new Uint8Array(2 * CHUNK_BYTES);

@@ -2,9 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { serverId } from '../../src/core/ids.ts';
 import { isSealQuorum } from '../../src/core/quorum.ts';
-import { makeLogletId, writeSystem } from '../../src/core/restate/loglets.ts';
-import { rebuildLog } from '../../src/core/restate/rebuildLog.ts';
-import type { LogletAnswer } from '../../src/core/restate/rebuiltLog.ts';
+import { makeLogletId, writeSystem } from '../../src/core/restate/logs/loglets.ts';
+import { rebuildLog } from '../../src/core/restate/rebuild/rebuildLog.ts';
+import type { LogletAnswer } from '../../src/core/restate/rebuild/rebuiltLog.ts';
 import type { ClusterNode, Segment } from '../../src/core/restate/values.ts';
 import { liveAndSeal, type SealedLoglet } from '../support/scatteredHistory.ts';
 

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { serverId } from '../../src/core/ids.ts';
 import { isSealQuorum } from '../../src/core/quorum.ts';
-import { writeSystem } from '../../src/core/restate/loglets.ts';
-import { type ScatteredAnswer, scatteredTail } from '../../src/core/restate/rebuiltLog.ts';
+import { writeSystem } from '../../src/core/restate/logs/loglets.ts';
+import { type ScatteredAnswer, scatteredTail } from '../../src/core/restate/rebuild/rebuiltLog.ts';
 import { liveAndSeal } from '../support/scatteredHistory.ts';
 
 const RUNS = { numRuns: 400 };

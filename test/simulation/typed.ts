@@ -1,11 +1,11 @@
 import { acceptedLogs } from '../../src/cli/options.ts';
-import { backupNow } from '../../src/engines/native/backupChains.ts';
+import { backupNow } from '../../src/engines/native/backup/backupChains.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
-import { applyDismiss, planDismiss } from '../../src/engines/native/dismissal.ts';
-import { logsThatNeed } from '../../src/engines/native/severalLogs/flow.ts';
-import { verify } from '../../src/engines/native/verify.ts';
+import { verify } from '../../src/engines/native/verify/verify.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
-import type { Journal } from '../../src/plans/runs/journal.ts';
+import type { Journal } from '../../src/runs/journal.ts';
+import { applyDismiss, planDismiss } from '../../src/verbs/log/dismissal.ts';
+import { logsThatNeed } from '../../src/verbs/severalLogs.ts';
 import type { Chore } from './chores.ts';
 import { admit, chore, fence, reconfigure, repair, seal } from './chores.ts';
 import type { Recovery } from './recovery.ts';

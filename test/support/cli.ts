@@ -125,7 +125,7 @@ export class CliSandbox {
     // Each sandbox has its own repository, in a directory next to the sandbox's directory.
     const repo = `file://${dir}.repo`;
     const given = flags.map((flag) => flag.replace('file:///REPO', repo));
-    // The same tests run against every kind of MetaStore (test/vitest.config.ts).
+    // The same tests run against every kind of MetaStore (vitest.config.ts).
     const kind = process.env.TEST_METASTORE;
     if (kind !== undefined && !flags.includes('--metastore')) given.push('--metastore', kind);
     await sandbox.must(0, 'sandbox', 'up', '--dir', dir, '--json', ...given);

@@ -1,7 +1,7 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
-import { type FollowEvent, followEventSchema } from '../../src/engines/follow/status.ts';
+import { type FollowEvent, followEventSchema } from '../../src/engines/common/follow/status.ts';
 
 const BIN = new URL('../../bin/vlog-dr.js', import.meta.url).pathname;
 

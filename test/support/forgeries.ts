@@ -1,7 +1,7 @@
 import type { Entry } from '../../src/core/chain.ts';
 import { crc32c, toJson } from '../../src/core/codec/common.ts';
 import { logId, recoveryId, serverId } from '../../src/core/ids.ts';
-import { listRetained, retainObjects } from '../../src/engines/signers.ts';
+import { listRetained, retainObjects } from '../../src/engines/common/signers.ts';
 import { LogArchive } from '../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../src/repository/repository.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
-import type { Journal, JournalRecord } from '../../src/plans/runs/journal.ts';
+import type { Journal, JournalRecord } from '../../src/runs/journal.ts';
 import { seenThrough, type TestCluster } from './cluster.ts';
 import { Killed, Life } from './faults.ts';
 import { memoryJournal } from './memoryJournal.ts';

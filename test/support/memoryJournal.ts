@@ -5,7 +5,7 @@ import {
   type JournalOptions,
   type JournalRecord,
   type JournalSink,
-} from '../../src/plans/runs/journal.ts';
+} from '../../src/runs/journal.ts';
 
 /** Keeps the records in memory: for simulation, and to resume from in a test. */
 export function memoryJournal(deps: Omit<JournalOptions, 'sink'>): {

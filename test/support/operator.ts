@@ -1,6 +1,6 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import type { Assessment } from '../../src/core/findings/assessment.ts';
-import type { AckedEntry, LostEntry } from '../../src/engines/native/verifyAcked.ts';
+import type { AckedEntry, LostEntry } from '../../src/engines/native/verify/verifyAcked.ts';
 import type { Random } from '../../src/system/ports.ts';
 import type { CliResult, CliSandbox } from './cli.ts';
 

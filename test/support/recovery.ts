@@ -1,7 +1,7 @@
 import { recoveryId } from '../../src/core/ids.ts';
 import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
-import { type ExtraEvidence, observe } from '../../src/engines/native/observe.ts';
+import { type ExtraEvidence, observe } from '../../src/engines/native/observe/observe.ts';
 import type { MetaStore } from '../../src/log/metaStore.ts';
 import { Snapshots } from '../../src/repository/native/snapshots/snapshots.ts';
 import { applyRebuild, planRebuild } from '../../src/verbs/rebuild-metastore/native/apply.ts';

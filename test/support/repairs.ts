@@ -1,10 +1,10 @@
 import { NO_EVIDENCE } from '../../src/core/evidence.ts';
 import { type ServerId, serverId } from '../../src/core/ids.ts';
-import { applyAdmit, observeAdmit, planAdmit } from '../../src/engines/native/admit/apply.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
-import { observeCluster } from '../../src/engines/native/clusterState.ts';
+import { observeCluster } from '../../src/engines/native/observe/clusterState.ts';
 import { encodePlanFile } from '../../src/plans/file.ts';
 import type { LogArchive } from '../../src/repository/native/data/logArchive.ts';
+import { applyAdmit, observeAdmit, planAdmit } from '../../src/verbs/admit/apply.ts';
 import { applyRepair, planRepair } from '../../src/verbs/repair/native/apply.ts';
 import type { RepairPlan } from '../../src/verbs/repair/native/plan.ts';
 import { applyRestore, observeAndPlan } from '../../src/verbs/restore/native/log/apply.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, TestRunner } from 'vitest';
 import { parse } from 'yaml';
 import { isPortError } from '../../src/core/errors.ts';
-import { applicationResultSchema } from '../../src/core/restate/application.ts';
+import { applicationResultSchema } from '../../src/core/restate/application/application.ts';
 import { type Chains, NODES, type Segment } from '../../src/core/restate/values.ts';
 import { RestateClient } from '../../src/engines/restate/client/client.ts';
 import { decodeNodes } from '../../src/engines/restate/format/decode.ts';

@@ -1,4 +1,4 @@
-import { type ArchivedRecord, findExtent, type History } from '../../src/core/restate/history.ts';
+import { type ArchivedRecord, findExtent, type History } from '../../src/core/restate/restore/history.ts';
 import type { Repository } from '../../src/repository/repository.ts';
 import type { HistoryReader } from '../../src/repository/restate/records/historyReader.ts';
 import type { HistoryWriter } from '../../src/repository/restate/records/historyWriter.ts';

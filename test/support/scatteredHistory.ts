@@ -1,8 +1,8 @@
 import type { ScopedCopies } from '../../src/core/durability.ts';
 import { type ServerId, serverId } from '../../src/core/ids.ts';
 import { containsCommitQuorum, isSealQuorum, type QuorumSystem } from '../../src/core/quorum.ts';
-import { writeSystem } from '../../src/core/restate/loglets.ts';
-import type { ScatteredAnswer } from '../../src/core/restate/rebuiltLog.ts';
+import { writeSystem } from '../../src/core/restate/logs/loglets.ts';
+import type { ScatteredAnswer } from '../../src/core/restate/rebuild/rebuiltLog.ts';
 import { subsetsOf } from './subsets.ts';
 
 export const LOCATIONS = ['eu/a', 'eu/b', 'us/a', 'us/b'];

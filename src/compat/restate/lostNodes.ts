@@ -1,6 +1,6 @@
 import type { Options } from '../../cli/options.ts';
 import { hasConsent } from '../../core/consent.ts';
-import type { RestateLogPlan } from '../../core/restate/rebuildPlan.ts';
+import type { RestateLogPlan } from '../../core/restate/rebuild/rebuildPlan.ts';
 import { toServerId } from '../../core/restate/values.ts';
 import { type EndLogState, observeEnd } from '../../engines/restate/observe/logEnd.ts';
 import { rebuildMetastoreCommand } from '../../verbs/rebuild-metastore/command.ts';

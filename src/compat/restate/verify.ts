@@ -1,7 +1,7 @@
 import { ignorePortError } from '../../core/errors.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
-import { logletName } from '../../core/restate/loglets.ts';
+import { logletName } from '../../core/restate/logs/loglets.ts';
 import { type ClusterNode, EPOCH_PREFIX, lastReplicated, type Segment } from '../../core/restate/values.ts';
 import type { Verification, VerifyProblem } from '../../core/verification.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';

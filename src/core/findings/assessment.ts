@@ -2,8 +2,8 @@ import { z } from 'zod';
 import { metaStoreHealthSchema } from '../codec/chain.ts';
 import { type Frozen, generationSchema, logIdSchema, positionSchema } from '../codec/common.ts';
 import type { NextCommand } from '../commandLine.ts';
-import { archiveReportSchema } from '../restate/archiveReport.ts';
-import { RESTORE_PARTS, restoreMeasurementSchema } from '../restate/restoreTime.ts';
+import { archiveReportSchema } from '../restate/restore/archiveReport.ts';
+import { RESTORE_PARTS, restoreMeasurementSchema } from '../restate/restore/restoreTime.ts';
 import { testRestoreSchema } from '../testRestore.ts';
 import { type Cause, causeSchema, findingSchema, type ReportedFinding } from './causes.ts';
 

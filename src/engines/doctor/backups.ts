@@ -10,11 +10,13 @@ import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
 import type { RestorePoint } from '../../repository/restorePoint.ts';
-import type { AnyConnection } from '../connection.ts';
-import { heldLog, mapLimit } from '../native/observePoint.ts';
+import type { AnyConnection } from '../clusters/connection.ts';
+import { openPoints } from '../clusters/connection.ts';
+import { requireNative } from '../native/backup/points.ts';
+import { heldLog, mapLimit } from '../native/observe/observePoint.ts';
 import { describeArchive } from '../restate/archive/summary.ts';
 import { verifyRestatePoint } from '../restate/backup/pointVolumes.ts';
-import { openPoints, requireNative, restatePoint } from '../restorePoints.ts';
+import { restatePoint } from '../restate/moments/points.ts';
 import { type DoctorCheck, failed, passed, warned } from './result.ts';
 
 /** Checks whether the backups in the repository could be restored now. */

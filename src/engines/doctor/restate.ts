@@ -1,9 +1,9 @@
 import { ignorePortError, isPortError } from '../../core/errors.ts';
 import { findFilling } from '../../core/findings/metaStore.ts';
 import { listAnswered, type NodeEvidence } from '../../core/restate/evidence.ts';
-import { sameAddress } from '../../core/restate/setEvidence.ts';
-import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts';
-import { judgeStandby, type StandbyObservation } from '../../core/restate/standbyHealth.ts';
+import { describeSign, type SignOfLife } from '../../core/restate/nodes/signsOfLife.ts';
+import { sameAddress } from '../../core/restate/rebuild/setEvidence.ts';
+import { judgeStandby, type StandbyObservation } from '../../core/restate/standby/standbyHealth.ts';
 import { SCHEMA } from '../../core/restate/values.ts';
 import { momentText, plural } from '../../core/text.ts';
 import { describeNonVoters } from '../../core/voters.ts';

@@ -10,7 +10,7 @@ import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts
 import { EtcdGateway, type GatewayOptions } from '../../log/metastore/etcd/gateway.ts';
 import { currentValue } from '../../system/files.ts';
 import type { Runtime } from '../../system/ports.ts';
-import { etcdOptions, zooKeeperOptions } from '../credentials.ts';
+import { etcdOptions, zooKeeperOptions } from '../common/credentials.ts';
 import { openMemberDriver } from '../hosts/open.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin, SurvivorContents, SurvivorSet } from './admin.ts';
 import { ETCD_ON_HOST } from './etcd/onHost.ts';

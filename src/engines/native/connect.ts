@@ -1,12 +1,12 @@
 import { join, resolve } from 'node:path';
-import type { Config, RepositoryConfig, RestateConfig } from '../../config/config.ts';
+import type { Config } from '../../config/config.ts';
 import { METASTORE_FORMS, metaStoreAt } from '../../config/normalize.ts';
 import { describeValue } from '../../config/problems.ts';
 import type { SnapshotPolicy } from '../../core/chain.ts';
 import { Descriptors } from '../../core/codec/descriptor.ts';
 import { ensembleRule } from '../../core/durability.ts';
 import { ENSEMBLE_LOCATION } from '../../core/ensemble.ts';
-import { DrError, isPortError, type PortError, reasonOf } from '../../core/errors.ts';
+import { DrError, isPortError, reasonOf } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { FileChainCache } from '../../log/chainCacheFile.ts';
 import type { Credentials } from '../../log/http/connection.ts';
@@ -14,37 +14,20 @@ import type { LogServer } from '../../log/logServer.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { cacheOfCluster, evidenceOfCluster, ofCluster } from '../../log/metastore/sameCluster.ts';
 import { rememberRepository } from '../../repository/backends/file.ts';
-import { type BackendOptions, openBackend } from '../../repository/backends/schemes.ts';
 import { withWaitLimit } from '../../repository/backends/waitLimit.ts';
 import { repositoryIdentity } from '../../repository/identity.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../repository/repository.ts';
-import { keyless } from '../../repository/signed/keyless.ts';
 import { from, openedFrom } from '../../system/origin.ts';
-import {
-  type Prompter,
-  type Random,
-  type Reporter,
-  type Runtime,
-  silentReporter,
-} from '../../system/ports.ts';
-import type { Connection } from '../connection.ts';
-import { credentialsNow, etcdOptions, warnOfRenewal, zooKeeperOptions } from '../credentials.ts';
+import { type Reporter, silentReporter } from '../../system/ports.ts';
+import { credentialsNow, etcdOptions, warnOfRenewal, zooKeeperOptions } from '../common/credentials.ts';
+import { type ConnectOptions, openConfiguredRepository } from '../common/openRepository.ts';
 import type { Cluster } from './cluster.ts';
-import { readRequirements } from './ownRepository.ts';
+import type { Connection } from './connection.ts';
+import { readRequirements } from './observe/ownRepository.ts';
 
-export interface ConnectOptions extends Runtime {
-  readonly random: Random;
-  readonly prompter: Prompter;
-  readonly version: string;
-  /** True if the command creates things. An unused repository is then given an identity. */
-  readonly create: boolean;
-  /** Aborted when the process is asked to end. */
-  readonly interrupt?: AbortSignal;
-}
-
-interface Connected {
+interface OpenConnection {
   readonly connection: Connection;
   readonly disconnect: () => Promise<void>;
 }
@@ -53,7 +36,7 @@ interface Connected {
 const THROTTLED_MS = 500;
 
 /** A driver for each part of the cluster. Only those that the configuration names are loaded. */
-export function connect(config: Config, context: ConnectOptions): Promise<Connected> {
+export function connect(config: Config, context: ConnectOptions): Promise<OpenConnection> {
   return waitOnlyIfRequired(config, () => openDrivers(config, context));
 }
 
@@ -61,7 +44,7 @@ function waitOnlyIfRequired<T>({ repository }: Config, operation: () => Promise<
   return repository?.mode === 'required' ? operation() : withWaitLimit(THROTTLED_MS, operation);
 }
 
-async function openDrivers(config: Config, context: ConnectOptions): Promise<Connected> {
+async function openDrivers(config: Config, context: ConnectOptions): Promise<OpenConnection> {
   const credentials = credentialsNow(config.credentials, warnOfRenewal(context.reporter));
   const [{ logServers, locations, ensemble }, metaStore, found] = await Promise.all([
     openStores(config, credentials, context),
@@ -141,7 +124,7 @@ async function openStores(
     logServers.set(id, from('logServer', new HttpLogServer({ serverId: id, url, ...common })));
   const locations = new Map(config.logServers.map(({ id, location }) => [id, location]));
   if (config.zookeeper === undefined) return { logServers, locations };
-  const { openEnsemble } = await import('./ensemble.ts');
+  const { openEnsemble } = await import('./client/ensemble.ts');
   const { ensemble, store } = openEnsemble(config.zookeeper, config, context);
   logServers.set(ensemble.serverId, from('logServer', store));
   locations.set(ensemble.serverId, ENSEMBLE_LOCATION);
@@ -200,58 +183,6 @@ export async function openMetaStoreAt(address: string, config: Config, cwd: stri
 }
 
 /**
- * With `create`, a missing repository is created. Without it, a forgotten mount is an error and does not
- * become a new repository.
- */
-export async function openConfiguredRepository(
-  {
-    repository,
-    timeouts,
-    stateDir,
-    source,
-  }: Pick<Config, 'repository' | 'stateDir' | 'source'> & Pick<RestateConfig, 'timeouts'>,
-  create: boolean,
-  { reporter, interrupt, clock }: Pick<ConnectOptions, 'reporter' | 'interrupt' | 'clock'>,
-): Promise<Repository | undefined> {
-  if (repository === undefined) return undefined;
-  const request = { ...repository, firstAnswerMs: timeouts.requestMs, stateDir, interrupt };
-  const { url, keys } = repository;
-  if (keys === undefined || source === undefined)
-    return keyless(await openRepositoryAt(request, create, reporter));
-  const { openWithCurrentKeys } = await import('../keyWatch.ts');
-  const backend = await openUnsigned(request, create, reporter);
-  return await openWithCurrentKeys({ backend, url, keys, source, clock, reporter });
-}
-
-export type RepositoryToOpen = RepositoryConfig &
-  Pick<BackendOptions, 'firstAnswerMs' | 'stateDir' | 'isReadOnly' | 'interrupt'>;
-
-export async function openRepositoryAt(
-  config: RepositoryToOpen,
-  create: boolean,
-  reporter?: Reporter,
-): Promise<Repository> {
-  const repository = await openUnsigned(config, create, reporter);
-  if (config.keys === undefined) return repository;
-  const { signedRepository } = await import('../signing.ts');
-  return await signedRepository(repository, config.keys, reporter);
-}
-
-async function openUnsigned(
-  repository: RepositoryToOpen,
-  create: boolean,
-  reporter?: Reporter,
-): Promise<Repository> {
-  const warn = (message: string) => reporter?.warn(`${repository.url}: ${message}`);
-  try {
-    return from('repository', await openBackend({ ...repository, create, warn }));
-  } catch (error) {
-    if (!isPortError(error, 'unavailable', 'denied')) throw error;
-    return from('repository', absentRepository(repository.url, error));
-  }
-}
-
-/**
  * Whether a new repository may be created here: none exists yet, and no log requires one. An empty repository
  * in place of a lost one would look like a cluster without a history. A repository that cannot be read counts
  * as existing.
@@ -288,22 +219,4 @@ async function snapshotPolicy({ repository }: Config, snapshots: Snapshots | und
       `${reasonOf(error)}`;
     return { bound, why };
   }
-}
-
-/**
- * Stands in for a configured repository that could not be opened, for example on an unmounted disk. A
- * recovery must be possible without it, so only requests to it fail. It never appears to be empty.
- */
-function absentRepository(url: string, error: PortError): Repository {
-  const fail = () => Promise.reject(error);
-  return {
-    url,
-    putIfAbsent: fail,
-    put: fail,
-    get: fail,
-    list: () => ({ [Symbol.asyncIterator]: () => ({ next: fail }) }),
-    delete: fail,
-    probe: fail,
-    close: async () => {},
-  };
 }

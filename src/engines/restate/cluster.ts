@@ -1,6 +1,5 @@
 import type { RegisterSet } from '../../core/registerSet.ts';
-import type { NodeApplicationSettings } from '../../core/restate/applicationSettings.ts';
-import type { Capabilities } from '../../core/restate/compatibility.ts';
+import type { NodeApplicationSettings } from '../../core/restate/application/applicationSettings.ts';
 import type {
   DigestRange,
   NodeEvidence,
@@ -13,9 +12,10 @@ import type {
   ScatteredCopy,
   SequencerStatus,
 } from '../../core/restate/evidence.ts';
-import type { ArchivedRecord } from '../../core/restate/history.ts';
-import type { NewRecord, StoredRecord } from '../../core/restate/records.ts';
-import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
+import type { NewRecord, StoredRecord } from '../../core/restate/logs/records.ts';
+import type { Capabilities } from '../../core/restate/nodes/compatibility.ts';
+import type { SignOfLife } from '../../core/restate/nodes/signsOfLife.ts';
+import type { ArchivedRecord } from '../../core/restate/restore/history.ts';
 import type { ExtendRequest, Loglet, Replication, Value } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
 import type { HostedServer } from '../hosts/driver.ts';

@@ -12,7 +12,7 @@ import type {
   ScatteredCopy,
   SequencerStatus,
 } from '../../core/restate/evidence.ts';
-import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
+import type { SignOfLife } from '../../core/restate/nodes/signsOfLife.ts';
 import { CHAINS, type ExtendRequest, formatReplication } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
 import { TaskPool } from '../../system/concurrency.ts';

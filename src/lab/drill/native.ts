@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { plural } from '../../core/text.ts';
-import { openLog } from '../../engines/connection.ts';
-import { type AckedEntry, parseAcked, verifyAcked } from '../../engines/native/verifyAcked.ts';
+import { openLog } from '../../engines/native/connection.ts';
+import { type AckedEntry, parseAcked, verifyAcked } from '../../engines/native/verify/verifyAcked.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
 import { paths } from '../sandbox/layout.ts';

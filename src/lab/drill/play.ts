@@ -1,6 +1,6 @@
 import type { Playbook } from '../../guide/format.ts';
 import { listEvents } from '../../guide/progress.ts';
-import type { JournalRecord } from '../../plans/runs/journal.ts';
+import type { JournalRecord } from '../../runs/journal.ts';
 import type { AnyPlan } from '../../verbs/savedPlans.ts';
 import { detect, findOperator, recover } from './recovery.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';

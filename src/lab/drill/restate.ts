@@ -1,6 +1,6 @@
 import { DrError, isFailure } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
-import { applicationResultSchema } from '../../core/restate/application.ts';
+import { applicationResultSchema } from '../../core/restate/application/application.ts';
 import { plural } from '../../core/text.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { silentReporter } from '../../system/ports.ts';

@@ -5,7 +5,7 @@ import { type LogId, recoveryId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { folded, names, plural } from '../../core/text.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
-import { observe } from '../../engines/native/observe.ts';
+import { observe } from '../../engines/native/observe/observe.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { planRebuild } from '../../verbs/rebuild-metastore/native/apply.ts';
 import type { RebuildPlan } from '../../verbs/rebuild-metastore/native/schema.ts';

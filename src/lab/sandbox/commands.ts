@@ -7,7 +7,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
 import { inflect, logsText, plural } from '../../core/text.ts';
-import { openLog } from '../../engines/connection.ts';
+import { openLog } from '../../engines/native/connection.ts';
 import type { App } from '../../verbs/app.ts';
 import { copyMetaStore, corruptEntries, restoreCopy, serveCopy, strandLog } from './disasters.ts';
 import { openSandbox, paths, requireMember, type Sandbox, serversOfZone } from './layout.ts';

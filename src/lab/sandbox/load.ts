@@ -4,7 +4,7 @@ import { toJson } from '../../core/codec/common.ts';
 import { asFailure, DrError, isFailure } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
-import { countAcknowledged } from '../../engines/native/appendLines.ts';
+import { countAcknowledged } from '../../engines/native/client/appendLines.ts';
 import type { VirtualLog } from '../../log/client/virtualLog.ts';
 import { orDiskError } from '../../system/files.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';

@@ -1,6 +1,6 @@
 import { attempt, isPortError } from '../../core/errors.ts';
 import { type ServerId, serverId } from '../../core/ids.ts';
-import type { Connection } from '../../engines/connection.ts';
+import type { Connection } from '../../engines/native/connection.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { exists } from '../../system/durableFile.ts';

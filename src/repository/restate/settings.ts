@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { canonicalJson } from '../../core/canonical.ts';
 import { digestSchema, type Frozen, fingerprintSchema } from '../../core/codec/common.ts';
-import type { ApplicationSettings } from '../../core/restate/applicationSettings.ts';
+import type { ApplicationSettings } from '../../core/restate/application/applicationSettings.ts';
 import { createObject } from '../documents.ts';
 import { decodeSigned, encodeDocument, padded, withDigest } from '../native/snapshots/format.ts';
 import { listed, type Repository, readObject } from '../repository.ts';

@@ -3,12 +3,12 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import { serverId } from '../../core/ids.ts';
 import { listed, listOf } from '../../core/text.ts';
-import { admitSteps, applyAdmit, observeAdmit, planAdmit } from '../../engines/native/admit/apply.ts';
-import type { AdmitPlan } from '../../engines/native/admit/plan.ts';
-import type { NativePlanKind } from '../../engines/planTarget.ts';
 import { finishPlan, refuseByDecision } from '../../plans/flow.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import type { App } from '../app.ts';
+import type { NativePlanKind } from '../planTarget.ts';
+import { admitSteps, applyAdmit, observeAdmit, planAdmit } from './apply.ts';
+import type { AdmitPlan } from './plan.ts';
 
 /** `admit SERVER`: a new or re-formatted store joins at the highest generation of the cluster. */
 export const admitCommand: Command<App, 'admit'> = async (app, [server = ''], options) => {

@@ -1,7 +1,7 @@
 import { grouped } from '../../core/compare.ts';
 import type { AssessedServer, Assessment } from '../../core/findings/assessment.ts';
 import { isEnsemble } from '../../core/logletKinds.ts';
-import { describeRates } from '../../core/restate/restoreTime.ts';
+import { describeRates } from '../../core/restate/restore/restoreTime.ts';
 import { versionsText } from '../../core/restate/text.ts';
 import {
   durationText,

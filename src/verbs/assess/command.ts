@@ -6,7 +6,7 @@ import { usageError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
-import type { AnyConnection } from '../../engines/connection.ts';
+import type { AnyConnection } from '../../engines/clusters/connection.ts';
 import { withWaitLimit } from '../../repository/backends/waitLimit.ts';
 import { limitProbes } from '../../repository/limited.ts';
 import type { App } from '../app.ts';

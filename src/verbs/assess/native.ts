@@ -13,11 +13,11 @@ import { recoveryId, type ServerId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { byName } from '../../core/text.ts';
 import { assessNative } from '../../engines/assess/native.ts';
-import { planAdmit } from '../../engines/native/admit/apply.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
-import { planFence } from '../../engines/native/fence/apply.ts';
-import { listRefills } from '../../engines/native/shortCopies.ts';
+import { listRefills } from '../../engines/native/observe/shortCopies.ts';
 import { hasWork } from '../../plans/plan.ts';
+import { planAdmit } from '../admit/index.ts';
+import { planFence } from '../fence/index.ts';
 import { isRebuildNeeded } from '../rebuild-metastore/index.ts';
 import { planRepair } from '../repair/index.ts';
 

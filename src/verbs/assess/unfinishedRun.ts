@@ -2,7 +2,7 @@ import { nextCommand } from '../../core/commandLine.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { DAY_MS } from '../../core/quantities.ts';
 import { momentText } from '../../core/text.ts';
-import { listUnfinished, type RunStore } from '../../plans/runs/store.ts';
+import { listUnfinished, type RunStore } from '../../runs/store.ts';
 
 /**
  * Adds this machine's newest run if it is unfinished. The cluster often shows no trace of such a run, and the

@@ -1,7 +1,7 @@
 import { describeGeneration } from '../../core/generation.ts';
 import { versionsText } from '../../core/restate/text.ts';
 import { durationText, momentText, plural } from '../../core/text.ts';
-import type { FollowEvent } from '../../engines/follow/status.ts';
+import type { FollowEvent } from '../../engines/common/follow/status.ts';
 
 const HISTORY_REASONS = {
   first: '',

@@ -1,8 +1,8 @@
 import { z } from 'zod';
-import { chainsBackupSchema } from '../../engines/native/backupChains.ts';
-import { logDataBackupSchema } from '../../engines/native/backupData.ts';
+import { registersBackupSchema } from '../../engines/common/restateReports.ts';
+import { chainsBackupSchema } from '../../engines/native/backup/backupChains.ts';
+import { logDataBackupSchema } from '../../engines/native/backup/backupData.ts';
 import { recordsBackupSchema } from '../../engines/restate/backup/backupRecords.ts';
-import { registersBackupSchema } from '../../engines/restate/backup/registerSets.ts';
 
 export const backupResultSchema = chainsBackupSchema.extend({
   /** With `--data`. */

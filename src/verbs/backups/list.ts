@@ -4,17 +4,22 @@ import { describeGeneration } from '../../core/generation.ts';
 import { logId } from '../../core/ids.ts';
 import { versionsText } from '../../core/restate/text.ts';
 import { momentText } from '../../core/text.ts';
-import type { BackupsListResult } from '../../engines/backupReports.ts';
-import { requireRepository } from '../../engines/backups.ts';
-import type { RestateConnection } from '../../engines/connection.ts';
-import { diffBackups, findSources, listBackups, showBackup } from '../../engines/native/listBackups.ts';
+import { readStoredRetention } from '../../engines/clusters/retention.ts';
+import type { BackupsListResult } from '../../engines/common/backupReports.ts';
+import {
+  diffBackups,
+  findSources,
+  listBackups,
+  showBackup,
+} from '../../engines/native/backup/listBackups.ts';
+import { requireRepository } from '../../engines/native/connection.ts';
 import {
   findBranches,
   findCurrentBranch,
   listSets,
   openBranches,
 } from '../../engines/restate/backup/branches.ts';
-import { readStoredRetention } from '../../engines/retention.ts';
+import type { RestateConnection } from '../../engines/restate/connection.ts';
 import type { App } from '../app.ts';
 import { archiveText, branchesText, retentionText, sourcesText } from './text.ts';
 

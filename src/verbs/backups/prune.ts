@@ -5,13 +5,19 @@ import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DAY_MS } from '../../core/quantities.ts';
 import { inflect, listOf, plural, truncateLines } from '../../core/text.ts';
-import type { BackupsPruneResult } from '../../engines/backupReports.ts';
-import { requireBackups, requireRepository } from '../../engines/backups.ts';
-import type { RestateConnection } from '../../engines/connection.ts';
-import { findSources } from '../../engines/native/listBackups.ts';
-import { applyPrune, describePrune, findNewestBackup, planPruneBackups } from '../../engines/native/prune.ts';
+import { choosePruneRetention, type PruneOptions } from '../../engines/clusters/retention.ts';
+import type { BackupsPruneResult } from '../../engines/common/backupReports.ts';
+import { findSources } from '../../engines/native/backup/listBackups.ts';
+import {
+  applyPrune,
+  describePrune,
+  findNewestBackup,
+  planPruneBackups,
+} from '../../engines/native/backup/prune.ts';
+import { requireRepository } from '../../engines/native/connection.ts';
 import { findBranches, findCurrentBranch } from '../../engines/restate/backup/branches.ts';
-import { choosePruneRetention, type PruneOptions } from '../../engines/retention.ts';
+import type { RestateConnection } from '../../engines/restate/connection.ts';
+import { requireBackups } from '../../engines/restate/connection.ts';
 import type { ArchivePrune } from '../../repository/restate/records/prune.ts';
 import {
   applyBranchesPrune,

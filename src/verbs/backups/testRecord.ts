@@ -1,10 +1,10 @@
 import { omitUndefined } from '../../core/compare.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { isFailure } from '../../core/errors.ts';
-import { requireBackups } from '../../engines/backups.ts';
-import type { AnyConnection } from '../../engines/connection.ts';
+import type { AnyConnection } from '../../engines/clusters/connection.ts';
+import { openPoints } from '../../engines/clusters/connection.ts';
+import { requireBackups } from '../../engines/restate/connection.ts';
 import { theOnlyCluster } from '../../engines/restate/moments/lineage.ts';
-import { openPoints } from '../../engines/restorePoints.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
 import type { App } from '../app.ts';
 

@@ -3,7 +3,7 @@ import { positionSchema } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { formatTime } from '../../core/moment.ts';
 import { durationText, plural } from '../../core/text.ts';
-import type { RestateConnection } from '../../engines/connection.ts';
+import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { storeMeasurement, withWatchMs } from '../../engines/restate/load/measure.ts';
 import { preparePastNode } from '../../engines/restate/load/pastNode.ts';
 import { useMoment } from '../../engines/restate/moments/select.ts';

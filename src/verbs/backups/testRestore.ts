@@ -1,12 +1,12 @@
 import type { Command } from '../../cli/app.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
-import { requireRepository } from '../../engines/backups.ts';
-import type { Connection } from '../../engines/connection.ts';
-import { type TestRestoreResult, testRestore } from '../../engines/native/restore/testSnapshots.ts';
+import { openPoints } from '../../engines/clusters/connection.ts';
+import { type TestRestoreResult, testRestore } from '../../engines/native/backup/testSnapshots.ts';
+import type { Connection } from '../../engines/native/connection.ts';
+import { requireRepository } from '../../engines/native/connection.ts';
 import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';
-import { openPoints } from '../../engines/restorePoints.ts';
 import type { App } from '../app.ts';
 import { testPoint } from './testPoint.ts';
 import { recordTest, type TestOutcome } from './testRecord.ts';

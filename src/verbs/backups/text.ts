@@ -1,10 +1,10 @@
 import type { ClusterId } from '../../core/ids.ts';
 import { DAY_MS } from '../../core/quantities.ts';
-import { type ArchiveReport, describeGaps } from '../../core/restate/archiveReport.ts';
+import { type ArchiveReport, describeGaps } from '../../core/restate/restore/archiveReport.ts';
 import { listOf, momentText, plural, truncateLines } from '../../core/text.ts';
-import type { SourceReport } from '../../engines/backupReports.ts';
-import type { BranchReport } from '../../engines/restate/backup/branchReport.ts';
-import { describeRetention, formatDuration } from '../../engines/retention.ts';
+import { describeRetention, formatDuration } from '../../engines/clusters/retention.ts';
+import type { SourceReport } from '../../engines/common/backupReports.ts';
+import type { BranchReport } from '../../engines/common/restateReports.ts';
 import type { RetentionPolicy, StoredRetention } from '../../repository/retentionPolicy.ts';
 
 /** Prints the current cluster's lines, followed by those of each earlier cluster. */

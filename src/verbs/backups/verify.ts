@@ -5,11 +5,10 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import { listOf, plural, truncateLines } from '../../core/text.ts';
-import type { BackupsVerifyResult, LogVerdict } from '../../engines/backupReports.ts';
-import { requireRepository } from '../../engines/backups.ts';
-import type { RestateConnection } from '../../engines/connection.ts';
-import { findSources } from '../../engines/native/listBackups.ts';
-import { verifyBackups } from '../../engines/native/verifyBackups.ts';
+import type { BackupsVerifyResult, LogVerdict } from '../../engines/common/backupReports.ts';
+import { findSources } from '../../engines/native/backup/listBackups.ts';
+import { verifyBackups } from '../../engines/native/backup/verifyBackups.ts';
+import { requireRepository } from '../../engines/native/connection.ts';
 import {
   findBranches,
   findCurrentBranch,
@@ -17,6 +16,7 @@ import {
   type VerifiedBranch,
   verifyBranch,
 } from '../../engines/restate/backup/branches.ts';
+import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { byLogs } from '../../plans/text.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { App } from '../app.ts';

@@ -10,7 +10,7 @@ import { examineNative } from '../../engines/doctor/native.ts';
 import { checkProxy } from '../../engines/doctor/proxy.ts';
 import { examineRestate } from '../../engines/doctor/restate.ts';
 import { type DoctorCheck, failed, passed, warned } from '../../engines/doctor/result.ts';
-import { listUnfinished } from '../../plans/runs/store.ts';
+import { listUnfinished } from '../../runs/store.ts';
 import type { App } from '../app.ts';
 
 /** `doctor`: checks whether a recovery could be run from this machine now. */

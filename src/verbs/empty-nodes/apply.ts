@@ -4,7 +4,6 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, ignorePortError, refusal } from '../../core/errors.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { listed, listOf, momentText } from '../../core/text.ts';
-import type { RestateApplying, RestatePlanKind } from '../../engines/planTarget.ts';
 import { setDataAsideStep, startNodeStep, stopNodeStep } from '../../engines/restate/nodes/steps.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
@@ -13,6 +12,7 @@ import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, summarized } from '../../plans/steps.ts';
 import { actionsText, titleOf } from '../../plans/text.ts';
 import { pollUntil } from '../../system/retry.ts';
+import type { RestateApplying, RestatePlanKind } from '../planTarget.ts';
 import { observeForEmptying } from './observe.ts';
 import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode } from './plan.ts';
 

@@ -1,7 +1,7 @@
 import { ignorePortError, refusal } from '../../core/errors.ts';
 import type { StoreKind } from '../../core/restate/evidence.ts';
-import type { Remains } from '../../core/restate/remains.ts';
-import { hasReached } from '../../core/restate/standby.ts';
+import type { Remains } from '../../core/restate/nodes/remains.ts';
+import { hasReached } from '../../core/restate/standby/standby.ts';
 import type { NodeControl } from '../../engines/restate/cluster.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';
 import { identAt } from '../../engines/restate/nodes/nodeControl.ts';

@@ -2,10 +2,10 @@ import { z } from 'zod';
 import { type Frozen, fingerprintSchema } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { planConsents } from '../../core/consent.ts';
-import { holdsData, judgeRemains, type NodeContents } from '../../core/restate/remains.ts';
+import { holdsData, judgeRemains, type NodeContents } from '../../core/restate/nodes/remains.ts';
 import { listed, listOf, momentText } from '../../core/text.ts';
-import { restateHead } from '../../engines/restate/format/planHead.ts';
 import { type Draft, plannedResult } from '../../plans/plan.ts';
+import { restateHead } from '../restatePlanHead.ts';
 import type { EmptyingState } from './observe.ts';
 
 const nodeSchema = z.strictObject({

@@ -6,16 +6,16 @@ import { describeGeneration } from '../../core/generation.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import { exportCommand } from '../../core/reconstruct/holdings.ts';
 import { interval, listOf, names, withNext } from '../../core/text.ts';
-import type { Connection } from '../../engines/connection.ts';
-import { applyFence, fenceSteps, planFence } from '../../engines/native/fence/apply.ts';
-import type { FencePlan, FenceResult } from '../../engines/native/fence/plan.ts';
-import { observe } from '../../engines/native/observe.ts';
-import type { NativePlanKind } from '../../engines/planTarget.ts';
+import type { Connection } from '../../engines/native/connection.ts';
+import { observe } from '../../engines/native/observe/observe.ts';
 import { finishPlan, nextByDecision, refuseByDecision, runPlan } from '../../plans/flow.ts';
 import { hasWork } from '../../plans/plan.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import { rest } from '../../system/retry.ts';
 import type { App } from '../app.ts';
+import type { NativePlanKind } from '../planTarget.ts';
+import { applyFence, fenceSteps, planFence } from './apply.ts';
+import type { FencePlan, FenceResult } from './plan.ts';
 
 /**
  * `fence`: moves servers that returned after a recovery to its generation, before any client can use them.

@@ -13,14 +13,15 @@ import {
   VERIFY_MEMBERS,
 } from '../../engines/metastore/newCluster/steps.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
-import type { ExtraEvidence } from '../../engines/native/observe.ts';
-import { proveRegisters } from '../../engines/native/rebuild.ts';
-import type { NativePlanKind } from '../../engines/planTarget.ts';
+import type { ExtraEvidence } from '../../engines/native/observe/observe.ts';
+import { proveRegisters } from '../../engines/native/registers/rebuild.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
-import { type Applied, refuseByDecision } from '../../plans/flow.ts';
+import { type ApplyResult, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { recapRebuild } from '../../plans/recap.ts';
-import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../plans/steps.ts';
+import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
+import { StepResult, stepResult } from '../../runs/step.ts';
+import type { NativePlanKind } from '../planTarget.ts';
 import {
   applyRebuild,
   exitOfRebuild,
@@ -150,7 +151,7 @@ export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
     refuseUnlessApplicable(plan.rebuild);
     refuseByDecision(plan);
   },
-  apply: async (plan, { cluster, journal, extra, metaStoreAdmin }): Promise<Applied> => {
+  apply: async (plan, { cluster, journal, extra, metaStoreAdmin }): Promise<ApplyResult> => {
     const admin = await metaStoreAdmin();
     const input = { cluster, journal, extra, admin, plan, made: plan, reporter: cluster.reporter };
     const forced = await runProcedure(forceNewClusterSteps(plan), input);

@@ -15,7 +15,7 @@ import {
   inspectRemains,
 } from '../../engines/metastore/survivors.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
-import { type ExtraEvidence, observe } from '../../engines/native/observe.ts';
+import { type ExtraEvidence, observe } from '../../engines/native/observe/observe.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 
 /** Everything that survives of the MetaStore, and all other evidence about the chains. */

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { positionSchema } from '../../core/codec/common.ts';
-import { changeSchema, objectValuesSchema, valueSchema } from '../../core/restate/objectSchemas.ts';
+import { changeSchema, objectValuesSchema, valueSchema } from '../../core/restate/objects/objectSchemas.ts';
 
 const momentSchema = z.object({
   at: z.number(),

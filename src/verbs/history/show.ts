@@ -5,12 +5,13 @@ import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
 import { formatTime } from '../../core/moment.ts';
-import type { History } from '../../core/restate/history.ts';
-import { type ObjectId, toObjectId } from '../../core/restate/objectState.ts';
-import { escapeText } from '../../core/restate/objectText.ts';
+import { type ObjectId, toObjectId } from '../../core/restate/objects/objectState.ts';
+import { escapeText } from '../../core/restate/objects/objectText.ts';
+import type { History } from '../../core/restate/restore/history.ts';
 import { listOf, plural } from '../../core/text.ts';
-import { requireBackups } from '../../engines/backups.ts';
-import type { RestateConnection } from '../../engines/connection.ts';
+import { requireRestate } from '../../engines/clusters/connection.ts';
+import type { RestateConnection } from '../../engines/restate/connection.ts';
+import { requireBackups } from '../../engines/restate/connection.ts';
 import {
   listArchivedObjects,
   readTimeline,
@@ -20,7 +21,7 @@ import {
   type TimelineSource,
 } from '../../engines/restate/history/timeline.ts';
 import { listStretches } from '../../engines/restate/moments/currentBranch.ts';
-import { findClusterAt, requireRestate } from '../../engines/restate/moments/lineage.ts';
+import { findClusterAt } from '../../engines/restate/moments/lineage.ts';
 import { resolveTimeFlag } from '../../engines/restate/moments/relativeTime.ts';
 import { describeDamage } from '../../engines/restate/moments/source.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';

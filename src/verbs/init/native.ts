@@ -7,7 +7,7 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { plural } from '../../core/text.ts';
-import { findServersInDescriptors, UNKNOWN_LOCATION } from '../../engines/native/inventories.ts';
+import { findServersInDescriptors, UNKNOWN_LOCATION } from '../../engines/native/observe/inventories.ts';
 import type { App } from '../app.ts';
 import { parseByServer } from './flags.ts';
 import { pathInConfig, writeConfig } from './write.ts';

@@ -3,7 +3,7 @@ import type { Options } from '../../cli/options.ts';
 import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../../config/config.ts';
 import { draftMetaStore } from '../../config/draft.ts';
 import type { ConfigEdit } from '../../config/edits.ts';
-import { sameAddress } from '../../core/restate/setEvidence.ts';
+import { sameAddress } from '../../core/restate/rebuild/setEvidence.ts';
 import { listOf } from '../../core/text.ts';
 import type { App } from '../app.ts';
 import { parseByServer } from './flags.ts';

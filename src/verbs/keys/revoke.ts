@@ -6,7 +6,7 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { MOMENT_FORMS, parseMoment, resolveMoment } from '../../core/moment.ts';
 import { type Advice, inflect, momentText, plural } from '../../core/text.ts';
-import { listRetained, retainObjects, type Signers, UNSIGNED } from '../../engines/signers.ts';
+import { listRetained, retainObjects, type Signers, UNSIGNED } from '../../engines/common/signers.ts';
 import type { App } from '../app.ts';
 import { openSigners, unusedSchema } from './signers.ts';
 

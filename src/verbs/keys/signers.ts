@@ -5,8 +5,8 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { inflect, listOf, plural, truncateLines } from '../../core/text.ts';
-import { listPrefixes, type Signers } from '../../engines/signers.ts';
-import { decryptedRepository, readKeys } from '../../engines/signing.ts';
+import { listPrefixes, type Signers } from '../../engines/common/signers.ts';
+import { decryptedRepository, readKeys } from '../../engines/common/signing.ts';
 import { SignedRepository } from '../../repository/signed/signedRepository.ts';
 import type { App } from '../app.ts';
 

@@ -12,23 +12,23 @@ import { LIMITS } from '../../core/limits.ts';
 import { appendCommand } from '../../core/reconstruct/holdings.ts';
 import { holdingText } from '../../core/reconstruct/text.ts';
 import { intervals, listOf, plural } from '../../core/text.ts';
-import { openLog } from '../../engines/connection.ts';
 import {
   appendAll,
   exportedEntries,
   splitLines,
   untilInterrupted,
-} from '../../engines/native/appendLines.ts';
+} from '../../engines/native/client/appendLines.ts';
 import { newLogIn } from '../../engines/native/cluster.ts';
-import { currentRegister } from '../../engines/native/currentRegister.ts';
-import { applyDismiss, type DismissPlan, dismissSteps, planDismiss } from '../../engines/native/dismissal.ts';
-import { openExport, type Written } from '../../engines/native/heldEntries.ts';
-import { assertOneCluster } from '../../engines/native/liveness.ts';
-import type { NativePlanKind } from '../../engines/planTarget.ts';
+import { openLog } from '../../engines/native/connection.ts';
+import { type ExportSummary, openExport } from '../../engines/native/observe/heldEntries.ts';
+import { assertOneCluster } from '../../engines/native/observe/liveness.ts';
+import { currentRegister } from '../../engines/native/registers/currentRegister.ts';
 import { type Unread, unreadText } from '../../log/client/checkTail.ts';
 import { finishPlan, refuseByDecision } from '../../plans/flow.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import type { App } from '../app.ts';
+import type { NativePlanKind } from '../planTarget.ts';
+import { applyDismiss, type DismissPlan, dismissSteps, planDismiss } from './dismissal.ts';
 
 /**
  * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output
@@ -181,7 +181,7 @@ export const logExportCommand: Command<App, 'log export'> = async (app, [name = 
   const request = { logId, logletId: logletId(options.required('loglet')) };
   const { cluster } = await app.connect();
   const stopped = await Promise.all(options.texts('fromDataDir').map(app.openDataDir));
-  const written: Written = { entries: 0, missing: [] };
+  const written: ExportSummary = { entries: 0, missing: [] };
   const { held, lines } = await openExport(cluster, { ...request, stopped }, written);
   const file = options.text('out');
   if (file === undefined) for await (const line of lines) await app.out.bytes(line);

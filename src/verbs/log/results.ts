@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import { positionSchema } from '../../core/codec/common.ts';
 import { holdingSchema } from '../../core/reconstruct/holdings.ts';
-import { dismissPlanSchema } from '../../engines/native/dismissal.ts';
 import { plannedResult } from '../../plans/plan.ts';
+import { dismissPlanSchema } from './dismissal.ts';
 
 /** Results of the `log` commands and of `verify --acked`, as printed. */
 const logId = z.string();

@@ -5,8 +5,8 @@ import { usageError } from '../../core/errors.ts';
 import { byDomain, LEVELS, type Level, type Loss, type ServerLocation } from '../../core/placement/losses.ts';
 import { grownTo } from '../../core/placement/members.ts';
 import { type PlaceInput, placeReport } from '../../core/placement/report.ts';
-import type { Connection } from '../../engines/connection.ts';
-import { findVoters, newLoglet, readChains } from '../../engines/native/observePlacement.ts';
+import type { Connection } from '../../engines/native/connection.ts';
+import { findVoters, newLoglet, readChains } from '../../engines/native/observe/observePlacement.ts';
 import type { App } from '../app.ts';
 import { placeText } from './text.ts';
 

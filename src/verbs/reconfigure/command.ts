@@ -13,23 +13,15 @@ import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
 import { settleText } from '../../core/reconstruct/text.ts';
 import { byName, listOf, names, plural } from '../../core/text.ts';
-import {
-  applyReconfigure,
-  planReconfigure,
-  reconfigureSteps,
-} from '../../engines/native/reconfigure/apply.ts';
 import { observeReconfigure, type RequestedChange } from '../../engines/native/reconfigure/observe.ts';
 import { placementText, toPlacement } from '../../engines/native/reconfigure/placement.ts';
-import {
-  matchesRequest,
-  type ReconfigurePlan,
-  type ReconfigureResult,
-} from '../../engines/native/reconfigure/plan.ts';
-import { type LogVerb, planForLogs, requireLogNames } from '../../engines/native/severalLogs/flow.ts';
 import { refuseByDecision } from '../../plans/flow.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import type { App } from '../app.ts';
 import { endLog } from '../seal/index.ts';
+import { type LogVerb, planForLogs, requireLogNames } from '../severalLogs.ts';
+import { applyReconfigure, planReconfigure, reconfigureSteps } from './apply.ts';
+import { matchesRequest, type ReconfigurePlan, type ReconfigureResult } from './plan.ts';
 
 /**
  * `reconfigure LOG`: seals the last loglet and continues the log in a new one, on given or chosen servers.

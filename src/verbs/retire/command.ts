@@ -3,12 +3,12 @@ import { type ConsentFlag, hasConsent } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { logId, serverId } from '../../core/ids.ts';
 import { intervals, listOf } from '../../core/text.ts';
-import { applyRetire, observeRetire, planRetire, retireSteps } from '../../engines/native/retire/apply.ts';
-import type { RetirePlan } from '../../engines/native/retire/plan.ts';
-import type { NativePlanKind } from '../../engines/planTarget.ts';
 import { finishPlan, refuseByDecision } from '../../plans/flow.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import type { App } from '../app.ts';
+import type { NativePlanKind } from '../planTarget.ts';
+import { applyRetire, observeRetire, planRetire, retireSteps } from './apply.ts';
+import type { RetirePlan } from './plan.ts';
 
 /** `retire SERVER`: takes a server out of service so that later verdicts stay provable. */
 export const retireCommand: Command<App, 'retire'> = async (app, [server = ''], options) => {

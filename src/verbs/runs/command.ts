@@ -5,9 +5,9 @@ import { DrError, refusal } from '../../core/errors.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import type { SavedPlan } from '../../plans/file.ts';
 import { applyPlan, resumeRun } from '../../plans/flow.ts';
-import { runSummarySchema, type StepReport, stepReportSchema } from '../../plans/runs/journal.ts';
-import { listSteps } from '../../plans/runs/store.ts';
 import { withTarget } from '../../plans/text.ts';
+import { runSummarySchema, type StepReport, stepReportSchema } from '../../runs/journal.ts';
+import { listSteps } from '../../runs/store.ts';
 import type { App } from '../app.ts';
 import { type AnyPlan, decodePlanFile, findRun, loadKind } from '../savedPlans.ts';
 

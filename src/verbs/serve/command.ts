@@ -6,7 +6,7 @@ import { clusterIdSchema, locationSchema, serverIdSchema } from '../../core/code
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
-import type { RunningServer, ServingLaunch } from '../../engines/drivers.ts';
+import type { RunningServer, ServingLaunch } from '../../engines/clusters/drivers.ts';
 import type { App } from '../app.ts';
 
 export const serveLogServerCommand: Command<App, 'serve logserver'> = async (app, _, options) => {

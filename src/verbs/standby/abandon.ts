@@ -2,10 +2,10 @@ import type { Command } from '../../cli/app.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { attempt, causeOf, isPortError } from '../../core/errors.ts';
-import { SEED_AGAIN } from '../../core/restate/standby.ts';
+import { SEED_AGAIN } from '../../core/restate/standby/standby.ts';
 import { listOf } from '../../core/text.ts';
-import type { RestateConnection } from '../../engines/connection.ts';
-import type { RestatePlanKind } from '../../engines/planTarget.ts';
+import { openStandby } from '../../engines/clusters/connection.ts';
+import type { RestateConnection } from '../../engines/restate/connection.ts';
 import {
   isProductionStopped,
   resumeProduction,
@@ -13,15 +13,16 @@ import {
   stopPromotion,
   withdrawRecords,
 } from '../../engines/restate/standby/abandon.ts';
-import { openStandby, type Standby } from '../../engines/restate/standby/context.ts';
+import type { Standby } from '../../engines/restate/standby/context.ts';
 import { observeStandby } from '../../engines/restate/standby/observe.ts';
 import { requireState } from '../../engines/restate/standby/state.ts';
 import { finishPlan, nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import type { Journal } from '../../plans/runs/journal.ts';
 import { completePlan, type Procedure, runProcedure } from '../../plans/steps.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
+import type { Journal } from '../../runs/journal.ts';
 import type { App } from '../app.ts';
+import type { RestatePlanKind } from '../planTarget.ts';
 import { draftAbandon } from './plan.ts';
 import type { AbandonPlan } from './schema.ts';
 

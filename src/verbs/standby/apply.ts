@@ -5,23 +5,23 @@ import { omitUndefined } from '../../core/compare.ts';
 import { hasConsent } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { causeOf, DrError } from '../../core/errors.ts';
-import { lossSchema } from '../../core/restate/standby.ts';
+import { pausedSubscriptionSchema } from '../../core/restate/application/subscriptions.ts';
+import { lossSchema } from '../../core/restate/standby/standby.ts';
 import {
   findAbandonObstacle,
   findPromotionObstacles,
   isMoveUnfinished,
   TO_KEEP_PRODUCTION,
-} from '../../core/restate/standbyHealth.ts';
-import { pausedSubscriptionSchema } from '../../core/restate/subscriptions.ts';
+} from '../../core/restate/standby/standbyHealth.ts';
 import { listOf } from '../../core/text.ts';
-import type { RestateConnection } from '../../engines/connection.ts';
-import type { RestatePlanKind } from '../../engines/planTarget.ts';
+import { openStandby } from '../../engines/clusters/connection.ts';
 import { backUpRestored } from '../../engines/restate/backup/registerSets.ts';
+import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { takeSnapshots } from '../../engines/restate/load/snapshots.ts';
 import { resumeRewound } from '../../engines/restate/load/subscriptions.ts';
 import { findFailingInvocations } from '../../engines/restate/observe/failingInvocations.ts';
 import { findTail } from '../../engines/restate/observe/tails.ts';
-import { openStandby, type Standby } from '../../engines/restate/standby/context.ts';
+import type { Standby } from '../../engines/restate/standby/context.ts';
 import { observeStandby } from '../../engines/restate/standby/observe.ts';
 import {
   checkProduction,
@@ -46,9 +46,11 @@ import {
 } from '../../engines/restate/standby/stopProduction.ts';
 import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { adoptFingerprint } from '../../plans/runs/directory.ts';
-import type { Journal } from '../../plans/runs/journal.ts';
-import { type Procedure, runProcedure, stepResult } from '../../plans/steps.ts';
+import { type Procedure, runProcedure } from '../../plans/steps.ts';
+import { adoptFingerprint } from '../../runs/directory.ts';
+import type { Journal } from '../../runs/journal.ts';
+import { stepResult } from '../../runs/step.ts';
+import type { RestatePlanKind } from '../planTarget.ts';
 import { describeSign, findSwitchoverObstacles } from './plan.ts';
 import { type Promoted, type PromotePlan, promotedSchema } from './schema.ts';
 import { describeArchiveAge, planText, promotedText, summarizeLoss } from './text.ts';

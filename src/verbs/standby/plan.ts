@@ -1,8 +1,9 @@
 import { planConsents, type Risk } from '../../core/consent.ts';
 import { logId } from '../../core/ids.ts';
-import { SIGNING_KEY_ASSUMPTION } from '../../core/restate/applicationSettings.ts';
-import type { ClusterSign } from '../../core/restate/clusterSigns.ts';
-import { hasReached, type StandbyState } from '../../core/restate/standby.ts';
+import { SIGNING_KEY_ASSUMPTION } from '../../core/restate/application/applicationSettings.ts';
+import type { Subscription } from '../../core/restate/application/subscriptions.ts';
+import type { ClusterSign } from '../../core/restate/nodes/clusterSigns.ts';
+import { hasReached, type StandbyState } from '../../core/restate/standby/standby.ts';
 import {
   BEHIND_MS,
   findAbandonObstacle,
@@ -11,8 +12,7 @@ import {
   judgeStandby,
   type StandbyObservation,
   TO_KEEP_PRODUCTION,
-} from '../../core/restate/standbyHealth.ts';
-import type { Subscription } from '../../core/restate/subscriptions.ts';
+} from '../../core/restate/standby/standbyHealth.ts';
 import { durationText, listOf } from '../../core/text.ts';
 import type { ArchiveMarks } from '../../engines/restate/load/oldCluster.ts';
 import type { Preview } from '../../engines/restate/standby/observe.ts';

@@ -1,13 +1,16 @@
 import { z } from 'zod';
 import { type Frozen, fingerprintSchema, logIdSchema, positionSchema } from '../../core/codec/common.ts';
-import { failingInvocationsSchema } from '../../core/restate/failingInvocations.ts';
-import { restateLogResultSchema } from '../../core/restate/rebuildPlan.ts';
-import { servicesSchema } from '../../core/restate/services.ts';
-import { lossSchema, PHASES } from '../../core/restate/standby.ts';
-import { standbyAlarmSchema, standbyPartitionSchema } from '../../core/restate/standbyHealth.ts';
-import { pausedSubscriptionSchema, subscriptionSchema } from '../../core/restate/subscriptions.ts';
-import { restateHead } from '../../engines/restate/format/planHead.ts';
+import { failingInvocationsSchema } from '../../core/restate/application/failingInvocations.ts';
+import { servicesSchema } from '../../core/restate/application/services.ts';
+import {
+  pausedSubscriptionSchema,
+  subscriptionSchema,
+} from '../../core/restate/application/subscriptions.ts';
+import { restateLogResultSchema } from '../../core/restate/rebuild/rebuildPlan.ts';
+import { lossSchema, PHASES } from '../../core/restate/standby/standby.ts';
+import { standbyAlarmSchema, standbyPartitionSchema } from '../../core/restate/standby/standbyHealth.ts';
 import { plannedResult } from '../../plans/plan.ts';
+import { restateHead } from '../restatePlanHead.ts';
 
 export const promotePlanSchema = z.strictObject({
   ...restateHead,

@@ -1,14 +1,14 @@
 import { inlineCommand } from '../../core/commandLine.ts';
 import { sumBy } from '../../core/compare.ts';
 import { formatTime } from '../../core/moment.ts';
-import { describeFailing } from '../../core/restate/failingInvocations.ts';
-import { describeServices } from '../../core/restate/services.ts';
-import type { StandbyLoss } from '../../core/restate/standby.ts';
+import { describeFailing } from '../../core/restate/application/failingInvocations.ts';
+import { describeServices } from '../../core/restate/application/services.ts';
 import {
   describePlannedPause,
   describeSubscriptions,
   RESUME_FLAG,
-} from '../../core/restate/subscriptions.ts';
+} from '../../core/restate/application/subscriptions.ts';
+import type { StandbyLoss } from '../../core/restate/standby/standby.ts';
 import { durationText, listOf, plural, truncateLines } from '../../core/text.ts';
 import { describeUnconfirmed } from '../../engines/restate/observe/tails.ts';
 import type { StandbyEvent } from '../../engines/restate/standby/follower.ts';

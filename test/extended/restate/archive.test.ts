@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import type { Assessment } from '../../../src/core/findings/assessment.ts';
-import type { ArchiveReport } from '../../../src/core/restate/archiveReport.ts';
+import type { ArchiveReport } from '../../../src/core/restate/restore/archiveReport.ts';
 import { NODES } from '../../../src/core/restate/values.ts';
 import { decodeNodes } from '../../../src/engines/restate/format/decode.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';

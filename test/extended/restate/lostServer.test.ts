@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { makeLogletId } from '../../../src/core/restate/loglets.ts';
+import { makeLogletId } from '../../../src/core/restate/logs/loglets.ts';
 import type { Chains, Segment } from '../../../src/core/restate/values.ts';
 import { shareSandbox } from '../../support/restate/sharedSandbox.ts';
 import { expectContinued, type RestateSandbox } from '../../support/restate.ts';

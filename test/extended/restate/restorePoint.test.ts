@@ -1,7 +1,7 @@
 import { appendFile } from 'node:fs/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import { stringify } from 'yaml';
-import { withheld } from '../../../src/core/restate/atPoint.ts';
+import { withheld } from '../../../src/core/restate/rebuild/atPoint.ts';
 import { RestateClient } from '../../../src/engines/restate/client/client.ts';
 import { openVolumes } from '../../../src/lab/sandbox/restate/lostDisks.ts';
 import { describeWith } from '../../support/programs.ts';

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import type { ApplicationResult } from '../../../src/core/restate/application.ts';
+import type { ApplicationResult } from '../../../src/core/restate/application/application.ts';
 import { EPOCH_PREFIX } from '../../../src/core/restate/values.ts';
 import { decodeValue, recordIn } from '../../../src/engines/restate/format/flexbuffers.ts';
 import { listProbes } from '../../../src/engines/restate/observe/invocations.ts';

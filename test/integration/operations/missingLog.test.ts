@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { EXIT } from '../../../src/core/errorCatalogue.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
-import { applyAdmit, observeAdmit, planAdmit } from '../../../src/engines/native/admit/apply.ts';
-import { applyReconfigure, planReconfigure } from '../../../src/engines/native/reconfigure/apply.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
+import { applyAdmit, observeAdmit, planAdmit } from '../../../src/verbs/admit/apply.ts';
 import { exitOfRebuild } from '../../../src/verbs/rebuild-metastore/native/refusals.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
+import { applyReconfigure, planReconfigure } from '../../../src/verbs/reconfigure/apply.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { memoryJournal } from '../../support/memoryJournal.ts';

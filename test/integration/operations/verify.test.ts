@@ -3,7 +3,7 @@ import { identityOf } from '../../../src/core/chain.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { verificationSchema } from '../../../src/core/verification.ts';
-import { verify } from '../../../src/engines/native/verify.ts';
+import { verify } from '../../../src/engines/native/verify/verify.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';

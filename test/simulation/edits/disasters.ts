@@ -2,7 +2,7 @@ import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { recoveryId, type ServerId, type StoreId, serverId } from '../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import { observe } from '../../../src/engines/native/observe.ts';
+import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import type { RebuildPlan } from '../../../src/verbs/rebuild-metastore/native/schema.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';

@@ -1,7 +1,7 @@
 import { lastSegment, type Segment } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import type { Position } from '../../../src/core/ids.ts';
-import { backupData } from '../../../src/engines/native/backupData.ts';
+import { backupData } from '../../../src/engines/native/backup/backupData.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { VirtualLog } from '../../../src/log/client/virtualLog.ts';
 import { LogArchive } from '../../../src/repository/native/data/logArchive.ts';

@@ -1,6 +1,6 @@
 import { type Chain, lastSegment } from '../../../src/core/chain.ts';
-import { applyRetire, observeRetire, planRetire } from '../../../src/engines/native/retire/apply.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
+import { applyRetire, observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
 import { seal } from '../chores.ts';
 import { findOmitted } from '../oracle/provenLoss.ts';
 import { recover } from '../recovery.ts';

@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { type Chain, identityOf } from '../../../src/core/chain.ts';
 import { logId } from '../../../src/core/ids.ts';
-import { verifyBackups } from '../../../src/engines/native/verifyBackups.ts';
+import { verifyBackups } from '../../../src/engines/native/backup/verifyBackups.ts';
 import type { MetaStore } from '../../../src/log/metaStore.ts';
 import { openFileMetaStore } from '../../../src/log/metastore/file.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import type { BackupsPruneResult } from '../../../src/engines/backupReports.ts';
+import type { BackupsPruneResult } from '../../../src/engines/common/backupReports.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { DataFollowerProcess } from '../../support/restate/dataFollower.ts';

@@ -4,7 +4,7 @@ import {
   type TestRestoreResult,
   testRestore,
   testRestoreResultSchema,
-} from '../../../src/engines/native/restore/testSnapshots.ts';
+} from '../../../src/engines/native/backup/testSnapshots.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import { CliSandbox } from '../../support/cli.ts';

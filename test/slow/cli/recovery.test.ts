@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { Config } from '../../../src/config/config.ts';
-import { RunsDirectory } from '../../../src/plans/runs/directory.ts';
+import { RunsDirectory } from '../../../src/runs/directory.ts';
 import { systemClock, systemRandom } from '../../../src/system/machine.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { runMain, validated } from '../../support/inProcess.ts';

@@ -5,7 +5,7 @@ import { digestOf, sha256 } from '../../../src/core/canonical.ts';
 import { Descriptors } from '../../../src/core/codec/descriptor.ts';
 import { dataFile, openDatabases } from '../../../src/log/server/lmdb/open.ts';
 import { encodeRecord } from '../../../src/log/server/lmdb/records.ts';
-import { encodeLine } from '../../../src/plans/runs/store.ts';
+import { encodeLine } from '../../../src/runs/store.ts';
 import { openFixture, startFixture } from '../../compat/support/fixtures.ts';
 
 /**

@@ -2,8 +2,8 @@ import { setImmediate as settle } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { sha256 } from '../../../src/core/canonical.ts';
 import { PortError } from '../../../src/core/errors.ts';
-import type { ArchivedRecord } from '../../../src/core/restate/history.ts';
-import { Alarms } from '../../../src/engines/follow/alarms.ts';
+import type { ArchivedRecord } from '../../../src/core/restate/restore/history.ts';
+import { Alarms } from '../../../src/engines/common/follow/alarms.ts';
 import { RecordFollower } from '../../../src/engines/restate/follow/recordFollower.ts';
 import { Setup } from '../../support/restate/archiverSetup.ts';
 

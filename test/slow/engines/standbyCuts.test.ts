@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { findExtent } from '../../../src/core/restate/history.ts';
-import { formatInvocationId } from '../../../src/core/restate/invocationId.ts';
-import type { StandbyCut } from '../../../src/core/restate/standby.ts';
+import { formatInvocationId } from '../../../src/core/restate/application/invocationId.ts';
+import { findExtent } from '../../../src/core/restate/restore/history.ts';
+import type { StandbyCut } from '../../../src/core/restate/standby/standby.ts';
 import { SCHEMA } from '../../../src/core/restate/values.ts';
 import { encodeFlexbuffers } from '../../../src/engines/restate/format/flexbuffers.ts';
 import { CutFinder } from '../../../src/engines/restate/standby/cutFinder.ts';

@@ -22,7 +22,7 @@ import { draftConfig } from '../../../src/config/draft.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
 import { serverId, storeId } from '../../../src/core/ids.ts';
 import { LIMITS } from '../../../src/core/limits.ts';
-import { credentialsNow, etcdOptions } from '../../../src/engines/credentials.ts';
+import { credentialsNow, etcdOptions } from '../../../src/engines/common/credentials.ts';
 import { HttpMetaStore } from '../../../src/log/metastore/http.ts';
 import { type MetaStoreServer, startMetaStoreServer } from '../../../src/log/metastore/server.ts';
 import { parseAccess } from '../../../src/log/serving/access.ts';

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { serverId } from '../../../src/core/ids.ts';
-import { applyAdmit, observeAdmit, planAdmit } from '../../../src/engines/native/admit/apply.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import { applyFence, planFence } from '../../../src/engines/native/fence/apply.ts';
-import { observe } from '../../../src/engines/native/observe.ts';
+import { observe } from '../../../src/engines/native/observe/observe.ts';
+import { applyAdmit, observeAdmit, planAdmit } from '../../../src/verbs/admit/apply.ts';
+import { applyFence, planFence } from '../../../src/verbs/fence/apply.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { killedEverywhere, type Story } from '../../support/journals.ts';

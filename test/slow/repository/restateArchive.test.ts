@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { stringify } from 'yaml';
 import { sha256 } from '../../../src/core/canonical.ts';
-import { signedRepository } from '../../../src/engines/signing.ts';
+import { signedRepository } from '../../../src/engines/common/signing.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import type { HistoryWriter } from '../../../src/repository/restate/records/historyWriter.ts';
 import { newIdentity } from '../../../src/repository/signed/age.ts';

@@ -1,5 +1,5 @@
 import { afterAll, expect, test, vi } from 'vitest';
-import type { ArchiveReport } from '../../../src/core/restate/archiveReport.ts';
+import type { ArchiveReport } from '../../../src/core/restate/restore/archiveReport.ts';
 import { validated } from '../../support/inProcess.ts';
 import { describeWith } from '../../support/programs.ts';
 import { DataFollowerProcess } from '../../support/restate/dataFollower.ts';

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { largest } from '../../../src/core/compare.ts';
-import { makeLogletId } from '../../../src/core/restate/loglets.ts';
+import { makeLogletId } from '../../../src/core/restate/logs/loglets.ts';
 import type { Chains, Segment } from '../../../src/core/restate/values.ts';
 import { expectContinued, RestateSandbox } from '../../support/restate.ts';
 

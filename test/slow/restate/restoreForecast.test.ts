@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { listMetrics } from '../../../src/engines/follow/metrics.ts';
+import { listMetrics } from '../../../src/engines/common/follow/metrics.ts';
 import { RestoreForecast } from '../../../src/engines/restate/follow/restoreForecast.ts';
 import { Bases } from '../../../src/repository/restate/bases/bases.ts';
 import { addMeasurement } from '../../../src/repository/restate/bases/measurements.ts';

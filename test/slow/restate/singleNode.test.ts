@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { PortError } from '../../../src/core/errors.ts';
-import { makeLogletId } from '../../../src/core/restate/loglets.ts';
+import { makeLogletId } from '../../../src/core/restate/logs/loglets.ts';
 import { NODES, PARTITIONS } from '../../../src/core/restate/values.ts';
 import { decodeNodes, decodePartitionTable } from '../../../src/engines/restate/format/decode.ts';
 import { encodeStoredRecords } from '../../../src/engines/restate/format/storedRecords.ts';

@@ -14,13 +14,10 @@ import { logTrimSchema } from '../../../src/core/codec/shapes.ts';
 import { DrError, isPortError, PortError } from '../../../src/core/errors.ts';
 import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { serverId } from '../../../src/core/ids.ts';
-import { observeAdmit, planAdmit } from '../../../src/engines/native/admit/apply.ts';
-import { observeCluster } from '../../../src/engines/native/clusterState.ts';
-import { planFence } from '../../../src/engines/native/fence/apply.ts';
-import { readInventory } from '../../../src/engines/native/inventories.ts';
-import { observe } from '../../../src/engines/native/observe.ts';
-import { observeRetire, planRetire } from '../../../src/engines/native/retire/apply.ts';
-import { parseAcked } from '../../../src/engines/native/verifyAcked.ts';
+import { observeCluster } from '../../../src/engines/native/observe/clusterState.ts';
+import { readInventory } from '../../../src/engines/native/observe/inventories.ts';
+import { observe } from '../../../src/engines/native/observe/observe.ts';
+import { parseAcked } from '../../../src/engines/native/verify/verifyAcked.ts';
 import { playbookCommands } from '../../../src/guide/library.ts';
 import { parseAnswers, parsePlaybook } from '../../../src/guide/parse.ts';
 import {
@@ -35,7 +32,6 @@ import { parseAccess } from '../../../src/log/serving/access.ts';
 import { decodeFrame, encodeFrame } from '../../../src/log/wire/frames.ts';
 import { inventoryItemSchema } from '../../../src/log/wire/logServer.ts';
 import { encodePlanFile } from '../../../src/plans/file.ts';
-import { decodeJournal, encodeLine } from '../../../src/plans/runs/store.ts';
 import { saveConfig } from '../../../src/repository/identity.ts';
 import {
   claimSchema,
@@ -44,8 +40,12 @@ import {
   repositoryIdentitySchema,
   savedConfigSchema,
 } from '../../../src/repository/native/snapshots/format.ts';
+import { decodeJournal, encodeLine } from '../../../src/runs/store.ts';
+import { observeAdmit, planAdmit } from '../../../src/verbs/admit/apply.ts';
+import { planFence } from '../../../src/verbs/fence/apply.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { planRepair } from '../../../src/verbs/repair/native/apply.ts';
+import { observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
 import type { AnyPlan } from '../../../src/verbs/savedPlans.ts';
 import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../cluster.ts';

@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { BEHIND_MS } from '../../../src/core/restate/standbyHealth.ts';
+import { BEHIND_MS } from '../../../src/core/restate/standby/standbyHealth.ts';
 import { waitAtMost } from '../../../src/system/hedge.ts';
 import { pollUntil } from '../../../src/system/retry.ts';
 import { realClock } from '../realClock.ts';

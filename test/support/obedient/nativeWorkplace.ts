@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { Assessment } from '../../../src/core/findings/assessment.ts';
-import type { AckedEntry, LostEntry } from '../../../src/engines/native/verifyAcked.ts';
+import type { AckedEntry, LostEntry } from '../../../src/engines/native/verify/verifyAcked.ts';
 import { type CliResult, CliSandbox } from '../cli.ts';
 import { eventually } from '../restate.ts';
 import { FaultProxy } from '../s3/faultProxy.ts';

@@ -1,5 +1,5 @@
-import { isRestatePlan } from '../../../src/engines/restate/format/planHead.ts';
 import type { Plan } from '../../../src/plans/plan.ts';
+import { isRestatePlan } from '../../../src/verbs/restatePlanHead.ts';
 import { type AnyPlan, PLAN_KINDS } from '../../../src/verbs/savedPlans.ts';
 import { NATIVE_SCENARIOS } from './nativeScenarios.ts';
 import { RESTATE_SCENARIOS } from './restateScenarios.ts';

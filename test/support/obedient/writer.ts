@@ -1,6 +1,6 @@
 import { connect } from '../../../src/connect.ts';
 import { sha256 } from '../../../src/core/canonical.ts';
-import type { AckedEntry } from '../../../src/engines/native/verifyAcked.ts';
+import type { AckedEntry } from '../../../src/engines/native/verify/verifyAcked.ts';
 import { realClock } from '../realClock.ts';
 
 const PAUSE_MS = 100;

@@ -1,5 +1,5 @@
-import { STANDBY_ALARMS } from '../../../src/core/restate/standbyHealth.ts';
-import { ALARM_KINDS, type AlarmKind } from '../../../src/engines/follow/status.ts';
+import { STANDBY_ALARMS } from '../../../src/core/restate/standby/standbyHealth.ts';
+import { ALARM_KINDS, type AlarmKind } from '../../../src/engines/common/follow/status.ts';
 import { code, codeBlock, list, page } from './markdown.ts';
 
 /** The cause of each alarm, followed by what the process does and what the operator should do. */

@@ -1,8 +1,8 @@
 import { logId } from '../../../src/core/ids.ts';
-import { Alarms } from '../../../src/engines/follow/alarms.ts';
-import type { FollowStatus } from '../../../src/engines/follow/follow.ts';
-import { listCertificateMetrics, listMetrics } from '../../../src/engines/follow/metrics.ts';
-import { newLogStatus } from '../../../src/engines/follow/status.ts';
+import { Alarms } from '../../../src/engines/common/follow/alarms.ts';
+import type { FollowStatus } from '../../../src/engines/common/follow/follower.ts';
+import { listCertificateMetrics, listMetrics } from '../../../src/engines/common/follow/metrics.ts';
+import { newLogStatus } from '../../../src/engines/common/follow/status.ts';
 import type { FollowerStatus } from '../../../src/engines/restate/standby/follower.ts';
 import { listStandbyMetrics } from '../../../src/engines/restate/standby/metrics.ts';
 import type { Metric } from '../../../src/system/ports.ts';

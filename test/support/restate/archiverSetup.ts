@@ -1,4 +1,4 @@
-import type { ArchivedRecord } from '../../../src/core/restate/history.ts';
+import type { ArchivedRecord } from '../../../src/core/restate/restore/history.ts';
 import { Archiver, type Round } from '../../../src/engines/restate/archive/archiver.ts';
 import { RecordArchive } from '../../../src/repository/restate/records/recordArchive.ts';
 import { MemoryRepository } from '../memory/repository.ts';

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import type { FollowEvent } from '../../../src/engines/follow/status.ts';
+import type { FollowEvent } from '../../../src/engines/common/follow/status.ts';
 import type { StandbyEvent } from '../../../src/engines/restate/standby/follower.ts';
 import { RESULT_SCHEMAS } from '../../../src/schemas.ts';
 import { eventually } from '../restate.ts';

@@ -1,8 +1,8 @@
 import type { RegisterValue } from '../../../src/core/registerSet.ts';
 import type { ScatteredCopy } from '../../../src/core/restate/evidence.ts';
-import { makeLogletId } from '../../../src/core/restate/loglets.ts';
-import type { ObservedNode } from '../../../src/core/restate/nodeTable.ts';
-import type { SetEvidence, StoredLoglet } from '../../../src/core/restate/setEvidence.ts';
+import { makeLogletId } from '../../../src/core/restate/logs/loglets.ts';
+import type { ObservedNode } from '../../../src/core/restate/nodes/nodeTable.ts';
+import type { SetEvidence, StoredLoglet } from '../../../src/core/restate/rebuild/setEvidence.ts';
 import type { FoundSet } from '../../../src/core/restate/sets.ts';
 import {
   CHAINS,

@@ -2,7 +2,7 @@ import { PortError } from '../../../src/core/errors.ts';
 import { logId } from '../../../src/core/ids.ts';
 import type { RegisterSet } from '../../../src/core/registerSet.ts';
 import type { NodeEvidence } from '../../../src/core/restate/evidence.ts';
-import { sameAddress } from '../../../src/core/restate/setEvidence.ts';
+import { sameAddress } from '../../../src/core/restate/rebuild/setEvidence.ts';
 import { CHAINS, NODES, SCHEMA } from '../../../src/core/restate/values.ts';
 import type { RestateCluster } from '../../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';

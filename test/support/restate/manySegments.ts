@@ -1,7 +1,7 @@
 import { PortError } from '../../../src/core/errors.ts';
 import type { RegisterSet } from '../../../src/core/registerSet.ts';
 import type { NodeEvidence, NodeIdent, ScatteredCopy } from '../../../src/core/restate/evidence.ts';
-import { makeLogletId, splitLogletId } from '../../../src/core/restate/loglets.ts';
+import { makeLogletId, splitLogletId } from '../../../src/core/restate/logs/loglets.ts';
 import { CHAINS, NODES, type Segment } from '../../../src/core/restate/values.ts';
 import type { RestateCluster } from '../../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';

@@ -1,7 +1,7 @@
 import { encodeTime } from 'ulidx';
 import { PortError } from '../../../src/core/errors.ts';
 import type { NodeEvidence, NodeIdent } from '../../../src/core/restate/evidence.ts';
-import type { ArchivedRecord } from '../../../src/core/restate/history.ts';
+import type { ArchivedRecord } from '../../../src/core/restate/restore/history.ts';
 import type { ClusterNode, Loglet, Segment } from '../../../src/core/restate/values.ts';
 import { CHAINS, NODES } from '../../../src/core/restate/values.ts';
 import type { RecordAccess } from '../../../src/engines/restate/cluster.ts';

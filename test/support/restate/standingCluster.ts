@@ -1,8 +1,8 @@
 import { PortError } from '../../../src/core/errors.ts';
 import type { RegisterSet } from '../../../src/core/registerSet.ts';
 import type { DigestRange, NodeEvidence } from '../../../src/core/restate/evidence.ts';
-import { makeLogletId } from '../../../src/core/restate/loglets.ts';
-import type { SignOfLife } from '../../../src/core/restate/signsOfLife.ts';
+import { makeLogletId } from '../../../src/core/restate/logs/loglets.ts';
+import type { SignOfLife } from '../../../src/core/restate/nodes/signsOfLife.ts';
 import { CHAINS, NODES, type Replication } from '../../../src/core/restate/values.ts';
 import type { RestateCluster } from '../../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';

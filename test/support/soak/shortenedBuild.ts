@@ -13,7 +13,7 @@ const SHORTENED: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   'core/codec/remembered.ts': { REMEMBERED: 8, USES_BEFORE_COMPILING: 1 },
   'log/http/httpLogServer.ts': { LOGLETS_REMEMBERED: 8 },
   'log/http/sharedReplies.ts': { DESCRIPTORS_REMEMBERED: 8 },
-  'engines/follow/checks/testRestorer.ts': { RETRY_MS: 20_000 },
+  'engines/common/follow/checks/testRestorer.ts': { RETRY_MS: 20_000 },
   'engines/restate/archive/compactor.ts': { COMPACT_EVERY_MS: 10_000 },
   'engines/restate/follow/restoreForecast.ts': { REFRESH_MS: 10_000 },
   'engines/restate/follow/setFollower.ts': { SETTINGS_CHECK_MS: 20_000 },

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { createJournal } from '../../../src/plans/runs/journal.ts';
+import { createJournal } from '../../../src/runs/journal.ts';
 import { memoryJournal } from '../../support/memoryJournal.ts';
 
 const clock = { now: () => 7, sleep: async () => {} };

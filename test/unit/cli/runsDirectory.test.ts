@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Config } from '../../../src/config/config.ts';
-import { handOverRuns, playbooksDir, RunsDirectory } from '../../../src/plans/runs/directory.ts';
-import { encodeLine, listUnfinished, type OpenRun } from '../../../src/plans/runs/store.ts';
+import { handOverRuns, playbooksDir, RunsDirectory } from '../../../src/runs/directory.ts';
+import { encodeLine, listUnfinished, type OpenRun } from '../../../src/runs/store.ts';
 import { systemClock, systemRandom } from '../../../src/system/machine.ts';
 import { identifyProcess, isAlive } from '../../../src/system/processes.ts';
 

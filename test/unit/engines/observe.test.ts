@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
-import { observe } from '../../../src/engines/native/observe.ts';
+import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 

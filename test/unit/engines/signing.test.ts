@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { signedRepository } from '../../../src/engines/signing.ts';
+import { signedRepository } from '../../../src/engines/common/signing.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 

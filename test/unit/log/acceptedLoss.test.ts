@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { identityOf } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { deriveState } from '../../../src/core/findings/native/clusterState.ts';
-import { observeCluster } from '../../../src/engines/native/clusterState.ts';
-import { findHeld, heldLines, type Written } from '../../../src/engines/native/heldEntries.ts';
+import { observeCluster } from '../../../src/engines/native/observe/clusterState.ts';
+import { type ExportSummary, findHeld, heldLines } from '../../../src/engines/native/observe/heldEntries.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { applyRepair, planRepair } from '../../../src/verbs/repair/native/apply.ts';
 import { laterGeneration } from '../../contract/logServerWorld.ts';
@@ -80,7 +80,7 @@ test.each([1n, 0n])(
         `\`vlog-dr log export 1 --loglet ${loglet} `,
     );
     const { held, readers } = await findHeld(ops, { logId: LOG, logletId: loglet as never, stopped: [] });
-    const written: Written = { entries: 0, missing: [] };
+    const written: ExportSummary = { entries: 0, missing: [] };
     for await (const line of heldLines(readers, [held], written)) expect(line).toContain('"perhaps"');
     expect(written).toEqual({ entries: 4 - Number(from), missing: [] });
   },
@@ -125,7 +125,7 @@ test('given-up entries of a trimmed segment are reported until they are dismisse
   const { cluster, ops, logletId } = await returnedAfterTrim(2n);
   expect(await openFindings(ops)).toEqual(['POSITIONS_REUSED']);
   const { held, readers } = await findHeld(ops, { logId: LOG, logletId, stopped: [] });
-  const written: Written = { entries: 0, missing: [] };
+  const written: ExportSummary = { entries: 0, missing: [] };
   for await (const line of heldLines(readers, [held], written)) expect(line).toContain(logletId);
   expect([held.from, written]).toEqual([1n, { entries: 3, missing: [] }]);
   expect(await followAdvice(ops)).toEqual(['log dismiss']);

@@ -1,10 +1,11 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { DrError, NOTHING_CHANGED, NOTHING_WRITTEN, PortError } from '../../../src/core/errors.ts';
-import { explainFailure } from '../../../src/plans/runs/effect.ts';
-import type { JournalRecord } from '../../../src/plans/runs/journal.ts';
-import { listSteps } from '../../../src/plans/runs/store.ts';
-import { runSteps, type Step } from '../../../src/plans/steps.ts';
+import { explainFailure } from '../../../src/plans/effect.ts';
+import { runSteps } from '../../../src/plans/steps.ts';
+import type { JournalRecord } from '../../../src/runs/journal.ts';
+import type { Step } from '../../../src/runs/step.ts';
+import { listSteps } from '../../../src/runs/store.ts';
 import { memoryJournal } from '../../support/memoryJournal.ts';
 import { realClock } from '../../support/realClock.ts';
 

@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import type { JournalRecord } from '../../../src/plans/runs/journal.ts';
-import { listActions, runProcedure, runSteps, StepResult } from '../../../src/plans/steps.ts';
+import { listActions, runProcedure, runSteps } from '../../../src/plans/steps.ts';
 import { actionsText } from '../../../src/plans/text.ts';
+import type { JournalRecord } from '../../../src/runs/journal.ts';
+import { StepResult } from '../../../src/runs/step.ts';
 import { memoryJournal } from '../../support/memoryJournal.ts';
 import { VirtualClock } from '../../support/virtualClock.ts';
 

@@ -2,7 +2,7 @@ import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { loadAnyConfig } from '../../../src/cli/configFile.ts';
-import { openConfiguredRepository } from '../../../src/engines/native/connect.ts';
+import { openConfiguredRepository } from '../../../src/engines/common/openRepository.ts';
 import { newIdentity } from '../../../src/repository/signed/age.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { replaceFile } from '../../../src/system/files.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
-import { readRepository } from '../../../src/engines/native/inventories.ts';
+import { readRepository } from '../../../src/engines/native/observe/inventories.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { probeRepository, type Repository } from '../../../src/repository/repository.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { type Chain, chainDigest, trimChain } from '../../../src/core/chain.ts';
 import { logId, recoveryId } from '../../../src/core/ids.ts';
-import { applyPrune, planPruneBackups } from '../../../src/engines/native/prune.ts';
-import { verifyBackups } from '../../../src/engines/native/verifyBackups.ts';
+import { applyPrune, planPruneBackups } from '../../../src/engines/native/backup/prune.ts';
+import { verifyBackups } from '../../../src/engines/native/backup/verifyBackups.ts';
 import { documentKey, logsPrefix, partsPrefix } from '../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../../src/repository/repository.ts';

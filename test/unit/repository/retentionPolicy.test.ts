@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { type FollowerPolicy, FollowerRetention } from '../../../src/engines/clusters/retention.ts';
 import { writeUnlisted } from '../../../src/engines/restate/moments/unlisted.ts';
-import { type FollowerPolicy, FollowerRetention } from '../../../src/engines/retention.ts';
 import {
   listRetentionKeys,
   readRetention,

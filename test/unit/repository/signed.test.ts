@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { listRetained, retainObjects } from '../../../src/engines/signers.ts';
+import { listRetained, retainObjects } from '../../../src/engines/common/signers.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';
 import { EncryptedRepository } from '../../../src/repository/signed/encryptedRepository.ts';

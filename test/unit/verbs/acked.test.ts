@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { sha256 } from '../../../src/core/canonical.ts';
-import { verifyAcked } from '../../../src/engines/native/verifyAcked.ts';
+import { verifyAcked } from '../../../src/engines/native/verify/verifyAcked.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 
 it('fails with E_UNREACHABLE instead of reporting entries on unreachable servers as lost', async () => {

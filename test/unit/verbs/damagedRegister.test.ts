@@ -4,9 +4,9 @@ import { lastSegment } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import type { ServerId } from '../../../src/core/ids.ts';
 import { logId } from '../../../src/core/ids.ts';
-import { proveRegisters } from '../../../src/engines/native/rebuild.ts';
-import { observeRetire, planRetire } from '../../../src/engines/native/retire/apply.ts';
+import { proveRegisters } from '../../../src/engines/native/registers/rebuild.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
+import { observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
 import { CLUSTER_ID, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 

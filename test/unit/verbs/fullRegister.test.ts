@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { type Chain, identityOf, lastSegment } from '../../../src/core/chain.ts';
 import { encodeRegister } from '../../../src/core/codec/chain.ts';
-import { changeChain } from '../../../src/engines/native/currentRegister.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
+import { changeChain } from '../../../src/engines/native/registers/currentRegister.ts';
 import { storesOf } from '../../../src/log/loglets/kinds.ts';
 import type { MetaStore } from '../../../src/log/metaStore.ts';
 import { withMethods } from '../../../src/system/ports.ts';

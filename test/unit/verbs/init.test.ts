@@ -5,7 +5,7 @@ import { Options, toFlag } from '../../../src/cli/options.ts';
 import { GLOBAL_OPTIONS } from '../../../src/cli/program.ts';
 import { draftConfig } from '../../../src/config/draft.ts';
 import { DrError } from '../../../src/core/errors.ts';
-import type { Drivers } from '../../../src/engines/drivers.ts';
+import type { Drivers } from '../../../src/engines/clusters/drivers.ts';
 import { BackupsWithConfig } from '../../../src/engines/restate/backup/savedConfig.ts';
 import { saveConfig } from '../../../src/repository/identity.ts';
 import type { Repository } from '../../../src/repository/repository.ts';

@@ -6,7 +6,7 @@ import {
   currentRegister,
   registerToExtend,
   registerToExtendAgain,
-} from '../../../src/engines/native/currentRegister.ts';
+} from '../../../src/engines/native/registers/currentRegister.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';

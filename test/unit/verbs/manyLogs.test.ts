@@ -3,19 +3,15 @@ import type { Output } from '../../../src/cli/app.ts';
 import type { LogId } from '../../../src/core/ids.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import { proveRegisters } from '../../../src/engines/native/rebuild.ts';
-import { planReconfigure } from '../../../src/engines/native/reconfigure/apply.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
-import { matchesRequest } from '../../../src/engines/native/reconfigure/plan.ts';
-import { applySeveral, logsThatNeed, planEach } from '../../../src/engines/native/severalLogs/flow.ts';
-import {
-  planSeveral,
-  severalDoneText,
-  severalLogsText,
-} from '../../../src/engines/native/severalLogs/plan.ts';
+import { proveRegisters } from '../../../src/engines/native/registers/rebuild.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
+import { planReconfigure } from '../../../src/verbs/reconfigure/apply.ts';
 import { reconfigureKind } from '../../../src/verbs/reconfigure/command.ts';
+import { matchesRequest } from '../../../src/verbs/reconfigure/plan.ts';
+import { applySeveral, logsThatNeed, planEach } from '../../../src/verbs/severalLogs.ts';
+import { planSeveral, severalDoneText, severalLogsText } from '../../../src/verbs/severalLogsPlan.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';

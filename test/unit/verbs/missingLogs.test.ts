@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
-import { verify } from '../../../src/engines/native/verify.ts';
+import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { assessText } from '../../../src/verbs/assess/text.ts';
 import { CLUSTER_ID, payloads, seenThrough, TestCluster } from '../../support/cluster.ts';

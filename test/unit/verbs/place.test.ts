@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { clusterId, logId, serverId } from '../../../src/core/ids.ts';
 import { assessPlacement, type PlaceReport } from '../../../src/core/placement/members.ts';
-import { readChains } from '../../../src/engines/native/observePlacement.ts';
+import { readChains } from '../../../src/engines/native/observe/observePlacement.ts';
 import { placeText } from '../../../src/verbs/place/text.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';

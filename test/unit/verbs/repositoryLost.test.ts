@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { PortError } from '../../../src/core/errors.ts';
-import { backupNow } from '../../../src/engines/native/backupChains.ts';
+import { backupNow } from '../../../src/engines/native/backup/backupChains.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';

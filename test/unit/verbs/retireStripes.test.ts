@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import { observeRetire, planRetire } from '../../../src/engines/native/retire/apply.ts';
+import { observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
 import { payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { followAdvice, openFindings, runCommand } from '../../support/followAdvice.ts';
 import { operationsOn } from '../../support/recovery.ts';

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { logletId } from '../../../src/core/ids.ts';
-import { createNativePoint } from '../../../src/engines/native/createPoint.ts';
-import { openExport } from '../../../src/engines/native/heldEntries.ts';
-import { heldLog } from '../../../src/engines/native/observePoint.ts';
-import { namedData } from '../../../src/engines/native/prune.ts';
+import { createNativePoint } from '../../../src/engines/native/backup/createPoint.ts';
+import { namedData } from '../../../src/engines/native/backup/prune.ts';
+import { openExport } from '../../../src/engines/native/observe/heldEntries.ts';
+import { heldLog } from '../../../src/engines/native/observe/observePoint.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
-import { verify } from '../../../src/engines/native/verify.ts';
+import { verify } from '../../../src/engines/native/verify/verify.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { RestorePoints } from '../../../src/repository/restorePoints.ts';
 import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Durability } from '../../../src/core/durability.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { serverId } from '../../../src/core/ids.ts';
-import { verify } from '../../../src/engines/native/verify.ts';
+import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { assessText } from '../../../src/verbs/assess/text.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import type { Assessment } from '../../../src/core/findings/assessment.ts';
 import { DAY_MS } from '../../../src/core/quantities.ts';
-import type { RunSummary } from '../../../src/plans/runs/journal.ts';
-import type { RunStore } from '../../../src/plans/runs/store.ts';
+import type { RunSummary } from '../../../src/runs/journal.ts';
+import type { RunStore } from '../../../src/runs/store.ts';
 import { adviseResuming, withUnfinishedRun } from '../../../src/verbs/assess/unfinishedRun.ts';
 
 const OWN = 'the advice for the cluster';

@@ -1,9 +1,9 @@
 import type { AccessFailure } from '../../evidence.ts';
-import type { MovedNode } from '../../restate/movedNodes.ts';
-import type { RebuiltSet } from '../../restate/rebuildSet.ts';
-import type { SetEvidence } from '../../restate/setEvidence.ts';
+import type { StalledReplica } from '../../restate/logs/workingCopies.ts';
+import type { MovedNode } from '../../restate/rebuild/movedNodes.ts';
+import type { RebuiltSet } from '../../restate/rebuild/rebuildSet.ts';
+import type { SetEvidence } from '../../restate/rebuild/setEvidence.ts';
 import type { Chains, Replication } from '../../restate/values.ts';
-import type { StalledReplica } from '../../restate/workingCopies.ts';
 import type { AssessedServer, Assessment } from '../assessment.ts';
 
 /** Everything that the checks of a Restate cluster read. */

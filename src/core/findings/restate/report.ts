@@ -1,10 +1,17 @@
 import { largest } from '../../compare.ts';
 import { decideVerdict } from '../../evidence.ts';
 import { logId, type ServerId } from '../../ids.ts';
-import { effectiveNodeset, fMajority, logletName, membersOf, sealSystem } from '../../restate/loglets.ts';
-import type { RebuiltSet } from '../../restate/rebuildSet.ts';
-import type { RebuiltLog, RebuiltSegment } from '../../restate/rebuiltLog.ts';
-import type { SetEvidence } from '../../restate/setEvidence.ts';
+import {
+  effectiveNodeset,
+  fMajority,
+  logletName,
+  membersOf,
+  sealSystem,
+} from '../../restate/logs/loglets.ts';
+import type { judgeAppends } from '../../restate/logs/workingCopies.ts';
+import type { RebuiltSet } from '../../restate/rebuild/rebuildSet.ts';
+import type { RebuiltLog, RebuiltSegment } from '../../restate/rebuild/rebuiltLog.ts';
+import type { SetEvidence } from '../../restate/rebuild/setEvidence.ts';
 import {
   type ClusterNode,
   formatReplication,
@@ -14,7 +21,6 @@ import {
   toNodeId,
   toServerId,
 } from '../../restate/values.ts';
-import type { judgeAppends } from '../../restate/workingCopies.ts';
 import type { AssessedLog, Assessment } from '../assessment.ts';
 import { type Margin, marginIn, NOT_EXAMINED } from '../margin.ts';
 import type { CopyInfo } from './clusterState.ts';

@@ -5,11 +5,11 @@ import { judgeCluster, reportFindings, runRestateChecks } from '../../../core/fi
 import { assessLog, assessPartitions } from '../../../core/findings/restate/report.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { listAnswered } from '../../../core/restate/evidence.ts';
-import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuildSet.ts';
-import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
+import { judgeAppends, listRunning } from '../../../core/restate/logs/workingCopies.ts';
+import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
+import { nodeIdAt } from '../../../core/restate/rebuild/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, EPOCH_PREFIX, type Problem } from '../../../core/restate/values.ts';
-import { judgeAppends, listRunning } from '../../../core/restate/workingCopies.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import { observeRestate, type RestateObservation } from '../../restate/observe/observe.ts';
 import { outdatedStore } from '../../restate/registers/cached.ts';

@@ -1,12 +1,12 @@
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { AssessedLog } from '../../../core/findings/assessment.ts';
 import type { CopyInfo, PartitionCopies } from '../../../core/findings/restate/clusterState.ts';
-import { configuredReplication, copiesIn } from '../../../core/restate/endLog.ts';
 import type { NodeSettings } from '../../../core/restate/evidence.ts';
-import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
+import { configuredReplication, copiesIn } from '../../../core/restate/logs/endLog.ts';
+import { lastTrimmedLsn, listRunning } from '../../../core/restate/logs/workingCopies.ts';
+import type { RebuiltSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, nodeName, PARTITIONS } from '../../../core/restate/values.ts';
-import { lastTrimmedLsn, listRunning } from '../../../core/restate/workingCopies.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import { cachedNodes } from '../../restate/observe/identity.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';

@@ -7,7 +7,7 @@ import {
 } from '../../../core/findings/restate/checks/standby.ts';
 import type { RestateState } from '../../../core/findings/restate/clusterState.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { isStopped } from '../../../core/restate/standby.ts';
+import { isStopped } from '../../../core/restate/standby/standby.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import { readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';

@@ -1,7 +1,7 @@
 import { canonicalJson } from '../../../core/canonical.ts';
 import { refusal } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
-import type { Step } from '../../../plans/steps.ts';
+import type { Step } from '../../../runs/step.ts';
 import { describeObstacles, type MemberHost, type MetaStoreAdmin } from '../admin.ts';
 import { listPlaced } from './plan.ts';
 import type { NewMetaStore } from './schema.ts';

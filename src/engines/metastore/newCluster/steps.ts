@@ -3,8 +3,8 @@ import type { MemberConfig } from '../../../config/members.ts';
 import { DrError } from '../../../core/errors.ts';
 import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
 import { listOf } from '../../../core/text.ts';
-import type { Journal } from '../../../plans/runs/journal.ts';
-import { StepResult, type Steps, stepResult } from '../../../plans/steps.ts';
+import type { Journal } from '../../../runs/journal.ts';
+import { StepResult, type Steps, stepResult } from '../../../runs/step.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import {
   type MemberStatus,

@@ -6,10 +6,11 @@ import { describeRef } from '../../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
 import type { Ensured } from '../../../repository/native/snapshots/write.ts';
 import { originOf } from '../../../system/origin.ts';
-import type { Alarms } from '../../follow/alarms.ts';
-import { type FollowerSetup, type LogStatus, mayHeal } from '../../follow/status.ts';
-import { cachedChain, THIS_MACHINE } from '../observe.ts';
-import { PastVersions, saveBeside, versionsInHistory } from './versions.ts';
+import type { Alarms } from '../../common/follow/alarms.ts';
+import { type LogStatus, mayHeal } from '../../common/follow/status.ts';
+import { PastVersions, saveBeside, versionsInHistory } from '../backup/versions.ts';
+import { cachedChain, THIS_MACHINE } from '../observe/observe.ts';
+import type { FollowerSetup } from './setup.ts';
 
 /** The number of consecutive failures that raises an alarm. Fewer are normal on a network. */
 const ALARMING = 3;

@@ -23,14 +23,14 @@ import { describeRef, refsByLog } from '../../../repository/native/snapshots/rea
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
 import { readObject } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
-import { ConfigWatch } from '../../follow/checks/configWatch.ts';
-import type { Inspection, Inspector } from '../../follow/checks/inspection.ts';
-import { PointList } from '../../follow/checks/pointList.ts';
-import type { PointKeeper } from '../../follow/points.ts';
-import { backupData } from '../backupData.ts';
+import { ConfigWatch } from '../../common/follow/checks/configWatch.ts';
+import type { Inspection, Inspector } from '../../common/follow/checks/inspection.ts';
+import { PointList } from '../../common/follow/checks/pointList.ts';
+import type { PointKeeper } from '../../common/follow/points.ts';
+import { backupData } from '../backup/backupData.ts';
+import { replaceManifests, replaceObjects } from '../backup/repairData.ts';
 import type { Cluster } from '../cluster.ts';
-import { ownRepository, toRequirement } from '../ownRepository.ts';
-import { replaceManifests, replaceObjects } from '../repairData.ts';
+import { ownRepository, toRequirement } from '../observe/ownRepository.ts';
 
 interface NativeInspectorOptions {
   readonly cluster: Cluster;

@@ -16,9 +16,9 @@ import {
 import { contradicted } from '../../../log/client/reconfigure/seal.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { findOutdatedServers } from '../../../log/loglets/striped.ts';
-import { readBackedUpEnd } from '../backedUp.ts';
 import { type Cluster, logContext } from '../cluster.ts';
-import { registerToExtend } from '../currentRegister.ts';
+import { readBackedUpEnd } from '../observe/backedUp.ts';
+import { registerToExtend } from '../registers/currentRegister.ts';
 import { type Placement, toPlacement } from './placement.ts';
 
 /** The operator's requirements for the successor loglet. */

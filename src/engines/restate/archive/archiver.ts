@@ -5,7 +5,7 @@ import {
   type HistoryStart,
   type LogExtent,
   type LogGap,
-} from '../../../core/restate/history.ts';
+} from '../../../core/restate/restore/history.ts';
 import { lastReplicated } from '../../../core/restate/values.ts';
 import type { HistoryWriter } from '../../../repository/restate/records/historyWriter.ts';
 import { findEndByRecords } from '../../../repository/restate/records/moments.ts';

@@ -1,7 +1,7 @@
 import { normalAddress } from '../../../config/restateAddresses.ts';
 import { attempt, DrError, isPortError, PortError } from '../../../core/errors.ts';
 import type { NodeEvidence, NodeIdent } from '../../../core/restate/evidence.ts';
-import { withoutHold } from '../../../core/restate/inspection.ts';
+import { withoutHold } from '../../../core/restate/nodes/inspection.ts';
 import {
   CHAINS,
   type Chains,

@@ -1,7 +1,7 @@
 import { largest, omitUndefined, smallest } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, NotOffered } from '../../../core/errors.ts';
-import type { ArchivedRecord, LogExtent } from '../../../core/restate/history.ts';
-import type { StoredRecord } from '../../../core/restate/records.ts';
+import type { StoredRecord } from '../../../core/restate/logs/records.ts';
+import type { ArchivedRecord, LogExtent } from '../../../core/restate/restore/history.ts';
 import type { Loglet, Segment } from '../../../core/restate/values.ts';
 import { hedge, waitAtMost } from '../../../system/hedge.ts';
 import type { RestateContext } from '../context.ts';

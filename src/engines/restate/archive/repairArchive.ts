@@ -1,5 +1,5 @@
 import { sha256 } from '../../../core/canonical.ts';
-import { findExtent, type History } from '../../../core/restate/history.ts';
+import { findExtent, type History } from '../../../core/restate/restore/history.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
 import { type BaseFile, CHUNK_BYTES } from '../../../repository/restate/bases/format.ts';

@@ -1,5 +1,5 @@
 import { DrError, ignorePortError, PortError } from '../../../core/errors.ts';
-import { findExtent } from '../../../core/restate/history.ts';
+import { findExtent } from '../../../core/restate/restore/history.ts';
 import type { BaseLog, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
 import type { HistoryReader } from '../../../repository/restate/records/historyReader.ts';
 import { readSnapshotTime } from '../../../repository/restate/records/moments.ts';

@@ -1,4 +1,4 @@
-import type { LogExtent } from '../../../core/restate/history.ts';
+import type { LogExtent } from '../../../core/restate/restore/history.ts';
 import { encodeRun, type Run } from '../../../repository/restate/records/runs.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { ClusterView, WatchedCluster } from './clusterWatch.ts';

@@ -1,5 +1,5 @@
-import { type ArchiveReport, toLogRange } from '../../../core/restate/archiveReport.ts';
-import { isFollowed } from '../../../core/restate/history.ts';
+import { type ArchiveReport, toLogRange } from '../../../core/restate/restore/archiveReport.ts';
+import { isFollowed } from '../../../core/restate/restore/history.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { ArchiveCheck } from '../../../repository/restate/records/check.ts';
 import type { ArchiveProblem } from '../../../repository/restate/records/format.ts';

@@ -1,5 +1,5 @@
 import { asFailure, isFailure } from '../../../core/errors.ts';
-import { findExtent } from '../../../core/restate/history.ts';
+import { findExtent } from '../../../core/restate/restore/history.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import type { Reporter } from '../../../system/ports.ts';

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { DrError } from '../../../core/errors.ts';
-import { logRangeSchema, toLogRange } from '../../../core/restate/archiveReport.ts';
+import { logRangeSchema, toLogRange } from '../../../core/restate/restore/archiveReport.ts';
 import { plural } from '../../../core/text.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { BaseRef } from '../../../repository/restate/bases/bases.ts';

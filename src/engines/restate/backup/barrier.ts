@@ -1,7 +1,7 @@
 import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
-import { changedSince, standstill, withheld } from '../../../core/restate/atPoint.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import { changedSince, standstill, withheld } from '../../../core/restate/rebuild/atPoint.ts';
 import { CHAINS, type Chains, type Replication } from '../../../core/restate/values.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';

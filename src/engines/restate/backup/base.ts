@@ -1,7 +1,7 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { DrError, isPortError, PortError } from '../../../core/errors.ts';
-import { findExtent, type History } from '../../../core/restate/history.ts';
+import { findExtent, type History } from '../../../core/restate/restore/history.ts';
 import type { PartitionTable } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';

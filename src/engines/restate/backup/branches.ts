@@ -11,14 +11,14 @@ import { readRetention } from '../../../repository/retentionPolicy.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
-import type { BackupsListResult, BackupsVerifyResult } from '../../backupReports.ts';
-import { requireBackups } from '../../backups.ts';
-import type { RestateConnection } from '../../connection.ts';
+import type { BackupsListResult, BackupsVerifyResult } from '../../common/backupReports.ts';
+import type { BranchReport } from '../../common/restateReports.ts';
 import { describeArchive, toProblemReport } from '../archive/summary.ts';
+import type { RestateConnection } from '../connection.ts';
+import { requireBackups } from '../connection.ts';
 import type { BackedUpRestate } from '../context.ts';
 import { theOnlyCluster } from '../moments/lineage.ts';
 import { withUnlistedOrigins } from '../moments/unlisted.ts';
-import type { BranchReport } from './branchReport.ts';
 
 export interface BranchListing {
   readonly fingerprint: bigint;

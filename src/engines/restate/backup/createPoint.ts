@@ -1,8 +1,8 @@
 import { sumBy } from '../../../core/compare.ts';
 import { DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
-import { copiesIn } from '../../../core/restate/endLog.ts';
 import { listJoined, type NodeSettings } from '../../../core/restate/evidence.ts';
+import { copiesIn } from '../../../core/restate/logs/endLog.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { listLoglets, nodeName, type PartitionTable, toServerId } from '../../../core/restate/values.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';

@@ -1,4 +1,4 @@
-import { mergeSettings } from '../../../core/restate/applicationSettings.ts';
+import { mergeSettings } from '../../../core/restate/application/applicationSettings.ts';
 import { saveSettings } from '../../../repository/restate/settings.ts';
 import type { BackedUpRestate } from '../context.ts';
 

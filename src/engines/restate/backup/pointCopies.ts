@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { type Frozen, intervalSchema, logIdSchema, positionSchema } from '../../../core/codec/common.ts';
 import { type LogId, logId, type Position, type ServerId } from '../../../core/ids.ts';
-import { logsAtPoint } from '../../../core/restate/atPoint.ts';
+import { logsAtPoint } from '../../../core/restate/rebuild/atPoint.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { listLogletIds, toNodeId } from '../../../core/restate/values.ts';
 import { ranges } from '../../../core/text.ts';

@@ -1,4 +1,3 @@
-import { z } from 'zod';
 import { omitUndefined } from '../../../core/compare.ts';
 import { attempt, DrError, isPortError, NOTHING_WRITTEN, reasonOf } from '../../../core/errors.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
@@ -6,6 +5,7 @@ import { listAnswered } from '../../../core/restate/evidence.ts';
 import { CHAINS, NODES } from '../../../core/restate/values.ts';
 import { idOf, type SetOwner } from '../../../repository/restate/registerSets.ts';
 import type { Runtime } from '../../../system/ports.ts';
+import type { RegistersBackup } from '../../common/restateReports.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { BackedUpRestate, ExpectedOwner, RestateContext } from '../context.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
@@ -100,24 +100,6 @@ function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner
     });
   return { owner: { name, fingerprint }, set };
 }
-
-/**
- * A backup of a Restate cluster's registers. They are only useful together, so a backup holds all of them.
- */
-export const registersBackupSchema = z.object({
-  id: z.string(),
-  cluster: z.object({ name: z.string(), fingerprint: z.string() }),
-  outcome: z.enum(['written', 'there']),
-  /** `caches` means the nodes' cached copies. Registers that no node caches are then missing. */
-  source: z.enum(['store', 'caches']),
-  /** The reason why the registers were not read from the store. */
-  because: z.string().exactOptional(),
-  takenAt: z.number(),
-  /** Keyed by Restate's own register names. */
-  versions: z.record(z.string(), z.number()),
-});
-
-export type RegistersBackup = z.output<typeof registersBackupSchema>;
 
 /**
  * Backs up the registers of a cluster that was just restored. A recovery account often may only read the

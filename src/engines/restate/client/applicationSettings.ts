@@ -2,7 +2,7 @@ import {
   HEADER_PREFIX,
   KAFKA_PREFIX,
   type NodeApplicationSettings,
-} from '../../../core/restate/applicationSettings.ts';
+} from '../../../core/restate/application/applicationSettings.ts';
 import { nodeNumber, type Query, toText } from './sql.ts';
 
 /** Releases of Restate differ in whether the invoker's settings have this prefix. */

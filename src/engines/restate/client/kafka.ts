@@ -1,6 +1,6 @@
 import { connect } from 'node:net';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
-import type { Offsets } from '../../../core/restate/subscriptions.ts';
+import type { Offsets } from '../../../core/restate/application/subscriptions.ts';
 import { ByteReader } from '../format/bilrost.ts';
 
 /**

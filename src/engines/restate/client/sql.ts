@@ -8,7 +8,7 @@ import type {
   SequencerStatus,
   StoreKind,
 } from '../../../core/restate/evidence.ts';
-import { makeLogletId } from '../../../core/restate/loglets.ts';
+import { makeLogletId } from '../../../core/restate/logs/loglets.ts';
 import type { Replication } from '../../../core/restate/values.ts';
 import { parseIncarnation, parseReplication } from '../format/flexbuffers.ts';
 import type { RestateClient } from './client.ts';

@@ -1,12 +1,12 @@
 import { causeOf, DrError, isFailure } from '../../../core/errors.ts';
-import type { History } from '../../../core/restate/history.ts';
+import type { History } from '../../../core/restate/restore/history.ts';
 import type { BaseRef } from '../../../repository/restate/bases/bases.ts';
 import { findUsableBase } from '../../../repository/restate/records/check.ts';
 import { SETS_KEPT } from '../../../repository/restate/records/expiredSets.ts';
 import { applyBranchesPrune, planBranchesPrune } from '../../../repository/restate/records/pruneBranches.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { backOffMs, pollUntil } from '../../../system/retry.ts';
-import { runTask, type TaskContext } from '../../follow/loop.ts';
+import { runTask, type TaskContext } from '../../common/follow/loop.ts';
 import { takeContinuedBase } from '../backup/base.ts';
 import type { BackedUpRestate } from '../context.ts';
 import type { RecordFollower } from './recordFollower.ts';

@@ -1,5 +1,5 @@
-import type { Alarms } from '../../follow/alarms.ts';
-import type { BackupFollower, FollowStatus } from '../../follow/follow.ts';
+import type { Alarms } from '../../common/follow/alarms.ts';
+import type { BackupFollower, FollowStatus } from '../../common/follow/follower.ts';
 import type { BaseKeeper } from './baseKeeper.ts';
 import type { RecordFollower } from './recordFollower.ts';
 

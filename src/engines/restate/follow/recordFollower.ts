@@ -4,28 +4,14 @@ import {
   describeRollback,
   MAX_LAG_MS,
   toLogRange,
-} from '../../../core/restate/archiveReport.ts';
-import type { History } from '../../../core/restate/history.ts';
+} from '../../../core/restate/restore/archiveReport.ts';
 import { durationText } from '../../../core/text.ts';
 import { MAX_SKEW_MS, steadyClock } from '../../../system/ports.ts';
-import { runTask, type TaskContext } from '../../follow/loop.ts';
+import type { RecordsStatus } from '../../common/follow/follower.ts';
+import { runTask, type TaskContext } from '../../common/follow/loop.ts';
 import { Archiver, type Round } from '../archive/archiver.ts';
 import type { BackedUpRestate } from '../context.ts';
 import { RoundPacer } from './roundPacer.ts';
-
-/** The state of the record archive, for the metrics and the final event. */
-export interface RecordsStatus {
-  /** Absent until the first round. */
-  readonly history?: History;
-  /** The time up to which the archive is complete, or at which the follower started if it has never been. */
-  readonly completeUntil: number;
-  readonly records: number;
-  readonly storedBytes: number;
-  readonly gaps: number;
-  readonly failures: number;
-  /** How far this machine's clock is ahead of the nodes' clocks, by which all times here are. */
-  readonly skewMs: number;
-}
 
 type RecordFollowerOptions = BackedUpRestate & TaskContext;
 

@@ -2,8 +2,8 @@ import { isFailure } from '../../../core/errors.ts';
 import { describePromotion } from '../../../core/findings/restate/checks/standby.ts';
 import { type Promotion, readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import { rest } from '../../../system/retry.ts';
-import type { RestateConnection } from '../../connection.ts';
-import type { Alarms } from '../../follow/alarms.ts';
+import type { Alarms } from '../../common/follow/alarms.ts';
+import type { RestateConnection } from '../connection.ts';
 import { cachedNodes } from '../observe/identity.ts';
 
 type ReplacementWatch = Pick<RestateConnection, 'config' | 'cluster' | 'backups' | 'clock'> & {

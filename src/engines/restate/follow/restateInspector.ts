@@ -1,4 +1,4 @@
-import { findExtent, type History } from '../../../core/restate/history.ts';
+import { findExtent, type History } from '../../../core/restate/restore/history.ts';
 import { momentText } from '../../../core/text.ts';
 import type { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { ObjectProblem } from '../../../repository/checks/problem.ts';
@@ -9,10 +9,10 @@ import { encodeCheckpoint } from '../../../repository/restate/records/format.ts'
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { idOf } from '../../../repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
-import { ConfigWatch } from '../../follow/checks/configWatch.ts';
-import type { Inspection, Inspector } from '../../follow/checks/inspection.ts';
-import { PointList } from '../../follow/checks/pointList.ts';
-import type { PointKeeper } from '../../follow/points.ts';
+import { ConfigWatch } from '../../common/follow/checks/configWatch.ts';
+import type { Inspection, Inspector } from '../../common/follow/checks/inspection.ts';
+import { PointList } from '../../common/follow/checks/pointList.ts';
+import type { PointKeeper } from '../../common/follow/points.ts';
 import { repairArchive } from '../archive/repairArchive.ts';
 import { configPrefix, loadRestateConfig, saveRestateConfig } from '../backup/savedConfig.ts';
 import type { BackedUpRestate } from '../context.ts';

@@ -1,16 +1,17 @@
 import { ignorePortError } from '../../../core/errors.ts';
-import { findExtent } from '../../../core/restate/history.ts';
+import { findExtent } from '../../../core/restate/restore/history.ts';
 import {
   describeMissedObjective,
   estimateRestoreMs,
   type FittedRates,
   fitRates,
-} from '../../../core/restate/restoreTime.ts';
+} from '../../../core/restate/restore/restoreTime.ts';
 import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
 import type { Base } from '../../../repository/restate/bases/format.ts';
 import { measureRestoreSize, readMeasurements } from '../../../repository/restate/bases/measurements.ts';
 import { steadyClock } from '../../../system/ports.ts';
-import type { TaskContext } from '../../follow/loop.ts';
+import type { ForecastStatus } from '../../common/follow/follower.ts';
+import type { TaskContext } from '../../common/follow/loop.ts';
 import type { BackedUpRestate } from '../context.ts';
 import type { RecordFollower } from './recordFollower.ts';
 
@@ -20,11 +21,6 @@ interface ForecastOptions extends BackedUpRestate, Pick<TaskContext, 'alarms'> {
 
 /** A base, and the history that continues it. */
 export type ContinuedBase = Pick<BaseRef, 'id' | 'at'> & { readonly history: number };
-
-export interface ForecastStatus extends Pick<FittedRates, 'measured'> {
-  readonly expectedMs: number;
-  readonly objectiveMs: number | undefined;
-}
 
 interface Split {
   /** The fixed part and the snapshots, which no base can shorten. */

@@ -1,5 +1,5 @@
-import { formatInvocationId, parsePartitionKey } from '../../../core/restate/invocationId.ts';
-import type { NewRecord } from '../../../core/restate/records.ts';
+import { formatInvocationId, parsePartitionKey } from '../../../core/restate/application/invocationId.ts';
+import type { NewRecord } from '../../../core/restate/logs/records.ts';
 import type { PartitionTable, Value } from '../../../core/restate/values.ts';
 import { encodeMessage, lengthPrefixed } from './bilrost.ts';
 import { CODEC, COMMAND } from './envelope.ts';

@@ -5,7 +5,7 @@ import { SameText } from '../../../core/codec/remembered.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
-import { isWithheld, released } from '../../../core/restate/atPoint.ts';
+import { isWithheld, released } from '../../../core/restate/rebuild/atPoint.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import {
   CHAINS,

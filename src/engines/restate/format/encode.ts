@@ -1,5 +1,5 @@
 import type { RegisterValue } from '../../../core/registerSet.ts';
-import type { Content, RebuiltRegister } from '../../../core/restate/setEvidence.ts';
+import type { Content, RebuiltRegister } from '../../../core/restate/rebuild/setEvidence.ts';
 import {
   type Chains,
   type ClusterNode,

@@ -1,5 +1,5 @@
-import { isInvocationId } from '../../../core/restate/invocationId.ts';
-import type { NamedInvocation, RecordContent, RecordFacts } from '../../../core/restate/records.ts';
+import { isInvocationId } from '../../../core/restate/application/invocationId.ts';
+import type { NamedInvocation, RecordContent, RecordFacts } from '../../../core/restate/logs/records.ts';
 import { RULES, SCHEMA, type Value } from '../../../core/restate/values.ts';
 import { ByteReader, Message } from './bilrost.ts';
 import { findMember, findRoot, isMap, type LazyValue, readMember, toPath } from './flexbufferReader.ts';

@@ -1,6 +1,6 @@
 import { decompress } from 'fzstd';
 import type { RegisterValue } from '../../../core/registerSet.ts';
-import { formatDeploymentId } from '../../../core/restate/invocationId.ts';
+import { formatDeploymentId } from '../../../core/restate/application/invocationId.ts';
 import type { Value } from '../../../core/restate/values.ts';
 import { Message, readMap, toText } from './bilrost.ts';
 import { decodeValue, encodeFlexbuffers, listOf, recordIn } from './flexbuffers.ts';

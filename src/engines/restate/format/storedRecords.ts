@@ -1,4 +1,4 @@
-import type { ArchivedRecord } from '../../../core/restate/history.ts';
+import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import { ByteReader, ByteWriter, measureVarint } from './bilrost.ts';
 
 /** The keys of fields whose tag is one above the previous field's. */

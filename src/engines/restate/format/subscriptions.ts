@@ -1,5 +1,5 @@
-import { parseResourceId } from '../../../core/restate/invocationId.ts';
-import type { KafkaEvent, Offsets, Subscription } from '../../../core/restate/subscriptions.ts';
+import { parseResourceId } from '../../../core/restate/application/invocationId.ts';
+import type { KafkaEvent, Offsets, Subscription } from '../../../core/restate/application/subscriptions.ts';
 import type { Value } from '../../../core/restate/values.ts';
 import { decodeCall } from './envelope.ts';
 import { decodeValue, encodeFlexbuffers, type Fields, listOf, recordIn } from './flexbuffers.ts';

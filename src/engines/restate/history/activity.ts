@@ -1,6 +1,6 @@
-import { isInvocationId } from '../../../core/restate/invocationId.ts';
-import type { Activity, Edit } from '../../../core/restate/objectCalls.ts';
-import { toObjectId } from '../../../core/restate/objectState.ts';
+import { isInvocationId } from '../../../core/restate/application/invocationId.ts';
+import type { Activity, Edit } from '../../../core/restate/objects/objectCalls.ts';
+import { toObjectId } from '../../../core/restate/objects/objectState.ts';
 import type { Value } from '../../../core/restate/values.ts';
 import { ByteReader, Message, readMap, toText } from '../format/bilrost.ts';
 import { CODEC, COMMAND } from '../format/envelope.ts';

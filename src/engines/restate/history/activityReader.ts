@@ -1,4 +1,4 @@
-import type { Activity } from '../../../core/restate/objectCalls.ts';
+import type { Activity } from '../../../core/restate/objects/objectCalls.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { decodeFacts, decodeProposal, type Proposal } from '../format/envelope.ts';
 import { listDeployments } from '../format/services.ts';

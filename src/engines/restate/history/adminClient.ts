@@ -1,6 +1,11 @@
 import { isUtf8 } from 'node:buffer';
 import { messageOf, PortError, refusal } from '../../../core/errors.ts';
-import { hashState, NO_STATE, type ObjectId, type ObjectState } from '../../../core/restate/objectState.ts';
+import {
+  hashState,
+  NO_STATE,
+  type ObjectId,
+  type ObjectState,
+} from '../../../core/restate/objects/objectState.ts';
 import { describeUnusable, usableAdmins } from '../client/adminApi.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { parseJson } from '../format/flexbuffers.ts';

@@ -1,9 +1,13 @@
-import type { Call } from '../../../core/restate/objectCalls.ts';
-import { type ReplayRequest, type ReplayResult, StateReplay } from '../../../core/restate/objectHistory.ts';
-import type { Selection } from '../../../core/restate/selection.ts';
+import type { Call } from '../../../core/restate/objects/objectCalls.ts';
+import {
+  type ReplayRequest,
+  type ReplayResult,
+  StateReplay,
+} from '../../../core/restate/objects/objectHistory.ts';
+import type { Selection } from '../../../core/restate/objects/selection.ts';
 import { plural } from '../../../core/text.ts';
-import type { RestateConnection } from '../../connection.ts';
 import type { ClusterView } from '../archive/clusterWatch.ts';
+import type { RestateConnection } from '../connection.ts';
 import type { PastNode } from '../load/pastNode.ts';
 import { findStretchesFrom, listStretches } from '../moments/currentBranch.ts';
 import { type LaterRecords, openNewestHistory, type RecordsRead, replayRecords } from './laterRecords.ts';

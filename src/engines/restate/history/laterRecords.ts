@@ -7,16 +7,16 @@ import {
   type PortError,
   refusal,
 } from '../../../core/errors.ts';
-import { type ArchivedRecord, findExtent } from '../../../core/restate/history.ts';
-import type { LogPosition } from '../../../core/restate/objectCalls.ts';
-import type { StateReplay } from '../../../core/restate/objectHistory.ts';
+import type { LogPosition } from '../../../core/restate/objects/objectCalls.ts';
+import type { StateReplay } from '../../../core/restate/objects/objectHistory.ts';
+import { type ArchivedRecord, findExtent } from '../../../core/restate/restore/history.ts';
 import { ArchiveDamage, type HistoryReader } from '../../../repository/restate/records/historyReader.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { pollUntil } from '../../../system/retry.ts';
-import type { RestateConnection } from '../../connection.ts';
 import { type ClusterView, ClusterWatch } from '../archive/clusterWatch.ts';
 import { emptyExtent, type LogStep, LogTailer } from '../archive/logTailer.ts';
+import type { RestateConnection } from '../connection.ts';
 import { toMilliseconds } from '../moments/scan.ts';
 import { ActivityReader } from './activityReader.ts';
 

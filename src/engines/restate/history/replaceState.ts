@@ -1,10 +1,15 @@
 import { ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
-import type { LogPosition } from '../../../core/restate/objectCalls.ts';
-import { findState, hashState, labelObject, type ObjectId } from '../../../core/restate/objectState.ts';
-import { judgeWrite, type Outcome } from '../../../core/restate/stateRepair.ts';
+import type { LogPosition } from '../../../core/restate/objects/objectCalls.ts';
+import {
+  findState,
+  hashState,
+  labelObject,
+  type ObjectId,
+} from '../../../core/restate/objects/objectState.ts';
+import { judgeWrite, type Outcome } from '../../../core/restate/objects/stateRepair.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
-import type { RestateConnection } from '../../connection.ts';
+import type { RestateConnection } from '../connection.ts';
 import type { AdminClient } from './adminClient.ts';
 import { type Changes, findRecentChanges } from './changes.ts';
 import { viewCluster } from './laterRecords.ts';

@@ -1,7 +1,7 @@
 import { grouped, largest } from '../../../core/compare.ts';
-import type { ArchivedRecord } from '../../../core/restate/history.ts';
-import { labelObject, listObjects, type ObjectId } from '../../../core/restate/objectState.ts';
-import type { Selection } from '../../../core/restate/selection.ts';
+import { labelObject, listObjects, type ObjectId } from '../../../core/restate/objects/objectState.ts';
+import type { Selection } from '../../../core/restate/objects/selection.ts';
+import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import type { BaseLog } from '../../../repository/restate/bases/format.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { CODEC, readCommandName } from '../format/envelope.ts';

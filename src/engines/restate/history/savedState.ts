@@ -2,7 +2,12 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { refusal } from '../../../core/errors.ts';
-import { hashState, type ObjectId, type ObjectState, toObjectId } from '../../../core/restate/objectState.ts';
+import {
+  hashState,
+  type ObjectId,
+  type ObjectState,
+  toObjectId,
+} from '../../../core/restate/objects/objectState.ts';
 import { replaceFileAt } from '../../../system/files.ts';
 
 /** The state of an object before a run, and the state that the run writes. */

@@ -1,12 +1,12 @@
 import { chunked } from '../../../core/compare.ts';
 import { DrError, refusal } from '../../../core/errors.ts';
-import type { Call } from '../../../core/restate/objectCalls.ts';
+import type { Call } from '../../../core/restate/objects/objectCalls.ts';
 import {
   labelObject,
   type ObjectId,
   type ServiceState,
   toObjectId,
-} from '../../../core/restate/objectState.ts';
+} from '../../../core/restate/objects/objectState.ts';
 import { type AdminClient, adminUnavailable, quoteSql, type Row } from './adminClient.ts';
 
 /** Some of a service's objects: those that are listed, otherwise those of one scope, otherwise all. */

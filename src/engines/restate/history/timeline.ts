@@ -1,7 +1,12 @@
-import { type ArchivedRecord, findExtent } from '../../../core/restate/history.ts';
-import { formatInvocationId, parsePartitionKey } from '../../../core/restate/invocationId.ts';
-import { type Activity, type Call, CallTracker, type Stamp } from '../../../core/restate/objectCalls.ts';
-import { labelObject, type ObjectId } from '../../../core/restate/objectState.ts';
+import { formatInvocationId, parsePartitionKey } from '../../../core/restate/application/invocationId.ts';
+import {
+  type Activity,
+  type Call,
+  CallTracker,
+  type Stamp,
+} from '../../../core/restate/objects/objectCalls.ts';
+import { labelObject, type ObjectId } from '../../../core/restate/objects/objectState.ts';
+import { type ArchivedRecord, findExtent } from '../../../core/restate/restore/history.ts';
 import { ArchiveDamage, type HistoryReader } from '../../../repository/restate/records/historyReader.ts';
 import { toMilliseconds } from '../moments/scan.ts';
 import { decodeActivity } from './activity.ts';

@@ -1,6 +1,6 @@
 import { refusal, usageError } from '../../../core/errors.ts';
+import type { CopyMapping, DeploymentMapping } from '../../../core/restate/restore/target.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import type { CopyMapping, Mapped } from '../../../core/restate/target.ts';
 import { listEndpoints, withoutPassword } from './copySchema.ts';
 
 type Pair = readonly [from: string, to: string];
@@ -46,11 +46,11 @@ function normalize(address: string): string {
 
 function applyPairs(
   flag: string,
-  endpoints: readonly Mapped[],
+  endpoints: readonly DeploymentMapping[],
   pairs: readonly Pair[],
   used: readonly string[],
-): Mapped[] {
-  const matches = ({ id, from }: Mapped, wanted: string): boolean =>
+): DeploymentMapping[] {
+  const matches = ({ id, from }: DeploymentMapping, wanted: string): boolean =>
     id === wanted || (from !== undefined && normalize(from) === normalize(withoutPassword(wanted)));
   const taken = new Set([...used, ...endpoints.flatMap(({ from }) => from?.split(',') ?? [])].map(normalize));
   for (const [from, to] of pairs) {
@@ -75,7 +75,7 @@ function applyPairs(
 }
 
 /** A node that cannot parse an address cannot load any deployment, so the address is checked here. */
-function checkKind(deployment: Mapped): Mapped {
+function checkKind(deployment: DeploymentMapping): DeploymentMapping {
   const { id, from, to } = deployment;
   if (to === undefined) return deployment;
   if (from?.startsWith('arn:')) {

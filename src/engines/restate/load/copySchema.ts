@@ -1,6 +1,6 @@
 import { DrError } from '../../../core/errors.ts';
+import type { CopyMapping } from '../../../core/restate/restore/target.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import type { CopyMapping } from '../../../core/restate/target.ts';
 import { SCHEMA, type Value } from '../../../core/restate/values.ts';
 import { decodeValue, encodeFlexbuffers, type Fields, listOf, recordIn } from '../format/flexbuffers.ts';
 

@@ -1,6 +1,6 @@
 import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
+import type { Target } from '../../../core/restate/restore/target.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import type { Target } from '../../../core/restate/target.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { pollUntil } from '../../../system/retry.ts';

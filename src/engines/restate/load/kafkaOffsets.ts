@@ -1,13 +1,13 @@
 import { largest, smallest } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
-import { type ArchivedRecord, findExtent } from '../../../core/restate/history.ts';
 import {
   lowestOffsets,
   OffsetLedger,
   type Offsets,
   type Subscription,
-} from '../../../core/restate/subscriptions.ts';
+} from '../../../core/restate/application/subscriptions.ts';
+import { type ArchivedRecord, findExtent } from '../../../core/restate/restore/history.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { RestateContext } from '../context.ts';

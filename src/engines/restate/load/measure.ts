@@ -1,10 +1,10 @@
 import { sumBy } from '../../../core/compare.ts';
 import { causeOf, isFailure } from '../../../core/errors.ts';
-import type { RestoreMeasurement } from '../../../core/restate/restoreTime.ts';
-import { countRecords, type Selection } from '../../../core/restate/selection.ts';
+import { countRecords, type Selection } from '../../../core/restate/objects/selection.ts';
+import type { RestoreMeasurement } from '../../../core/restate/restore/restoreTime.ts';
 import { addMeasurement } from '../../../repository/restate/bases/measurements.ts';
-import { requireBackups } from '../../backups.ts';
-import type { RestateConnection } from '../../connection.ts';
+import type { RestateConnection } from '../connection.ts';
+import { requireBackups } from '../connection.ts';
 import { WATCH_MS } from './oldCluster.ts';
 
 /**

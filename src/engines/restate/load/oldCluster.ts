@@ -1,6 +1,6 @@
 import { ignoreDrError } from '../../../core/errors.ts';
-import type { ClusterSign } from '../../../core/restate/clusterSigns.ts';
-import { isFollowed } from '../../../core/restate/history.ts';
+import type { ClusterSign } from '../../../core/restate/nodes/clusterSigns.ts';
+import { isFollowed } from '../../../core/restate/restore/history.ts';
 import { NODES } from '../../../core/restate/values.ts';
 import { listed } from '../../../repository/repository.ts';
 import { readOrigin } from '../../../repository/restate/bases/origins.ts';

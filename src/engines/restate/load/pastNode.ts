@@ -1,9 +1,9 @@
 import { smallest } from '../../../core/compare.ts';
 import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
-import type { Selection } from '../../../core/restate/selection.ts';
+import type { Selection } from '../../../core/restate/objects/selection.ts';
 import { pollUntil } from '../../../system/retry.ts';
-import { requireBackups } from '../../backups.ts';
-import type { RestateConnection } from '../../connection.ts';
+import type { RestateConnection } from '../connection.ts';
+import { requireBackups } from '../connection.ts';
 import { openSource, type Source } from '../moments/source.ts';
 import type { ThrowAwayRestate } from '../nodes/throwAway.ts';
 import { Loader } from './loader.ts';

@@ -1,6 +1,6 @@
 import { isPortError } from '../../../core/errors.ts';
-import type { ArchivedRecord } from '../../../core/restate/history.ts';
-import type { NewRecord } from '../../../core/restate/records.ts';
+import type { NewRecord } from '../../../core/restate/logs/records.ts';
+import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import type { Loglet } from '../../../core/restate/values.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import type { Clock } from '../../../system/ports.ts';

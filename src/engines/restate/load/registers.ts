@@ -1,10 +1,10 @@
 import { DrError, ignorePortError, PortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
-import type { Placement } from '../../../core/restate/newCluster.ts';
-import type { RebuiltRegister } from '../../../core/restate/setEvidence.ts';
+import type { RebuiltRegister } from '../../../core/restate/rebuild/setEvidence.ts';
+import type { Placement } from '../../../core/restate/restore/newCluster.ts';
+import { PROVISIONING_ADVICE } from '../../../core/restate/restore/target.ts';
 import { type FoundSet, guessedVersion, versionAbove } from '../../../core/restate/sets.ts';
-import { PROVISIONING_ADVICE } from '../../../core/restate/target.ts';
 import {
   CHAINS,
   type ClusterNode,

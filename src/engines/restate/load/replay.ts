@@ -1,7 +1,7 @@
 import { sumBy } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
-import type { LogTail } from '../../../core/restate/rebuildPlan.ts';
-import { countRecords, type Selection } from '../../../core/restate/selection.ts';
+import { countRecords, type Selection } from '../../../core/restate/objects/selection.ts';
+import type { LogTail } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { withProgress } from '../../../system/progress.ts';
 import type { RestateContext } from '../context.ts';
 import type { Progress } from '../moments/source.ts';

@@ -1,4 +1,4 @@
-import type { Requirements } from '../../../core/restate/compatibility.ts';
+import type { Requirements } from '../../../core/restate/nodes/compatibility.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { COMPRESSED_BILROST } from '../format/services.ts';

@@ -1,5 +1,9 @@
 import { attempt, causeOf, isPortError } from '../../../core/errors.ts';
-import { compareSettings, listRequired, nameWorkers } from '../../../core/restate/applicationSettings.ts';
+import {
+  compareSettings,
+  listRequired,
+  nameWorkers,
+} from '../../../core/restate/application/applicationSettings.ts';
 import { loadSettings } from '../../../repository/restate/settings.ts';
 import type { Runtime } from '../../../system/ports.ts';
 import type { RestateContext } from '../context.ts';

@@ -1,7 +1,7 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
-import { formatSnapshotId } from '../../../core/restate/invocationId.ts';
+import { formatSnapshotId } from '../../../core/restate/application/invocationId.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { listFileParts } from '../../../repository/restate/bases/bases.ts';
 import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restate/bases/format.ts';

@@ -5,7 +5,7 @@ import {
   type Offsets,
   type PausedSubscription,
   type Subscription,
-} from '../../../core/restate/subscriptions.ts';
+} from '../../../core/restate/application/subscriptions.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { retry } from '../../../system/retry.ts';
 import { readCommittedOffsets } from '../client/kafka.ts';

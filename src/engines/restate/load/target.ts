@@ -1,20 +1,20 @@
 import { digestOf } from '../../../core/canonical.ts';
 import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
-import { makeLogletId, showsExistence } from '../../../core/restate/loglets.ts';
-import type { Selection } from '../../../core/restate/selection.ts';
-import { sameAddress } from '../../../core/restate/setEvidence.ts';
+import { makeLogletId, showsExistence } from '../../../core/restate/logs/loglets.ts';
+import type { Selection } from '../../../core/restate/objects/selection.ts';
+import { sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
+import type { CopyMapping, Target, TargetNode } from '../../../core/restate/restore/target.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import type { CopyMapping, Target, TargetNode } from '../../../core/restate/target.ts';
 import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import { pickPoint } from '../../../repository/restorePoints.ts';
-import type { RestateConnection } from '../../connection.ts';
-import { openPoints } from '../../restorePoints.ts';
 import type { NodeLocation } from '../cluster.ts';
+import type { RestateConnection } from '../connection.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
 import { findClusterAt, findPoint } from '../moments/lineage.ts';
+import { openRestatePoints } from '../moments/points.ts';
 import { unknownMoment } from '../moments/relativeTime.ts';
 import { cachedNodes } from '../observe/identity.ts';
 import { detectStoreKind, isOfAnother, observeAllNodes } from '../observe/observe.ts';
@@ -139,7 +139,7 @@ export async function prefersVolumes(connection: RestateConnection, wanted: stri
   const point = await findPoint(connection, wanted);
   if (point !== undefined && (await mayHaveVolumes(connection, point))) return true;
   if (wanted !== 'latest') {
-    if (point === undefined && pickPoint(await openPoints(connection).list(), wanted) === undefined)
+    if (point === undefined && pickPoint(await openRestatePoints(connection).list(), wanted) === undefined)
       throw unknownMoment(connection, wanted);
     return point?.base === undefined;
   }

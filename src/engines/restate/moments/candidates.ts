@@ -1,4 +1,4 @@
-import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/history.ts';
+import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/restore/history.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';

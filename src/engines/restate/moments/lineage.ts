@@ -1,13 +1,13 @@
-import { refusal, usageError } from '../../../core/errors.ts';
+import { refusal } from '../../../core/errors.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { type Ancestor, listLineage } from '../../../repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import { pickPoint } from '../../../repository/restorePoints.ts';
 import { withMethods } from '../../../system/ports.ts';
-import { requireBackups } from '../../backups.ts';
-import type { AnyConnection, RestateConnection } from '../../connection.ts';
-import { openPoints } from '../../restorePoints.ts';
+import type { RestateConnection } from '../connection.ts';
+import { requireBackups } from '../connection.ts';
+import { openRestatePoints } from './points.ts';
 import { withUnlistedOrigins } from './unlisted.ts';
 
 /** Finds the branch: the cluster, among those that restores have replaced, that has a moment. */
@@ -18,11 +18,6 @@ export function withUnlistedClusters(connection: RestateConnection): RestateConn
   if (backups === undefined || partitionSnapshots === undefined) return connection;
   const repository = withUnlistedOrigins(backups.repository, partitionSnapshots);
   return { ...connection, backups: withMethods(backups, { repository }) };
-}
-
-export function requireRestate(connection: AnyConnection, subject: string): RestateConnection {
-  if (connection.engine === 'restate') return withUnlistedClusters(connection);
-  throw usageError(`${subject} applies only to Restate.`);
 }
 
 export async function theOnlyCluster(backups: SetBackups): Promise<bigint> {
@@ -51,7 +46,7 @@ export async function findPoint(
   connection: RestateConnection,
   wanted: string,
 ): Promise<RestatePoint | undefined> {
-  const points = openPoints(connection);
+  const points = openRestatePoints(connection);
   const { fingerprint } = connection.config.cluster;
   const clusters = fingerprint === undefined ? [undefined] : listLineage(points.repository, fingerprint);
   for await (const ancestor of clusters) {

@@ -10,9 +10,9 @@ import {
   resolveMoment,
 } from '../../../core/moment.ts';
 import { parseDuration } from '../../../core/quantities.ts';
-import type { RestateConnection } from '../../connection.ts';
-import { openPoints } from '../../restorePoints.ts';
+import type { RestateConnection } from '../connection.ts';
 import { findPoint } from './lineage.ts';
+import { openRestatePoints } from './points.ts';
 
 /**
  * Replaces a relative time with an absolute one, and returns any other text unchanged. The archive never
@@ -26,7 +26,7 @@ export async function toAbsoluteTime(connection: RestateConnection, text: string
 
 async function namesPoint(connection: RestateConnection, text: string): Promise<boolean> {
   if (!isTimeWord(text) || connection.backups === undefined) return false;
-  return (await openPoints(connection).list()).some(({ name }) => name === text);
+  return (await openRestatePoints(connection).list()).some(({ name }) => name === text);
 }
 
 /**
@@ -87,7 +87,7 @@ export async function resolveTimeFlag(
 
 /** The error for a value that is neither a time nor a restore point of the repository. */
 export function unknownMoment(connection: RestateConnection, text: string): DrError {
-  const { url } = openPoints(connection).repository;
+  const { url } = openRestatePoints(connection).repository;
   const suggestion = parseDuration(text) === undefined ? '' : `Did you mean "${text} ago"? `;
   return refusal('E_UNKNOWN_POINT', {
     message: `${JSON.stringify(text)} is not a time, and ${url} has no restore point of that name.`,

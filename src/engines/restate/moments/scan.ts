@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { largest, smallest, sumBy } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
-import { type ArchivedRecord, findExtent } from '../../../core/restate/history.ts';
-import { MessageLedger } from '../../../core/restate/messageLedger.ts';
+import { MessageLedger } from '../../../core/restate/application/messageLedger.ts';
+import { type ArchivedRecord, findExtent } from '../../../core/restate/restore/history.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { type BaseLog, listRegisters } from '../../../repository/restate/bases/format.ts';
 import type { IndexedSpan } from '../../../repository/restate/records/historyReader.ts';

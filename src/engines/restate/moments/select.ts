@@ -2,17 +2,17 @@ import { omitUndefined } from '../../../core/compare.ts';
 import { type DrError, ignoreDrError, refusal } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
 import { formatTime, parseTime } from '../../../core/moment.ts';
-import type { Selection } from '../../../core/restate/selection.ts';
+import type { Selection } from '../../../core/restate/objects/selection.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { listUncheckedSnapshots } from '../../../repository/restate/records/moments.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
-import { requireBackups } from '../../backups.ts';
-import type { RestateConnection } from '../../connection.ts';
-import { openPoints } from '../../restorePoints.ts';
+import type { RestateConnection } from '../connection.ts';
+import { requireBackups } from '../connection.ts';
 import { decodeSet } from '../format/decode.ts';
 import { type CutSearch, checkPoint, findRestorable, type Restorable, type Search } from './cut.ts';
 import { findPoint, listOwnLineage } from './lineage.ts';
+import { openRestatePoints } from './points.ts';
 import { unknownMoment } from './relativeTime.ts';
 import { countSnapshotBytes, type Damage, readRegistersAt, SnapshotDamage, toDamage } from './source.ts';
 
@@ -178,7 +178,7 @@ async function findPointBefore(
   fingerprint: string,
   at: number,
 ): Promise<RestatePoint | undefined> {
-  const points = openPoints(connection);
+  const points = openRestatePoints(connection);
   for (const ref of (await points.list(fingerprint)).toReversed()) {
     const item = ref.at <= at ? await points.read(ref) : undefined;
     if (item !== undefined && 'point' in item && item.point.engine === 'restate' && item.point.base)

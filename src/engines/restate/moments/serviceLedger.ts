@@ -1,6 +1,6 @@
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
-import type { RecordFacts } from '../../../core/restate/records.ts';
-import type { RecordRef, Services } from '../../../core/restate/services.ts';
+import type { RecordRef, Services } from '../../../core/restate/application/services.ts';
+import type { RecordFacts } from '../../../core/restate/logs/records.ts';
 import { RULES, SCHEMA } from '../../../core/restate/values.ts';
 import { listDeployments, listRulePatterns } from '../format/services.ts';
 

@@ -1,6 +1,6 @@
 import { type DrError, refusal } from '../../../core/errors.ts';
 import { findSuccession, type Succession } from '../../../repository/restate/succession.ts';
-import type { RestateConnection } from '../../connection.ts';
+import type { RestateConnection } from '../connection.ts';
 import { cachedNodes } from '../observe/identity.ts';
 
 /**

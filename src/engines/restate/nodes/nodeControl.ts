@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { DrError } from '../../../core/errors.ts';
 import type { NodeEvidence, NodeIdent } from '../../../core/restate/evidence.ts';
-import { sameAddress } from '../../../core/restate/setEvidence.ts';
+import { sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';

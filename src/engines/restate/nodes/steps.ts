@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../../core/compare.ts';
-import type { Journal } from '../../../plans/runs/journal.ts';
-import type { Step } from '../../../plans/steps.ts';
+import type { Journal } from '../../../runs/journal.ts';
+import type { Step } from '../../../runs/step.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
 import { locateNode } from './nodeControl.ts';
 

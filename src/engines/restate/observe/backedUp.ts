@@ -1,5 +1,5 @@
 import { DrError, isPortError } from '../../../core/errors.ts';
-import type { BackedUpEnd } from '../../../core/restate/backedUp.ts';
+import type { BackedUpEnd } from '../../../core/restate/rebuild/backedUp.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { listRegisters } from '../../../repository/restate/bases/format.ts';

@@ -8,6 +8,7 @@ import {
   refusal,
 } from '../../../core/errors.ts';
 import type { ServerId } from '../../../core/ids.ts';
+import { listJoined, type OfflineMarker } from '../../../core/restate/evidence.ts';
 import {
   type CopiesResult,
   type CopiesState,
@@ -18,16 +19,15 @@ import {
   thinLogs,
   withoutNodes,
   withoutThin,
-} from '../../../core/restate/copies.ts';
-import { listJoined, type OfflineMarker } from '../../../core/restate/evidence.ts';
-import { showsParticipation } from '../../../core/restate/signsOfLife.ts';
-import type { Chains, ExtendRequest, Replication } from '../../../core/restate/values.ts';
-import { CHAINS, listLogletIds, NODES, toNodeId, toServerId } from '../../../core/restate/values.ts';
+} from '../../../core/restate/logs/copies.ts';
 import {
   awaitsMembership,
   findLastTrimmed,
   type StalledReplica,
-} from '../../../core/restate/workingCopies.ts';
+} from '../../../core/restate/logs/workingCopies.ts';
+import { showsParticipation } from '../../../core/restate/nodes/signsOfLife.ts';
+import type { Chains, ExtendRequest, Replication } from '../../../core/restate/values.ts';
+import { CHAINS, listLogletIds, NODES, toNodeId, toServerId } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type { NodeControl, RestateCluster } from '../cluster.ts';

@@ -1,11 +1,15 @@
 import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
-import type { FeatureCheck } from '../../../core/restate/application.ts';
+import type { FeatureCheck } from '../../../core/restate/application/application.ts';
 import type { SequencerStatus } from '../../../core/restate/evidence.ts';
-import { logletNamed } from '../../../core/restate/loglets.ts';
-import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
-import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
-import { sameSequencers, sequencersToCorrect, withSequencers } from '../../../core/restate/sequencers.ts';
+import { logletNamed } from '../../../core/restate/logs/loglets.ts';
+import { IDEMPOTENT_SHARDING } from '../../../core/restate/rebuild/provisioning.ts';
+import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import {
+  sameSequencers,
+  sequencersToCorrect,
+  withSequencers,
+} from '../../../core/restate/rebuild/sequencers.ts';
 import { CHAINS, type Chains, NODES, toServerId } from '../../../core/restate/values.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';

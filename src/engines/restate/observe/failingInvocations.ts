@@ -1,5 +1,5 @@
 import { attempt, causeOf, isPortError } from '../../../core/errors.ts';
-import type { FailingInvocations } from '../../../core/restate/failingInvocations.ts';
+import type { FailingInvocations } from '../../../core/restate/application/failingInvocations.ts';
 import type { Runtime } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';

@@ -1,7 +1,7 @@
 import { grouped } from '../../../core/compare.ts';
 import { refusal } from '../../../core/errors.ts';
 import type { NodeEvidence, NodeSettings } from '../../../core/restate/evidence.ts';
-import { sameAddress } from '../../../core/restate/setEvidence.ts';
+import { sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { type ClusterNode, NODES, type NodesConfiguration } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';

@@ -1,5 +1,5 @@
 import { chunked } from '../../../core/compare.ts';
-import { isInvocationId } from '../../../core/restate/invocationId.ts';
+import { isInvocationId } from '../../../core/restate/application/invocationId.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { PROBE_SERVICE } from '../format/commands.ts';
 import { type Fields, parseJson, recordIn } from '../format/flexbuffers.ts';

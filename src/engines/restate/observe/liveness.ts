@@ -1,9 +1,9 @@
 import { largest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import { listAnswered, listJoined, type NodeEvidence } from '../../../core/restate/evidence.ts';
-import { canWrite, membersOf } from '../../../core/restate/loglets.ts';
-import { sameAddress } from '../../../core/restate/setEvidence.ts';
-import type { SignOfLife } from '../../../core/restate/signsOfLife.ts';
+import { canWrite, membersOf } from '../../../core/restate/logs/loglets.ts';
+import type { SignOfLife } from '../../../core/restate/nodes/signsOfLife.ts';
+import { sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { type Chains, type ClusterNode, type Loglet, lastReplicated } from '../../../core/restate/values.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';

@@ -1,7 +1,7 @@
 import { attempt, isPortError, refusal } from '../../../core/errors.ts';
-import { type EndOfLog, endOfLog } from '../../../core/restate/endLog.ts';
 import { listAnswered, type NodeEvidence, type PartitionStatus } from '../../../core/restate/evidence.ts';
-import { sameAddress } from '../../../core/restate/setEvidence.ts';
+import { type EndOfLog, endOfLog } from '../../../core/restate/logs/endLog.ts';
+import { sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import {
   CHAINS,

@@ -1,13 +1,18 @@
 import type { Span } from '../../../core/archive.ts';
 import { largest, smallest } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
-import { withoutLost } from '../../../core/restate/giveUp.ts';
-import { findExtent, isContinuedBy, type LogExtent } from '../../../core/restate/history.ts';
-import { type Cut, LossScan, type MeasuredLoss, type ScannedRecord } from '../../../core/restate/lossScan.ts';
-import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
-import type { RebuiltLog } from '../../../core/restate/rebuiltLog.ts';
-import type { StoredRecord } from '../../../core/restate/records.ts';
-import { type ArchivedTail, heldSpans, type SetEvidence } from '../../../core/restate/setEvidence.ts';
+import {
+  type Cut,
+  LossScan,
+  type MeasuredLoss,
+  type ScannedRecord,
+} from '../../../core/restate/application/lossScan.ts';
+import type { StoredRecord } from '../../../core/restate/logs/records.ts';
+import { withoutLost } from '../../../core/restate/rebuild/giveUp.ts';
+import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
+import type { RebuiltLog } from '../../../core/restate/rebuild/rebuiltLog.ts';
+import { type ArchivedTail, heldSpans, type SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
+import { findExtent, isContinuedBy, type LogExtent } from '../../../core/restate/restore/history.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { type Loglet, PARTITIONS, type PartitionTable } from '../../../core/restate/values.ts';
 import type { HistoryReader } from '../../../repository/restate/records/historyReader.ts';

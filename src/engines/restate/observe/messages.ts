@@ -1,9 +1,13 @@
 import { isPortError, PortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
-import type { ApplicationResult, MessageCheck, StuckInvocation } from '../../../core/restate/application.ts';
-import { findOwner } from '../../../core/restate/invocationId.ts';
-import { hasFillers } from '../../../core/restate/rebuildPlan.ts';
-import type { NewRecord } from '../../../core/restate/records.ts';
+import type {
+  ApplicationResult,
+  MessageCheck,
+  StuckInvocation,
+} from '../../../core/restate/application/application.ts';
+import { findOwner } from '../../../core/restate/application/invocationId.ts';
+import type { NewRecord } from '../../../core/restate/logs/records.ts';
+import { hasFillers } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { PARTITIONS, toServerId } from '../../../core/restate/values.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';

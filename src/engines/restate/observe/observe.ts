@@ -8,11 +8,11 @@ import type {
   PartitionAnswer,
   StoreKind,
 } from '../../../core/restate/evidence.ts';
-import { identify, type ObservedNode } from '../../../core/restate/nodeTable.ts';
-import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
-import { type SetEvidence, sameAddress } from '../../../core/restate/setEvidence.ts';
+import { judgeAppends } from '../../../core/restate/logs/workingCopies.ts';
+import { identify, type ObservedNode } from '../../../core/restate/nodes/nodeTable.ts';
+import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
+import { type SetEvidence, sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
-import { judgeAppends } from '../../../core/restate/workingCopies.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';

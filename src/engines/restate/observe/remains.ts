@@ -1,10 +1,10 @@
 import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
-import { compareWithBackups } from '../../../core/restate/backedUp.ts';
 import type { NodeEvidence, OfflineMarker } from '../../../core/restate/evidence.ts';
-import { makeLogletId, showsExistence } from '../../../core/restate/loglets.ts';
-import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
-import type { NodeContents, OtherCluster, Remains } from '../../../core/restate/remains.ts';
-import { sameAddress } from '../../../core/restate/setEvidence.ts';
+import { makeLogletId, showsExistence } from '../../../core/restate/logs/loglets.ts';
+import type { NodeContents, OtherCluster, Remains } from '../../../core/restate/nodes/remains.ts';
+import { compareWithBackups } from '../../../core/restate/rebuild/backedUp.ts';
+import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
+import { sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { NODES, type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
 import { listLineage } from '../../../repository/restate/bases/origins.ts';
 import type { NodeLocation } from '../cluster.ts';

@@ -1,11 +1,11 @@
 import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
-import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
-import { type Chains, listLogletIds } from '../../../core/restate/values.ts';
 import {
   findLastTrimmed,
   findStalledReplicas,
   type StalledReplica,
-} from '../../../core/restate/workingCopies.ts';
+} from '../../../core/restate/logs/workingCopies.ts';
+import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import { type Chains, listLogletIds } from '../../../core/restate/values.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
 import { loadSaved, type SavedSet } from '../registers/fill.ts';

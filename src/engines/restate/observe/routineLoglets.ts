@@ -1,7 +1,7 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import type { NodeEvidence, ScatteredCopy, SequencerStatus } from '../../../core/restate/evidence.ts';
-import { makeLogletId, splitLogletId } from '../../../core/restate/loglets.ts';
-import type { StoredLoglet } from '../../../core/restate/setEvidence.ts';
+import { makeLogletId, splitLogletId } from '../../../core/restate/logs/loglets.ts';
+import type { StoredLoglet } from '../../../core/restate/rebuild/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { isReplicated, lastReplicated } from '../../../core/restate/values.ts';
 import { cachedNodes } from './identity.ts';

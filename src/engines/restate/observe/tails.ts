@@ -1,8 +1,12 @@
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { PartitionAnswer } from '../../../core/restate/evidence.ts';
-import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
-import { chainsVersion, type LogTail, type RestateLogResult } from '../../../core/restate/rebuildPlan.ts';
+import { isLeaderKnown } from '../../../core/restate/rebuild/rebuildPartitions.ts';
+import {
+  chainsVersion,
+  type LogTail,
+  type RestateLogResult,
+} from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
 import { extendHalfSealed } from '../registers/extend.ts';

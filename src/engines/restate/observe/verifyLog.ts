@@ -4,7 +4,7 @@ import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
 import { logId as asLogId } from '../../../core/ids.ts';
 import { containsCommitQuorum } from '../../../core/quorum.ts';
 import type { DigestRange } from '../../../core/restate/evidence.ts';
-import { logletName, membersOf, writeSystem } from '../../../core/restate/loglets.ts';
+import { logletName, membersOf, writeSystem } from '../../../core/restate/logs/loglets.ts';
 import { type ClusterNode, lastReplicated, type Segment, toServerId } from '../../../core/restate/values.ts';
 import { listed } from '../../../core/text.ts';
 import type { VerifyProblem } from '../../../core/verification.ts';

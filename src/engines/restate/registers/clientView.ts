@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { isPortError } from '../../../core/errors.ts';
+import { formatInvocationId } from '../../../core/restate/application/invocationId.ts';
 import type { PartitionAnswer } from '../../../core/restate/evidence.ts';
-import { formatInvocationId } from '../../../core/restate/invocationId.ts';
 import { systemClock } from '../../../system/machine.ts';
 import { errorCodes, NOT_SENT } from '../../../system/network.ts';
 import { pollUntil } from '../../../system/retry.ts';

@@ -1,13 +1,13 @@
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
 import type { PartitionStatus } from '../../../core/restate/evidence.ts';
-import { newAddress } from '../../../core/restate/movedNodes.ts';
+import { newAddress } from '../../../core/restate/rebuild/movedNodes.ts';
 import {
   chainsVersion,
   isProvisioned,
   liveNodes,
   type SetRebuild,
-} from '../../../core/restate/rebuildPlan.ts';
+} from '../../../core/restate/rebuild/rebuildPlan.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import {
   CHAINS,

@@ -1,6 +1,6 @@
 import { chunked } from '../../../core/compare.ts';
 import { isPortError, PortError } from '../../../core/errors.ts';
-import { logletNamed } from '../../../core/restate/loglets.ts';
+import { logletNamed } from '../../../core/restate/logs/loglets.ts';
 import { CHAINS, type Chains, type Loglet, PARTITIONS, toServerId } from '../../../core/restate/values.ts';
 import type { HistoryReader } from '../../../repository/restate/records/historyReader.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';

@@ -1,5 +1,5 @@
 import { ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
-import { hold } from '../../../core/restate/inspection.ts';
+import { hold } from '../../../core/restate/nodes/inspection.ts';
 import { CHAINS, EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';

@@ -1,12 +1,12 @@
 import { DrError } from '../../../core/errors.ts';
-import { hasReached, isStopped } from '../../../core/restate/standby.ts';
-import { findAbandonObstacle } from '../../../core/restate/standbyHealth.ts';
+import { hasReached, isStopped } from '../../../core/restate/standby/standby.ts';
+import { findAbandonObstacle } from '../../../core/restate/standby/standbyHealth.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import { readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { readPromotion, withdrawPromotion } from '../../../repository/restate/bases/promotions.ts';
 import { retry } from '../../../system/retry.ts';
-import type { RestateConnection } from '../../connection.ts';
 import { resumeLogs } from '../backup/barrier.ts';
+import type { RestateConnection } from '../connection.ts';
 import { decodeChains } from '../format/decode.ts';
 import type { Standby } from './context.ts';
 import { findCurrentCluster, observeStandby } from './observe.ts';

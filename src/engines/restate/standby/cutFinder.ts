@@ -1,10 +1,10 @@
 import { largest, omitUndefined, sumBy } from '../../../core/compare.ts';
 import { MIB } from '../../../core/quantities.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
-import { type ArchivedRecord, findExtent } from '../../../core/restate/history.ts';
-import { type LogFloor, MessageLedger } from '../../../core/restate/messageLedger.ts';
-import type { RecordContent } from '../../../core/restate/records.ts';
-import { SEED_AGAIN, type StandbyCut, type StandbyLoss } from '../../../core/restate/standby.ts';
+import { type LogFloor, MessageLedger } from '../../../core/restate/application/messageLedger.ts';
+import type { RecordContent } from '../../../core/restate/logs/records.ts';
+import { type ArchivedRecord, findExtent } from '../../../core/restate/restore/history.ts';
+import { SEED_AGAIN, type StandbyCut, type StandbyLoss } from '../../../core/restate/standby/standby.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { type Base, listRegisters } from '../../../repository/restate/bases/format.ts';
 import type { HistoryTail } from '../../../repository/restate/records/historyTail.ts';

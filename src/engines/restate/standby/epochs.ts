@@ -1,6 +1,6 @@
 import { PortError } from '../../../core/errors.ts';
 import { epochAbove, guessedVersion, versionAbove } from '../../../core/restate/sets.ts';
-import { FREEZE_REASON } from '../../../core/restate/standby.ts';
+import { FREEZE_REASON } from '../../../core/restate/standby/standby.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { RestateContext } from '../context.ts';

@@ -1,7 +1,7 @@
 import { causeOf, isFailure } from '../../../core/errors.ts';
-import { mergeSettings } from '../../../core/restate/applicationSettings.ts';
-import type { StandbyState } from '../../../core/restate/standby.ts';
-import { type Fit, judgeFit, type Site } from '../../../core/restate/standbyFit.ts';
+import { mergeSettings } from '../../../core/restate/application/applicationSettings.ts';
+import type { StandbyState } from '../../../core/restate/standby/standby.ts';
+import { type Fit, judgeFit, type Site } from '../../../core/restate/standby/standbyFit.ts';
 import { CHAINS, NODES } from '../../../core/restate/values.ts';
 import { loadSettings } from '../../../repository/restate/settings.ts';
 import type { RestateCluster } from '../cluster.ts';

@@ -6,10 +6,10 @@ import {
   type StandbyAlarm,
   type StandbyObservation,
   standbyAlarmSchema,
-} from '../../../core/restate/standbyHealth.ts';
+} from '../../../core/restate/standby/standbyHealth.ts';
 import { backOffMs } from '../../../system/retry.ts';
-import { Alarms } from '../../follow/alarms.ts';
-import { runTask } from '../../follow/loop.ts';
+import { Alarms } from '../../common/follow/alarms.ts';
+import { runTask } from '../../common/follow/loop.ts';
 import { rereadEpochs } from '../registers/patch.ts';
 import type { Standby } from './context.ts';
 import { raiseEpochs } from './epochs.ts';

@@ -1,4 +1,4 @@
-import { canExtend } from '../../../core/restate/endLog.ts';
+import { canExtend } from '../../../core/restate/logs/endLog.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import type { Replication } from '../../../core/restate/values.ts';
 import { readOrigin } from '../../../repository/restate/bases/origins.ts';

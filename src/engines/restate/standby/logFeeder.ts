@@ -1,10 +1,10 @@
 import type { Span } from '../../../core/archive.ts';
 import { largest } from '../../../core/compare.ts';
 import { attempt, DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
-import { canExtend } from '../../../core/restate/endLog.ts';
-import type { ArchivedRecord } from '../../../core/restate/history.ts';
-import { makeLogletId } from '../../../core/restate/loglets.ts';
-import { FEEDER_GENERATION, hasOwnSegment, SEED_AGAIN } from '../../../core/restate/standby.ts';
+import { canExtend } from '../../../core/restate/logs/endLog.ts';
+import { makeLogletId } from '../../../core/restate/logs/loglets.ts';
+import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
+import { FEEDER_GENERATION, hasOwnSegment, SEED_AGAIN } from '../../../core/restate/standby/standby.ts';
 import { CHAINS, type Chains, type Loglet } from '../../../core/restate/values.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import type { ClusterView } from '../archive/clusterWatch.ts';

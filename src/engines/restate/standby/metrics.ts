@@ -1,8 +1,8 @@
 import { sumBy } from '../../../core/compare.ts';
-import { findPromotionObstacles, STANDBY_ALARMS } from '../../../core/restate/standbyHealth.ts';
+import { findPromotionObstacles, STANDBY_ALARMS } from '../../../core/restate/standby/standbyHealth.ts';
 import { listOf } from '../../../core/text.ts';
 import type { Metric } from '../../../system/ports.ts';
-import { counter, gauge } from '../../follow/metrics.ts';
+import { counter, gauge } from '../../common/follow/metrics.ts';
 import type { FollowerStatus } from './follower.ts';
 
 export function isReady({ storedUntil, observation, alarms }: FollowerStatus): boolean {

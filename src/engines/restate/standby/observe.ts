@@ -1,16 +1,16 @@
 import { largest } from '../../../core/compare.ts';
 import { causeOf, isFailure } from '../../../core/errors.ts';
-import { canExtend } from '../../../core/restate/endLog.ts';
+import type { Services } from '../../../core/restate/application/services.ts';
 import { listAnswered } from '../../../core/restate/evidence.ts';
-import { findExtent } from '../../../core/restate/history.ts';
-import type { Services } from '../../../core/restate/services.ts';
+import { canExtend } from '../../../core/restate/logs/endLog.ts';
+import { findExtent } from '../../../core/restate/restore/history.ts';
 import {
   hasOwnSegment,
   type StandbyCut,
   type StandbyLoss,
   type StandbyState,
-} from '../../../core/restate/standby.ts';
-import type { StandbyObservation } from '../../../core/restate/standbyHealth.ts';
+} from '../../../core/restate/standby/standby.ts';
+import type { StandbyObservation } from '../../../core/restate/standby/standbyHealth.ts';
 import { CHAINS, lastReplicated, NODES } from '../../../core/restate/values.ts';
 import { listFamily } from '../../../repository/restate/bases/branches.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';

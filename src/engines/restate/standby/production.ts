@@ -1,10 +1,10 @@
 import { attempt, causeOf, ignorePortError, isPortError } from '../../../core/errors.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
-import { hasReached, isStopped, type StandbyState } from '../../../core/restate/standby.ts';
+import { hasReached, isStopped, type StandbyState } from '../../../core/restate/standby/standby.ts';
 import { CHAINS, NODES } from '../../../core/restate/values.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import { withMethods } from '../../../system/ports.ts';
-import type { RestateConnection } from '../../connection.ts';
+import type { RestateConnection } from '../connection.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeChains, decodeNodes } from '../format/decode.ts';
 import { type ArchiveMarks, askNodes, findClusterSigns } from '../load/oldCluster.ts';

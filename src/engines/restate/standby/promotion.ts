@@ -1,13 +1,13 @@
 import { largest } from '../../../core/compare.ts';
 import { causeOf, DrError, isFailure, PortError } from '../../../core/errors.ts';
+import type { Subscription } from '../../../core/restate/application/subscriptions.ts';
 import {
   hasOwnSegment,
   hasReached,
   isFed,
   type StandbyCut,
   type StandbyLoss,
-} from '../../../core/restate/standby.ts';
-import type { Subscription } from '../../../core/restate/subscriptions.ts';
+} from '../../../core/restate/standby/standby.ts';
 import { CHAINS, SCHEMA } from '../../../core/restate/values.ts';
 import { plural } from '../../../core/text.ts';
 import type { Repository } from '../../../repository/repository.ts';

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { largest } from '../../../core/compare.ts';
 import { attempt, causeOf, DrError, isPortError, messageOf } from '../../../core/errors.ts';
-import { SEED_AGAIN } from '../../../core/restate/standby.ts';
+import { SEED_AGAIN } from '../../../core/restate/standby/standby.ts';
 import { listOf } from '../../../core/text.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { pollUntil } from '../../../system/retry.ts';

@@ -1,7 +1,7 @@
 import type { Span } from '../../../core/archive.ts';
 import { sumBy } from '../../../core/compare.ts';
-import type { ArchivedRecord } from '../../../core/restate/history.ts';
-import type { StandbyCut, StandbyState } from '../../../core/restate/standby.ts';
+import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
+import type { StandbyCut, StandbyState } from '../../../core/restate/standby/standby.ts';
 import { HistoryTail } from '../../../repository/restate/records/historyTail.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';

@@ -1,12 +1,12 @@
 import { PortError, refusal } from '../../../core/errors.ts';
-import { findOlderNodes } from '../../../core/restate/compatibility.ts';
-import type { StandbyCut } from '../../../core/restate/standby.ts';
+import { findOlderNodes } from '../../../core/restate/nodes/compatibility.ts';
 import {
   byMetadataServer,
   type EmptyNode,
   findTargetObstacles,
   listEmptyNodes,
-} from '../../../core/restate/target.ts';
+} from '../../../core/restate/restore/target.ts';
+import type { StandbyCut } from '../../../core/restate/standby/standby.ts';
 import { PARTITIONS } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';

@@ -7,7 +7,7 @@ import {
   type Phase,
   type StandbyState,
   standbyStateSchema,
-} from '../../../core/restate/standby.ts';
+} from '../../../core/restate/standby/standby.ts';
 import { RULES, SCHEMA } from '../../../core/restate/values.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';

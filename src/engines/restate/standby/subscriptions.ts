@@ -1,6 +1,6 @@
 import { isFailure } from '../../../core/errors.ts';
-import type { StandbyCut, StandbyState } from '../../../core/restate/standby.ts';
-import type { Subscription } from '../../../core/restate/subscriptions.ts';
+import type { Subscription } from '../../../core/restate/application/subscriptions.ts';
+import type { StandbyCut, StandbyState } from '../../../core/restate/standby/standby.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { listSubscriptions } from '../format/subscriptions.ts';

@@ -1,7 +1,7 @@
 import { decodeJson } from '../../../core/codec/chain.ts';
 import { toJson } from '../../../core/codec/common.ts';
 import { PortError } from '../../../core/errors.ts';
-import { type SwitchoverMark, switchoverMarkSchema } from '../../../core/restate/standby.ts';
+import { type SwitchoverMark, switchoverMarkSchema } from '../../../core/restate/standby/standby.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';

@@ -1,6 +1,6 @@
 import { ascending, smallest } from '../../../core/compare.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
-import type { StandbyState } from '../../../core/restate/standby.ts';
+import type { StandbyState } from '../../../core/restate/standby/standby.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { readNewest } from '../observe/partitionSnapshots.ts';
 import type { Standby } from './context.ts';

@@ -1,7 +1,7 @@
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { serverId } from '../../../core/ids.ts';
-import { openLog } from '../../../engines/connection.ts';
+import { openLog } from '../../../engines/native/connection.ts';
 import { createPoint } from '../../../verbs/restore-point/create.ts';
 import { copyMetaStore, restoreCopy, serveCopy, stopCopy } from '../../sandbox/disasters.ts';
 import { memberIds } from '../../sandbox/layout.ts';

@@ -1,5 +1,5 @@
 import type { Segment } from '../../../core/chain.ts';
-import { openLog } from '../../../engines/connection.ts';
+import { openLog } from '../../../engines/native/connection.ts';
 import { corruptEntries, strandLog } from '../../sandbox/disasters.ts';
 import { runLoad } from '../../sandbox/load.ts';
 import { killMembers, loseMetaStore, pauseMembers, startMembers, wipeMembers } from '../../sandbox/verbs.ts';

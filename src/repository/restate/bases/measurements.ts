@@ -7,7 +7,7 @@ import {
   type RestorePart,
   type RestoreSize,
   restoreMeasurementSchema,
-} from '../../../core/restate/restoreTime.ts';
+} from '../../../core/restate/restore/restoreTime.ts';
 import { CheckResults } from '../../checks/documents.ts';
 import type { Repository } from '../../repository.ts';
 import { listAncestry } from './branches.ts';

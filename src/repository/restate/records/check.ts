@@ -1,4 +1,4 @@
-import { findExtent, type History } from '../../../core/restate/history.ts';
+import { findExtent, type History } from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withRoomFor } from '../../../system/garbage.ts';
 import { withMethods } from '../../../system/ports.ts';

@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { z } from 'zod';
 import { sumBy } from '../../../core/compare.ts';
-import type { RecordFacts } from '../../../core/restate/records.ts';
+import type { RecordFacts } from '../../../core/restate/logs/records.ts';
 import { type PackedRun, unpackRun } from './packedRuns.ts';
 import { decodeRun, joinSpans } from './runs.ts';
 

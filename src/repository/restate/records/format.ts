@@ -6,7 +6,7 @@ import type { Decoded } from '../../../core/codec/chain.ts';
 import { digestSchema, positionSchema, toBuffer, toJson } from '../../../core/codec/common.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { UnknownVersion } from '../../../core/errors.ts';
-import type { History, Progress } from '../../../core/restate/history.ts';
+import type { History, Progress } from '../../../core/restate/restore/history.ts';
 import { allocateBuffer } from '../../../system/garbage.ts';
 import type { ObjectProblem } from '../../checks/problem.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';

@@ -1,7 +1,7 @@
 import { type Span, without } from '../../../core/archive.ts';
 import { ascending, largest, smallest } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
-import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/history.ts';
+import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
 import type { IndexedFact } from './factIndex.ts';

@@ -5,7 +5,7 @@ import {
   findExtent,
   type History,
   mergeProgress,
-} from '../../../core/restate/history.ts';
+} from '../../../core/restate/restore/history.ts';
 import { listed, type Repository } from '../../repository.ts';
 import { type ArchiveProblem, type RecordObject, readRecordObject, toProblem } from './format.ts';
 import { ArchiveDamage, HistoryReader } from './historyReader.ts';

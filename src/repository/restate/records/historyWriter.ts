@@ -1,6 +1,11 @@
 import { sumBy } from '../../../core/compare.ts';
 import { HOUR_MS } from '../../../core/quantities.ts';
-import { findExtent, type History, mergeProgress, type Progress } from '../../../core/restate/history.ts';
+import {
+  findExtent,
+  type History,
+  mergeProgress,
+  type Progress,
+} from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withRoomFor } from '../../../system/garbage.ts';
 import { listed, type Repository } from '../../repository.ts';

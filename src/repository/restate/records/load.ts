@@ -1,5 +1,10 @@
 import { ascending, grouped, largest, omitUndefined, smallest } from '../../../core/compare.ts';
-import { findExtent, type History, mergeProgress, type Progress } from '../../../core/restate/history.ts';
+import {
+  findExtent,
+  type History,
+  mergeProgress,
+  type Progress,
+} from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
 import {

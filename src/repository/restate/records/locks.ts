@@ -1,5 +1,5 @@
 import { ignoreDrError } from '../../../core/errors.ts';
-import type { History } from '../../../core/restate/history.ts';
+import type { History } from '../../../core/restate/restore/history.ts';
 import { listed } from '../../repository.ts';
 import { listRetentionKeys } from '../../retentionPolicy.ts';
 import { Bases, listChunks } from '../bases/bases.ts';

@@ -1,6 +1,6 @@
 import { decodeTime } from 'ulidx';
 import { sumBy } from '../../../core/compare.ts';
-import type { History } from '../../../core/restate/history.ts';
+import type { History } from '../../../core/restate/restore/history.ts';
 import type { BaseRef } from '../bases/bases.ts';
 import type { Base, BaseSnapshot } from '../bases/format.ts';
 

@@ -1,5 +1,5 @@
 import { largest } from '../../../core/compare.ts';
-import { findExtent, type History } from '../../../core/restate/history.ts';
+import { findExtent, type History } from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import { filterUnlocked, listed } from '../../repository.ts';

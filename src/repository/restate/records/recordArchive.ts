@@ -1,4 +1,4 @@
-import { type History, isFollowed } from '../../../core/restate/history.ts';
+import { type History, isFollowed } from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
 import { type ArchiveProblem, encodeCheckpoint, toProblem } from './format.ts';

@@ -1,4 +1,4 @@
-import { findExtent, type History, type LogGap } from '../../../core/restate/history.ts';
+import { findExtent, type History, type LogGap } from '../../../core/restate/restore/history.ts';
 import type { Base, BaseLog } from '../bases/format.ts';
 import type { ArchiveProblem } from './format.ts';
 import { type BaseTimes, isTakenDuring } from './moments.ts';

@@ -1,5 +1,5 @@
 import { smallest } from '../../../core/compare.ts';
-import type { History } from '../../../core/restate/history.ts';
+import type { History } from '../../../core/restate/restore/history.ts';
 import type { BaseItem, BaseRef } from '../bases/bases.ts';
 import type { Base } from '../bases/format.ts';
 import type { Floor } from './format.ts';

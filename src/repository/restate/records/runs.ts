@@ -1,5 +1,5 @@
 import { ascending, largest, smallest, sumBy } from '../../../core/compare.ts';
-import type { ArchivedRecord } from '../../../core/restate/history.ts';
+import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import { allocateBuffer } from '../../../system/garbage.ts';
 import type { TimedSpan } from './keys.ts';
 

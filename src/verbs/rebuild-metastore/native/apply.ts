@@ -14,9 +14,14 @@ import {
   writtenFileSchema,
 } from '../../../core/reconstruct/rebuild.ts';
 import { logsText, plural } from '../../../core/text.ts';
-import { awaitsSnapshot, extendLog, releaseLog, snapshotChain } from '../../../engines/native/finish.ts';
-import { assertNotAlive } from '../../../engines/native/liveness.ts';
-import { observe } from '../../../engines/native/observe.ts';
+import { assertNotAlive } from '../../../engines/native/observe/liveness.ts';
+import { observe } from '../../../engines/native/observe/observe.ts';
+import {
+  awaitsSnapshot,
+  extendLog,
+  releaseLog,
+  snapshotChain,
+} from '../../../engines/native/registers/finish.ts';
 import {
   assertCanContinue,
   claimGeneration,
@@ -24,7 +29,7 @@ import {
   proveRegisters,
   raiseFence,
   withBatchedReplies,
-} from '../../../engines/native/rebuild.ts';
+} from '../../../engines/native/registers/rebuild.ts';
 import {
   assertLossRemains,
   completeActivation,
@@ -36,24 +41,15 @@ import {
   sealTip,
   setAsideLoglets,
   writeOtherSide,
-} from '../../../engines/native/restoreRegister.ts';
-import type { Applying, NativePlanKind } from '../../../engines/planTarget.ts';
-import type { Applied } from '../../../plans/flow.ts';
+} from '../../../engines/native/registers/restoreRegister.ts';
+import type { ApplyResult } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { recapRebuild } from '../../../plans/recap.ts';
-import { isResumed } from '../../../plans/runs/journal.ts';
-import {
-  checkStep,
-  forLog,
-  type Procedure,
-  planner,
-  runProcedure,
-  type Step,
-  StepResult,
-  type Steps,
-  stepResult,
-} from '../../../plans/steps.ts';
+import { checkStep, forLog, type Procedure, planner, runProcedure } from '../../../plans/steps.ts';
+import { isResumed } from '../../../runs/journal.ts';
+import { type Step, StepResult, type Steps, stepResult } from '../../../runs/step.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import type { Applying, NativePlanKind } from '../../planTarget.ts';
 import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
 import { exitOfRebuild, outOfDate, refuseUnlessApplicable } from './refusals.ts';
 import { extendedStepSchema, planSchema, type RebuildPlan } from './schema.ts';
@@ -69,7 +65,7 @@ export const rebuildKind: NativePlanKind<RebuildPlan> = {
   next: nextForRebuild,
   exitCode: exitOfRebuild,
   refuseUnlessApplicable,
-  apply: async (plan, parts): Promise<Applied> => {
+  apply: async (plan, parts): Promise<ApplyResult> => {
     await proveRegisters(plan, parts.into);
     const results = await applyRebuild({ ...parts, plan });
     const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { refusal } from '../../../core/errors.ts';
-import { liveNodes } from '../../../core/restate/rebuildPlan.ts';
+import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { CHAINS, NODES } from '../../../core/restate/values.ts';
 import { listOf, names } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
@@ -18,15 +18,8 @@ import { assertAllReachable, awaitJoined, fillStore } from '../../../engines/res
 import { holdLogs } from '../../../engines/restate/registers/patch.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import {
-  completePlan,
-  ifNeeded,
-  type Procedure,
-  runSteps,
-  type Step,
-  StepResult,
-  type Steps,
-} from '../../../plans/steps.ts';
+import { completePlan, ifNeeded, type Procedure, runSteps } from '../../../plans/steps.ts';
+import { type Step, StepResult, type Steps } from '../../../runs/step.ts';
 import { silentReporter } from '../../../system/ports.ts';
 import { draftRegisters, type RegistersPlanInput } from './plan.ts';
 import type { SavedInput } from './replan.ts';
@@ -149,7 +142,7 @@ export function planRegisters(input: RegistersPlanInput) {
 }
 
 /**
- * Starts the cluster with its shortened logs held (see `core/restate/inspection.ts`), waits until the
+ * Starts the cluster with its shortened logs held (see `core/restate/nodes/inspection.ts`), waits until the
  * surviving workers report their state, and plans again into `saved`. The new plan gives up no more than the
  * reviewed one. The first step stores the plan of the inspection itself in `holding`.
  */

@@ -1,10 +1,10 @@
 import type { Risk } from '../../../core/consent.ts';
 import { logId, type ServerId } from '../../../core/ids.ts';
-import { logletName } from '../../../core/restate/loglets.ts';
-import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuildPlan.ts';
-import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
-import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuiltLog.ts';
-import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
+import { logletName } from '../../../core/restate/logs/loglets.ts';
+import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import type { RebuiltSet } from '../../../core/restate/rebuild/rebuildSet.ts';
+import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuild/rebuiltLog.ts';
+import { nodeIdAt } from '../../../core/restate/rebuild/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, formatReplication, NODES, toServerId } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { type Frozen, verdictSchema } from '../../../core/codec/common.ts';
-import { messageCheckSchema } from '../../../core/restate/application.ts';
+import { messageCheckSchema } from '../../../core/restate/application/application.ts';
 import {
   hasFillers,
   plannedNodeSchema,
@@ -9,14 +9,14 @@ import {
   registerVersionSchema,
   restateLogResultSchema,
   restateLogSchema,
-} from '../../../core/restate/rebuildPlan.ts';
-import { UNKNOWN_CODES } from '../../../core/restate/rebuildSet.ts';
+} from '../../../core/restate/rebuild/rebuildPlan.ts';
+import { UNKNOWN_CODES } from '../../../core/restate/rebuild/rebuildSet.ts';
 import {
   placementShape,
   plannedMemberSchema,
   survivorShape,
 } from '../../../engines/metastore/newCluster/schema.ts';
-import { replicationSchema, restateHead } from '../../../engines/restate/format/planHead.ts';
+import { replicationSchema, restateHead } from '../../restatePlanHead.ts';
 
 /** A survivor of an etcd. Only the versions of its registers are listed. */
 const setSurvivorSchema = z.strictObject({

@@ -3,8 +3,8 @@ import {
   type ApplicationResult,
   applicationResultSchema,
   featuresStepSchema,
-} from '../../../core/restate/application.ts';
-import { hasFillers, liveNodes, type RestateLogResult } from '../../../core/restate/rebuildPlan.ts';
+} from '../../../core/restate/application/application.ts';
+import { hasFillers, liveNodes, type RestateLogResult } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { missingStepSchema, restartNode } from '../../../engines/restate/nodes/nodeControl.ts';
@@ -20,14 +20,8 @@ import { findTails, TAIL_MS } from '../../../engines/restate/observe/tails.ts';
 import { awaitJoined, replaceAll } from '../../../engines/restate/registers/fill.ts';
 import { freezeElections } from '../../../engines/restate/registers/patch.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import {
-  ifNeeded,
-  type Procedure,
-  type Step,
-  type StepResult,
-  type Steps,
-  stepResult,
-} from '../../../plans/steps.ts';
+import { ifNeeded, type Procedure } from '../../../plans/steps.ts';
+import { type Step, type StepResult, type Steps, stepResult } from '../../../runs/step.ts';
 import { draftRegisters } from './plan.ts';
 import {
   type RegistersApplyInput,

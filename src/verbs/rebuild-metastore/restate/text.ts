@@ -1,9 +1,9 @@
 import { chainPicture, type Picture } from '../../../cli/picture/picture.ts';
 import { pictureText } from '../../../cli/picture/text.ts';
 import { grouped } from '../../../core/compare.ts';
-import { describeApplication, describeLoss } from '../../../core/restate/applicationText.ts';
+import { describeApplication, describeLoss } from '../../../core/restate/application/applicationText.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
-import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuildPlan.ts';
+import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { notJoined, versionsText } from '../../../core/restate/text.ts';
 import { anyOfText, intervals, listOf, names, plural } from '../../../core/text.ts';
 import {

@@ -1,12 +1,13 @@
 import { DrError } from '../../../core/errors.ts';
-import { hasFillers, isProvisioned, liveNodes } from '../../../core/restate/rebuildPlan.ts';
+import { hasFillers, isProvisioned, liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { listOf, plural } from '../../../core/text.ts';
 import { awaitWaiting } from '../../../engines/restate/nodes/nodeControl.ts';
 import { nodeStep, startNodeStep } from '../../../engines/restate/nodes/steps.ts';
 import { assertAllReachable, writeSaved } from '../../../engines/restate/registers/fill.ts';
 import { storeArchived, storeFillers } from '../../../engines/restate/registers/newLoglets.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { ifNeeded, type Step, type StepResult, summarized } from '../../../plans/steps.ts';
+import { ifNeeded, summarized } from '../../../plans/steps.ts';
+import type { Step, StepResult } from '../../../runs/step.ts';
 import type { RegistersApplyInput, SavedInput, SavedRebuild } from './replan.ts';
 import { replanAndSave, withSaved } from './replan.ts';
 import type { RegistersPlan } from './schema.ts';

@@ -22,7 +22,7 @@ import {
   plural,
   truncateLines,
 } from '../../../core/text.ts';
-import { observeCluster } from '../../../engines/native/clusterState.ts';
+import { observeCluster } from '../../../engines/native/observe/clusterState.ts';
 import {
   closeCopies,
   deliver,
@@ -31,22 +31,14 @@ import {
   readRemainingWork,
   recordCopies,
   repairCopy,
-} from '../../../engines/native/repairCopies.ts';
-import type { Applying, NativePlanKind } from '../../../engines/planTarget.ts';
+} from '../../../engines/native/verify/repairCopies.ts';
 import { refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import {
-  applier,
-  type Procedure,
-  planner,
-  runSteps,
-  type Step,
-  type StepResult,
-  stepResult,
-  summarized,
-} from '../../../plans/steps.ts';
+import { applier, type Procedure, planner, runSteps, summarized } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
+import { type Step, type StepResult, stepResult } from '../../../runs/step.ts';
 import { Pace } from '../../../system/pace.ts';
+import type { Applying, NativePlanKind } from '../../planTarget.ts';
 import { draftRepair, type RepairPlan, type RepairResult } from './plan.ts';
 
 type Input = Applying<RepairPlan>;

@@ -1,11 +1,10 @@
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, refusal } from '../../../core/errors.ts';
-import { type CopiesResult, copiesResultSchema } from '../../../core/restate/copies.ts';
-import { objectToReadmission } from '../../../core/restate/readmission.ts';
+import { type CopiesResult, copiesResultSchema } from '../../../core/restate/logs/copies.ts';
+import { objectToReadmission } from '../../../core/restate/nodes/readmission.ts';
 import { formatReplication, NODES, toNodeId } from '../../../core/restate/values.ts';
 import { listOf, names } from '../../../core/text.ts';
-import type { RestateApplying, RestatePlanKind } from '../../../engines/planTarget.ts';
 import { TrimGuard } from '../../../engines/restate/archive/trimGuard.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { type NodeChange, patchNodes, removeNodes } from '../../../engines/restate/format/encode.ts';
@@ -24,10 +23,12 @@ import {
 } from '../../../engines/restate/observe/copies.ts';
 import { patchRegister, RETRYING } from '../../../engines/restate/registers/patch.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { type Procedure, planner, runProcedure, type Step, StepResult } from '../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
+import { type Step, StepResult } from '../../../runs/step.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
+import type { RestateApplying, RestatePlanKind } from '../../planTarget.ts';
 import { type NodeProcess, objectToLoss } from './nodeChanges.ts';
 import { draftCopies, type RestateRepairPlan } from './plan.ts';
 

@@ -4,9 +4,9 @@ import {
   listLogsAtRisk,
   listWorkingReplicas,
   withoutNodes,
-} from '../../../core/restate/copies.ts';
-import { objectToReadmission } from '../../../core/restate/readmission.ts';
-import { objectToGivingUp } from '../../../core/restate/signsOfLife.ts';
+} from '../../../core/restate/logs/copies.ts';
+import { objectToReadmission } from '../../../core/restate/nodes/readmission.ts';
+import { objectToGivingUp } from '../../../core/restate/nodes/signsOfLife.ts';
 import { type ClusterNode, toServerId } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 

@@ -7,8 +7,8 @@ import {
   isStoring,
   listIncompleteLogs,
   withoutNodes,
-} from '../../../core/restate/copies.ts';
-import { canExtend, configuredReplication, copiesIn, mostCopies } from '../../../core/restate/endLog.ts';
+} from '../../../core/restate/logs/copies.ts';
+import { canExtend, configuredReplication, copiesIn, mostCopies } from '../../../core/restate/logs/endLog.ts';
 import {
   type ClusterNode,
   formatReplication,
@@ -17,8 +17,8 @@ import {
   toServerId,
 } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
-import { replicationSchema, restateHead } from '../../../engines/restate/format/planHead.ts';
 import { type Draft, plannedResult } from '../../../plans/plan.ts';
+import { replicationSchema, restateHead } from '../../restatePlanHead.ts';
 import { type NodeChanges, type NodeRequest, planNodeChanges } from './nodeChanges.ts';
 
 const nodeSchema = z.strictObject({ id: serverIdSchema, name: z.string() });

@@ -5,9 +5,12 @@ import { sameCommand } from '../../../cli/typed.ts';
 import { encodeConsent } from '../../../core/consent.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
-import { describeSubscriptions, pausedSubscriptionSchema } from '../../../core/restate/subscriptions.ts';
-import type { RestateConnection } from '../../../engines/connection.ts';
+import {
+  describeSubscriptions,
+  pausedSubscriptionSchema,
+} from '../../../core/restate/application/subscriptions.ts';
 import { takeSet } from '../../../engines/restate/backup/registerSets.ts';
+import type { RestateConnection } from '../../../engines/restate/connection.ts';
 import { inspectSubscriptions, resumeSubscriptions } from '../../../engines/restate/load/subscriptions.ts';
 
 export const resumedSubscriptionsSchema = z.object({

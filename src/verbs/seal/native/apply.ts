@@ -9,13 +9,14 @@ import {
   proveMetaStore,
   recordLoss,
   sealLoglet,
-} from '../../../engines/native/seal.ts';
-import type { LogVerb } from '../../../engines/native/severalLogs/flow.ts';
-import type { Applying } from '../../../engines/planTarget.ts';
+} from '../../../engines/native/registers/seal.ts';
 import { exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { isResumed } from '../../../plans/runs/journal.ts';
-import { applier, type Procedure, planner, stepResult } from '../../../plans/steps.ts';
+import { applier, type Procedure, planner } from '../../../plans/steps.ts';
+import { isResumed } from '../../../runs/journal.ts';
+import { stepResult } from '../../../runs/step.ts';
+import type { Applying } from '../../planTarget.ts';
+import type { LogVerb } from '../../severalLogs.ts';
 import { draftSeal, type SealPlan } from './plan.ts';
 import { sealedText, sealSummary, sealText } from './text.ts';
 

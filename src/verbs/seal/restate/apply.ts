@@ -1,15 +1,16 @@
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
-import { type LogTail, logTailSchema } from '../../../core/restate/rebuildPlan.ts';
+import { type LogTail, logTailSchema } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { formatReplication, toNodeId } from '../../../core/restate/values.ts';
 import { anyOfText, listOf, names } from '../../../core/text.ts';
-import type { RestateApplying, RestatePlanKind } from '../../../engines/planTarget.ts';
 import { describeUnconfirmed, findTail } from '../../../engines/restate/observe/tails.ts';
 import { assertTakesChains, extendBehind } from '../../../engines/restate/registers/extend.ts';
 import { refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
+import { stepResult } from '../../../runs/step.ts';
+import type { RestateApplying, RestatePlanKind } from '../../planTarget.ts';
 import { draftEndLog, type EndLogPlan, endedStepSchema } from './plan.ts';
 
 /**

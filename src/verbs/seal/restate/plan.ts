@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema, positionSchema, serverIdSchema } from '../../../core/codec/common.ts';
 import { logId as asLogId } from '../../../core/ids.ts';
-import { canExtend } from '../../../core/restate/endLog.ts';
-import { logletName } from '../../../core/restate/loglets.ts';
+import { canExtend } from '../../../core/restate/logs/endLog.ts';
+import { logletName } from '../../../core/restate/logs/loglets.ts';
 import {
   type ClusterNode,
   formatReplication,
@@ -11,9 +11,9 @@ import {
   toServerId,
 } from '../../../core/restate/values.ts';
 import { anyOfText, listOf } from '../../../core/text.ts';
-import { replicationSchema, restateHead } from '../../../engines/restate/format/planHead.ts';
 import type { EndLogState } from '../../../engines/restate/observe/logEnd.ts';
 import type { Draft } from '../../../plans/plan.ts';
+import { replicationSchema, restateHead } from '../../restatePlanHead.ts';
 
 export const endLogPlanSchema = z.strictObject({
   ...restateHead,

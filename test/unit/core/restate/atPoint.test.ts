@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { goneOnAt, logsAtPoint, registersAtPoint } from '../../../../src/core/restate/atPoint.ts';
-import { fMajority, makeLogletId, membersOf } from '../../../../src/core/restate/loglets.ts';
-import type { StoredLoglet } from '../../../../src/core/restate/setEvidence.ts';
+import { fMajority, makeLogletId, membersOf } from '../../../../src/core/restate/logs/loglets.ts';
+import { goneOnAt, logsAtPoint, registersAtPoint } from '../../../../src/core/restate/rebuild/atPoint.ts';
+import type { StoredLoglet } from '../../../../src/core/restate/rebuild/setEvidence.ts';
 import {
   CHAINS,
   NODES,

@@ -6,7 +6,7 @@ import {
   involvesRelease17,
   listVersionAssumptions,
   type Requirements,
-} from '../../../../src/core/restate/compatibility.ts';
+} from '../../../../src/core/restate/nodes/compatibility.ts';
 
 const backup = (version: string, more: Partial<Requirements> = {}): Requirements => ({
   versions: [version],

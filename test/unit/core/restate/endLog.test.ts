@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { serverId } from '../../../../src/core/ids.ts';
-import { endOfLog, mostCopies } from '../../../../src/core/restate/endLog.ts';
+import { endOfLog, mostCopies } from '../../../../src/core/restate/logs/endLog.ts';
 import { node, segment } from '../../../support/restate/evidence.ts';
 
 const loglet = segment(0, 3, 101n);

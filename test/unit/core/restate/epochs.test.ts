@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { HOLD_REASON } from '../../../../src/core/restate/inspection.ts';
-import { type EpochEvidence, rebuildEpoch } from '../../../../src/core/restate/rebuildPartitions.ts';
+import { HOLD_REASON } from '../../../../src/core/restate/nodes/inspection.ts';
+import { type EpochEvidence, rebuildEpoch } from '../../../../src/core/restate/rebuild/rebuildPartitions.ts';
 import { FIRST_GUESS, guessedVersion } from '../../../../src/core/restate/sets.ts';
 import type { PartitionEpoch } from '../../../../src/core/restate/values.ts';
 import { node, REPLICATION } from '../../../support/restate/evidence.ts';

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { ReplicaStatus } from '../../../../src/core/restate/evidence.ts';
-import { withoutLost } from '../../../../src/core/restate/giveUp.ts';
-import { makeLogletId } from '../../../../src/core/restate/loglets.ts';
-import { rebuildSet, verdictOfSet } from '../../../../src/core/restate/rebuildSet.ts';
-import type { SetEvidence, StoredLoglet } from '../../../../src/core/restate/setEvidence.ts';
+import { makeLogletId } from '../../../../src/core/restate/logs/loglets.ts';
+import { withoutLost } from '../../../../src/core/restate/rebuild/giveUp.ts';
+import { rebuildSet, verdictOfSet } from '../../../../src/core/restate/rebuild/rebuildSet.ts';
+import type { SetEvidence, StoredLoglet } from '../../../../src/core/restate/rebuild/setEvidence.ts';
 import { CHAINS, NODES, PARTITIONS, SCHEMA, type Segment } from '../../../../src/core/restate/values.ts';
 import { copy, evidence, found, live, segment } from '../../../support/restate/evidence.ts';
 import { boundsIn, CACHED, judged, seal } from './rebuilt.ts';

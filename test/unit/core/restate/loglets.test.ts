@@ -1,6 +1,11 @@
 import { expect, test } from 'vitest';
 import type { ScatteredCopy } from '../../../../src/core/restate/evidence.ts';
-import { logletName, logletNamed, nextToAsk, splitLogletId } from '../../../../src/core/restate/loglets.ts';
+import {
+  logletName,
+  logletNamed,
+  nextToAsk,
+  splitLogletId,
+} from '../../../../src/core/restate/logs/loglets.ts';
 import { copy } from '../../../support/restate/evidence.ts';
 
 /**

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { formatInvocationId } from '../../../../src/core/restate/invocationId.ts';
-import { LossScan } from '../../../../src/core/restate/lossScan.ts';
-import { equalRanges } from '../../../../src/core/restate/provisioning.ts';
-import type { RecordContent } from '../../../../src/core/restate/records.ts';
+import { formatInvocationId } from '../../../../src/core/restate/application/invocationId.ts';
+import { LossScan } from '../../../../src/core/restate/application/lossScan.ts';
+import type { RecordContent } from '../../../../src/core/restate/logs/records.ts';
+import { equalRanges } from '../../../../src/core/restate/rebuild/provisioning.ts';
 
 const PARTITIONS = equalRanges(3);
 /** Log 0 is cut at 100, and is known to have had 50 more records. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { MessageLedger } from '../../../../src/core/restate/messageLedger.ts';
-import type { RecordContent } from '../../../../src/core/restate/records.ts';
+import { MessageLedger } from '../../../../src/core/restate/application/messageLedger.ts';
+import type { RecordContent } from '../../../../src/core/restate/logs/records.ts';
 import { SeededRandom } from '../../../support/seededRandom.ts';
 
 /** A record is `from SENDER NUMBER`, `drop NUMBER`, `other` or `undecodable`. Each log starts at LSN 1. */

@@ -5,7 +5,7 @@ import {
   identify,
   makeNodeTable,
   type ObservedNode,
-} from '../../../../src/core/restate/nodeTable.ts';
+} from '../../../../src/core/restate/nodes/nodeTable.ts';
 import { evidence, FINGERPRINT, found, live, node, waiting } from '../../../support/restate/evidence.ts';
 
 function saying({ ident, ...look }: ObservedNode, said: Partial<NodeIdent>): ObservedNode {

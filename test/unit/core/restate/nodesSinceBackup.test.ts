@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { ObservedNode } from '../../../../src/core/restate/nodeTable.ts';
+import type { ObservedNode } from '../../../../src/core/restate/nodes/nodeTable.ts';
 import { NODES } from '../../../../src/core/restate/values.ts';
 import { decodeNodes } from '../../../../src/engines/restate/format/decode.ts';
 import { registerValue } from '../../../../src/engines/restate/format/encode.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { makeLogletId } from '../../../../src/core/restate/loglets.ts';
-import { rebuildChains } from '../../../../src/core/restate/rebuildChains.ts';
+import { makeLogletId } from '../../../../src/core/restate/logs/loglets.ts';
+import { rebuildChains } from '../../../../src/core/restate/rebuild/rebuildChains.ts';
 import type { FoundSet } from '../../../../src/core/restate/sets.ts';
 import type { ClusterNode, Segment } from '../../../../src/core/restate/values.ts';
 import { copy, everywhere, evidence, found, node, segment } from '../../../support/restate/evidence.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { PartitionAnswer, ReplicaStatus } from '../../../../src/core/restate/evidence.ts';
-import type { SetEvidence } from '../../../../src/core/restate/setEvidence.ts';
+import type { SetEvidence } from '../../../../src/core/restate/rebuild/setEvidence.ts';
 import { PARTITIONS } from '../../../../src/core/restate/values.ts';
 import { everywhere, found } from '../../../support/restate/evidence.ts';
 import { rebuilt } from './rebuilt.ts';

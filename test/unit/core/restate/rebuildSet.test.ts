@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { rebuildSet, verdictOfSet } from '../../../../src/core/restate/rebuildSet.ts';
+import { rebuildSet, verdictOfSet } from '../../../../src/core/restate/rebuild/rebuildSet.ts';
 import { CHAINS, NODES, PARTITIONS, RULES, SCHEMA } from '../../../../src/core/restate/values.ts';
 import {
   copy,

@@ -1,5 +1,9 @@
-import { type RebuiltSet, rebuildSet, verdictOfSet } from '../../../../src/core/restate/rebuildSet.ts';
-import type { SetEvidence } from '../../../../src/core/restate/setEvidence.ts';
+import {
+  type RebuiltSet,
+  rebuildSet,
+  verdictOfSet,
+} from '../../../../src/core/restate/rebuild/rebuildSet.ts';
+import type { SetEvidence } from '../../../../src/core/restate/rebuild/setEvidence.ts';
 import { CHAINS, NODES, PARTITIONS, SCHEMA, type Segment } from '../../../../src/core/restate/values.ts';
 import { evidence } from '../../../support/restate/evidence.ts';
 

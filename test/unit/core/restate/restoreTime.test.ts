@@ -4,7 +4,7 @@ import {
   estimateRestoreMs,
   fitRates,
   type RestoreMeasurement,
-} from '../../../../src/core/restate/restoreTime.ts';
+} from '../../../../src/core/restate/restore/restoreTime.ts';
 
 const SLOW = { fixedMs: 9_000, bytesPerSecond: 10e6, recordsPerSecond: 3_000 };
 const FAST = { fixedMs: 1_500, bytesPerSecond: 400e6, recordsPerSecond: 150_000 };

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import type { ReplicaStatus } from '../../../../src/core/restate/evidence.ts';
-import { registersForInspection, withoutLost } from '../../../../src/core/restate/giveUp.ts';
-import { HOLD_REASON, hold } from '../../../../src/core/restate/inspection.ts';
-import type { ObservedNode } from '../../../../src/core/restate/nodeTable.ts';
-import { equalRanges } from '../../../../src/core/restate/provisioning.ts';
-import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
-import type { RebuiltRegister, SetEvidence } from '../../../../src/core/restate/setEvidence.ts';
+import { HOLD_REASON, hold } from '../../../../src/core/restate/nodes/inspection.ts';
+import type { ObservedNode } from '../../../../src/core/restate/nodes/nodeTable.ts';
+import { registersForInspection, withoutLost } from '../../../../src/core/restate/rebuild/giveUp.ts';
+import { equalRanges } from '../../../../src/core/restate/rebuild/provisioning.ts';
+import { rebuildSet } from '../../../../src/core/restate/rebuild/rebuildSet.ts';
+import type { RebuiltRegister, SetEvidence } from '../../../../src/core/restate/rebuild/setEvidence.ts';
 import { CHAINS, NODES, type Segment } from '../../../../src/core/restate/values.ts';
 import { commandsIn } from '../../../support/printed.ts';
 import {

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeIncarnation, SequencerStatus } from '../../../../src/core/restate/evidence.ts';
-import { makeLogletId } from '../../../../src/core/restate/loglets.ts';
-import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
+import { makeLogletId } from '../../../../src/core/restate/logs/loglets.ts';
+import { rebuildSet } from '../../../../src/core/restate/rebuild/rebuildSet.ts';
 import {
   guessedSequencers,
   sameSequencers,
   sequencersToCorrect,
   withSequencers,
-} from '../../../../src/core/restate/sequencers.ts';
+} from '../../../../src/core/restate/rebuild/sequencers.ts';
 import type { Chains } from '../../../../src/core/restate/values.ts';
 import { decodeChains } from '../../../../src/engines/restate/format/decode.ts';
 import { encodeChains, patchChains } from '../../../../src/engines/restate/format/encode.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { asMade } from '../../../../src/core/restate/setEvidence.ts';
+import { asMade } from '../../../../src/core/restate/rebuild/setEvidence.ts';
 import { epochAbove, FIRST_GUESS, newestCopy, versionAbove } from '../../../../src/core/restate/sets.ts';
 import {
   CHAINS,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
-import { HEADER_PREFIX, KAFKA_PREFIX } from '../../../../src/core/restate/applicationSettings.ts';
-import { judgeFit } from '../../../../src/core/restate/standbyFit.ts';
+import { HEADER_PREFIX, KAFKA_PREFIX } from '../../../../src/core/restate/application/applicationSettings.ts';
+import { judgeFit } from '../../../../src/core/restate/standby/standbyFit.ts';
 import { awaitApplied } from '../../../../src/engines/restate/standby/rehearsal.ts';
 
 function site(versions, { features = ['sharding'], copies = 2 } = {}) {

@@ -5,7 +5,7 @@ import {
   released,
   standstill,
   withheld,
-} from '../../../../src/core/restate/atPoint.ts';
+} from '../../../../src/core/restate/rebuild/atPoint.ts';
 import { CHAINS, NODES, PARTITIONS, RULES, SCHEMA } from '../../../../src/core/restate/values.ts';
 import { found, segment } from '../../../support/restate/evidence.ts';
 import { seal } from './rebuilt.ts';

@@ -3,11 +3,16 @@ import {
   formatDeploymentId,
   formatInvocationId,
   parseDeploymentTime,
-} from '../../../../src/core/restate/invocationId.ts';
-import type { Activity, Call } from '../../../../src/core/restate/objectCalls.ts';
-import { StateReplay, withoutChanges } from '../../../../src/core/restate/objectHistory.ts';
-import { hashState, labelObject, parseLabel, toObjectId } from '../../../../src/core/restate/objectState.ts';
-import { diagnoseObject, judgeWrite } from '../../../../src/core/restate/stateRepair.ts';
+} from '../../../../src/core/restate/application/invocationId.ts';
+import type { Activity, Call } from '../../../../src/core/restate/objects/objectCalls.ts';
+import { StateReplay, withoutChanges } from '../../../../src/core/restate/objects/objectHistory.ts';
+import {
+  hashState,
+  labelObject,
+  parseLabel,
+  toObjectId,
+} from '../../../../src/core/restate/objects/objectState.ts';
+import { diagnoseObject, judgeWrite } from '../../../../src/core/restate/objects/stateRepair.ts';
 
 const object = { key: 'alice' };
 const state = (value: string) => new Map([['items', Buffer.from(value)]]);

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
-import { hold } from '../../../../src/core/restate/inspection.ts';
+import { hold } from '../../../../src/core/restate/nodes/inspection.ts';
 import { archiveNow } from '../../../../src/engines/restate/archive/archiveNow.ts';
 import { Setup } from '../../../support/restate/archiverSetup.ts';
 import type { SimulatedLogs } from '../../../support/restate/simulatedLogs.ts';

@@ -5,11 +5,11 @@ import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { HooksControl, ProcessControl } from '../../../../src/config/config.ts';
 import { parseConfigText } from '../../../../src/config/parse.ts';
+import { isPrivate } from '../../../../src/engines/common/signing.ts';
 import { openPlatform } from '../../../../src/engines/hosts/open.ts';
 import type { NodeLocation } from '../../../../src/engines/restate/cluster.ts';
 import { DriverNodeControl } from '../../../../src/engines/restate/nodes/driverNodeControl.ts';
 import { readMarker } from '../../../../src/engines/restate/nodes/marker.ts';
-import { isPrivate } from '../../../../src/engines/signing.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 

@@ -1,7 +1,10 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { formatInvocationId, parsePartitionKey } from '../../../../src/core/restate/invocationId.ts';
+import {
+  formatInvocationId,
+  parsePartitionKey,
+} from '../../../../src/core/restate/application/invocationId.ts';
 import type { Value } from '../../../../src/core/restate/values.ts';
 import {
   ByteReader,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { attempt, isPortError, PortError } from '../../../../src/core/errors.ts';
-import { toFedLoglet } from '../../../../src/core/restate/standby.ts';
+import { toFedLoglet } from '../../../../src/core/restate/standby/standby.ts';
 import { encodeChains } from '../../../../src/engines/restate/format/encode.ts';
 import { LogFeeder } from '../../../../src/engines/restate/standby/logFeeder.ts';
 import { realClock } from '../../../support/realClock.ts';

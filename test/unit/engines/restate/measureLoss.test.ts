@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
-import { equalRanges } from '../../../../src/core/restate/provisioning.ts';
-import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
+import { equalRanges } from '../../../../src/core/restate/rebuild/provisioning.ts';
+import { rebuildSet } from '../../../../src/core/restate/rebuild/rebuildSet.ts';
 import type { Value } from '../../../../src/core/restate/values.ts';
 import type { RecordAccess } from '../../../../src/engines/restate/cluster.ts';
 import { encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { DrError } from '../../../../src/core/errors.ts';
-import { mergeProgress } from '../../../../src/core/restate/history.ts';
-import { requireBackups } from '../../../../src/engines/backups.ts';
+import { mergeProgress } from '../../../../src/core/restate/restore/history.ts';
 import { RollbackGuard } from '../../../../src/engines/restate/archive/rollbacks.ts';
 import { describeArchive } from '../../../../src/engines/restate/archive/summary.ts';
 import { ClusterClock } from '../../../../src/engines/restate/client/clusterClock.ts';
+import { requireBackups } from '../../../../src/engines/restate/connection.ts';
 import { selectTime } from '../../../../src/engines/restate/moments/select.ts';
 import { RecordArchive } from '../../../../src/repository/restate/records/recordArchive.ts';
 import { assumesBaseInForce, assumesNoRollback } from '../../../model/assumptions.ts';

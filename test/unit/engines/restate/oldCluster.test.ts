@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { judgeSigns } from '../../../../src/core/restate/clusterSigns.ts';
 import type { NodeEvidence } from '../../../../src/core/restate/evidence.ts';
+import { judgeSigns } from '../../../../src/core/restate/nodes/clusterSigns.ts';
 import { Archiver } from '../../../../src/engines/restate/archive/archiver.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 import type { ArchiveMarks } from '../../../../src/engines/restate/load/oldCluster.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { registersAtPoint } from '../../../../src/core/restate/atPoint.ts';
-import { registersForInspection, withoutLost } from '../../../../src/core/restate/giveUp.ts';
-import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
-import { findLiftedFreezes, type RebuiltRegister } from '../../../../src/core/restate/setEvidence.ts';
+import { registersAtPoint } from '../../../../src/core/restate/rebuild/atPoint.ts';
+import { registersForInspection, withoutLost } from '../../../../src/core/restate/rebuild/giveUp.ts';
+import { rebuildSet } from '../../../../src/core/restate/rebuild/rebuildSet.ts';
+import { findLiftedFreezes, type RebuiltRegister } from '../../../../src/core/restate/rebuild/setEvidence.ts';
 import { CHAINS, NODES, PARTITIONS, RULES, SCHEMA, type Value } from '../../../../src/core/restate/values.ts';
 import { decodeSet } from '../../../../src/engines/restate/format/decode.ts';
 import { patchFeatures, patchFreeze, registerValue } from '../../../../src/engines/restate/format/encode.ts';

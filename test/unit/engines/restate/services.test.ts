@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { decompress } from 'fzstd';
 import { describe, expect, test } from 'vitest';
-import { describeServices } from '../../../../src/core/restate/services.ts';
+import { describeServices } from '../../../../src/core/restate/application/services.ts';
 import { RULES, SCHEMA } from '../../../../src/core/restate/values.ts';
 import { decodeRecord } from '../../../../src/engines/restate/format/envelope.ts';
 import {

@@ -1,7 +1,11 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { describeRewind, judgeGroup, OffsetLedger } from '../../../../src/core/restate/subscriptions.ts';
+import {
+  describeRewind,
+  judgeGroup,
+  OffsetLedger,
+} from '../../../../src/core/restate/application/subscriptions.ts';
 import { readCommittedOffsets } from '../../../../src/engines/restate/client/kafka.ts';
 import { decodeValue, encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import {

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Chain, trimChain } from '../../../../src/core/chain.ts';
 import { diffChains } from '../../../../src/core/chainDiff.ts';
-import { planPrune } from '../../../../src/engines/native/prune.ts';
+import { planPrune } from '../../../../src/engines/native/backup/prune.ts';
 import { aChain, chainVersions } from '../../../support/chains.ts';
 
 describe('planPrune', () => {

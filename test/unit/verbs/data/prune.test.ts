@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { backupNow } from '../../../../src/engines/native/backupChains.ts';
-import { backupData } from '../../../../src/engines/native/backupData.ts';
-import { createNativePoint } from '../../../../src/engines/native/createPoint.ts';
-import { applyPrune, planPruneBackups } from '../../../../src/engines/native/prune.ts';
-import { verifyBackups } from '../../../../src/engines/native/verifyBackups.ts';
+import { backupNow } from '../../../../src/engines/native/backup/backupChains.ts';
+import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
+import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
+import { applyPrune, planPruneBackups } from '../../../../src/engines/native/backup/prune.ts';
+import { verifyBackups } from '../../../../src/engines/native/backup/verifyBackups.ts';
 import { objectsIn } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';

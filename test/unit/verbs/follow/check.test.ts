@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest';
 import { type Chain, identityOf } from '../../../../src/core/chain.ts';
 import { PortError } from '../../../../src/core/errors.ts';
-import { type Alarm, Alarms } from '../../../../src/engines/follow/alarms.ts';
-import { Follower } from '../../../../src/engines/follow/follow.ts';
-import { listMetrics } from '../../../../src/engines/follow/metrics.ts';
-import { PointKeeper } from '../../../../src/engines/follow/points.ts';
-import { FOLLOW_DEFAULTS, type FollowerSetup, newLogStatus } from '../../../../src/engines/follow/status.ts';
+import { type Alarm, Alarms } from '../../../../src/engines/common/follow/alarms.ts';
+import { listMetrics } from '../../../../src/engines/common/follow/metrics.ts';
+import { PointKeeper } from '../../../../src/engines/common/follow/points.ts';
+import { FOLLOW_DEFAULTS, newLogStatus } from '../../../../src/engines/common/follow/status.ts';
+import { Follower } from '../../../../src/engines/daemon/nativeFollower.ts';
 import { LogFollower } from '../../../../src/engines/native/follow/logFollower.ts';
+import type { FollowerSetup } from '../../../../src/engines/native/follow/setup.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { MemoryChainCache } from '../../../support/chainCache.ts';

@@ -9,7 +9,7 @@ test.each(['backup-alerts.yaml', 'standby-alerts.yaml', 'grafana.json'])(
   '%s queries only metrics that exist',
   (file) => {
     const code =
-      read('src/engines/follow/metrics.ts') +
+      read('src/engines/common/follow/metrics.ts') +
       read('src/engines/restate/standby/metrics.ts') +
       read('src/log/server/server.ts');
     const asked = new Set(read(`docs/operations/${file}`).match(/vlog_dr_[a-z_]+/g));

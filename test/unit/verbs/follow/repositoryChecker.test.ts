@@ -1,12 +1,12 @@
 import { expect, test, vi } from 'vitest';
 import type { Chain } from '../../../../src/core/chain.ts';
 import { PortError } from '../../../../src/core/errors.ts';
-import { Alarms } from '../../../../src/engines/follow/alarms.ts';
-import type { Inspection, Inspector } from '../../../../src/engines/follow/checks/inspection.ts';
+import { Alarms } from '../../../../src/engines/common/follow/alarms.ts';
+import type { Inspection, Inspector } from '../../../../src/engines/common/follow/checks/inspection.ts';
 import {
   CountedRepository,
   RepositoryChecker,
-} from '../../../../src/engines/follow/checks/repositoryChecker.ts';
+} from '../../../../src/engines/common/follow/checks/repositoryChecker.ts';
 import { NativeInspector } from '../../../../src/engines/native/follow/nativeInspector.ts';
 import { toPortError } from '../../../../src/repository/backends/bucketFailures.ts';
 import { KnownDamage } from '../../../../src/repository/checks/knownDamage.ts';

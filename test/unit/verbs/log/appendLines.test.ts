@@ -1,6 +1,10 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/core/limits.ts';
-import { appendAll, splitLines, untilInterrupted } from '../../../../src/engines/native/appendLines.ts';
+import {
+  appendAll,
+  splitLines,
+  untilInterrupted,
+} from '../../../../src/engines/native/client/appendLines.ts';
 import { TestCluster } from '../../../support/cluster.ts';
 
 test('rejects a stream without newlines before it exhausts memory', async () => {

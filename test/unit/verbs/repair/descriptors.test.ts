@@ -3,7 +3,7 @@ import { lastSegment } from '../../../../src/core/chain.ts';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { serverId } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
-import { observeCluster } from '../../../../src/engines/native/clusterState.ts';
+import { observeCluster } from '../../../../src/engines/native/observe/clusterState.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { payloads, TestCluster, texts } from '../../../support/cluster.ts';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { logId, serverId } from '../../../../src/core/ids.ts';
-import { applyAdmit, observeAdmit, planAdmit } from '../../../../src/engines/native/admit/apply.ts';
-import { observeCluster } from '../../../../src/engines/native/clusterState.ts';
+import { observeCluster } from '../../../../src/engines/native/observe/clusterState.ts';
+import { applyAdmit, observeAdmit, planAdmit } from '../../../../src/verbs/admit/apply.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../../support/cluster.ts';

@@ -1,9 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
-import { describeApplication, needsAttention } from '../../../../src/core/restate/applicationText.ts';
-import { findOwner, formatInvocationId } from '../../../../src/core/restate/invocationId.ts';
-import { equalRanges } from '../../../../src/core/restate/provisioning.ts';
-import type { NewRecord } from '../../../../src/core/restate/records.ts';
+import {
+  describeApplication,
+  needsAttention,
+} from '../../../../src/core/restate/application/applicationText.ts';
+import { findOwner, formatInvocationId } from '../../../../src/core/restate/application/invocationId.ts';
+import type { NewRecord } from '../../../../src/core/restate/logs/records.ts';
+import { equalRanges } from '../../../../src/core/restate/rebuild/provisioning.ts';
 import { PARTITIONS } from '../../../../src/core/restate/values.ts';
 import { PROBE_SERVICE } from '../../../../src/engines/restate/format/commands.ts';
 import { encodePartitionTable } from '../../../../src/engines/restate/format/encode.ts';

@@ -3,7 +3,7 @@ import { toJson } from '../../../../src/core/codec/common.ts';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { assessmentSchema } from '../../../../src/core/findings/assessment.ts';
-import { withheld } from '../../../../src/core/restate/atPoint.ts';
+import { withheld } from '../../../../src/core/restate/rebuild/atPoint.ts';
 import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import { examineRestate } from '../../../../src/engines/doctor/restate.ts';
 import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/cluster.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
+import { rebuildSet } from '../../../../src/core/restate/rebuild/rebuildSet.ts';
 import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import { readSequencers } from '../../../../src/engines/restate/client/sql.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';

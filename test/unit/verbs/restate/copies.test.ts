@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { CopiesState } from '../../../../src/core/restate/copies.ts';
-import { copiesOf, newSegments, thinLogs, withoutThin } from '../../../../src/core/restate/copies.ts';
+import type { CopiesState } from '../../../../src/core/restate/logs/copies.ts';
+import { copiesOf, newSegments, thinLogs, withoutThin } from '../../../../src/core/restate/logs/copies.ts';
 import type { Segment } from '../../../../src/core/restate/values.ts';
 import { planCopies } from '../../../../src/verbs/repair/restate/apply.ts';
 import { node, segment } from '../../../support/restate/evidence.ts';

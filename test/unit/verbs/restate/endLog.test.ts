@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { endOfLog } from '../../../../src/core/restate/endLog.ts';
+import { endOfLog } from '../../../../src/core/restate/logs/endLog.ts';
 import { toServerId } from '../../../../src/core/restate/values.ts';
 import type { EndLogState } from '../../../../src/engines/restate/observe/logEnd.ts';
 import { planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import { listMetrics } from '../../../../src/engines/follow/metrics.ts';
-import { type FollowEvent, followEventSchema } from '../../../../src/engines/follow/status.ts';
+import { listMetrics } from '../../../../src/engines/common/follow/metrics.ts';
+import { type FollowEvent, followEventSchema } from '../../../../src/engines/common/follow/status.ts';
 import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { RoundPacer } from '../../../../src/engines/restate/follow/roundPacer.ts';
 import { SetFollower } from '../../../../src/engines/restate/follow/setFollower.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { CopiesState } from '../../../../src/core/restate/copies.ts';
 import type { OfflineMarker } from '../../../../src/core/restate/evidence.ts';
+import type { CopiesState } from '../../../../src/core/restate/logs/copies.ts';
 import { NODES, type StorageState } from '../../../../src/core/restate/values.ts';
 import { decodeNodes } from '../../../../src/engines/restate/format/decode.ts';
 import { removeNodes } from '../../../../src/engines/restate/format/encode.ts';

@@ -10,7 +10,8 @@ import {
 } from '../../../../src/engines/restate/format/encode.ts';
 import { observeRestate } from '../../../../src/engines/restate/observe/observe.ts';
 import type { RegisterStore } from '../../../../src/log/registerStore.ts';
-import { runProcedure, StepResult } from '../../../../src/plans/steps.ts';
+import { runProcedure } from '../../../../src/plans/steps.ts';
+import { StepResult } from '../../../../src/runs/step.ts';
 import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
 import { replanAndSave, type SavedInput } from '../../../../src/verbs/rebuild-metastore/restate/replan.ts';
 import { savedStepSchema } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import type { Drivers } from '../../../../src/engines/clusters/drivers.ts';
 import { examineRestate } from '../../../../src/engines/doctor/restate.ts';
-import type { Drivers } from '../../../../src/engines/drivers.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
 import { withoutLauncher } from '../../../../src/engines/restate/nodes/local.ts';
 import { discoverRoutes, parseAddress } from '../../../../src/verbs/init/restate.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { toJson } from '../../../../src/core/codec/common.ts';
-import { judgeStandby, type StandbyObservation } from '../../../../src/core/restate/standbyHealth.ts';
+import { judgeStandby, type StandbyObservation } from '../../../../src/core/restate/standby/standbyHealth.ts';
 import { CHAINS } from '../../../../src/core/restate/values.ts';
-import { Alarms } from '../../../../src/engines/follow/alarms.ts';
+import { Alarms } from '../../../../src/engines/common/follow/alarms.ts';
 import { listStandbyMetrics } from '../../../../src/engines/restate/standby/metrics.ts';
 import { observeArchive } from '../../../../src/engines/restate/standby/observe.ts';
 import { stopProduction } from '../../../../src/engines/restate/standby/stopProduction.ts';

@@ -3,13 +3,13 @@ import {
   checkStandby,
   reportSealedProduction,
 } from '../../../../src/core/findings/restate/checks/standby.ts';
-import { hold } from '../../../../src/core/restate/inspection.ts';
-import { isStopped } from '../../../../src/core/restate/standby.ts';
+import { hold } from '../../../../src/core/restate/nodes/inspection.ts';
+import { isStopped } from '../../../../src/core/restate/standby/standby.ts';
 import {
   findPromotionObstacles,
   type StandbyObservation,
-} from '../../../../src/core/restate/standbyHealth.ts';
-import { Alarms } from '../../../../src/engines/follow/alarms.ts';
+} from '../../../../src/core/restate/standby/standbyHealth.ts';
+import { Alarms } from '../../../../src/engines/common/follow/alarms.ts';
 import { runUntilReplaced } from '../../../../src/engines/restate/follow/replacement.ts';
 import {
   readPromotion,

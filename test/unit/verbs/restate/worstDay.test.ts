@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { compareWithBackups } from '../../../../src/core/restate/backedUp.ts';
-import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
+import { compareWithBackups } from '../../../../src/core/restate/rebuild/backedUp.ts';
+import { rebuildSet } from '../../../../src/core/restate/rebuild/rebuildSet.ts';
 import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { clusterId } from '../../../../src/core/ids.ts';
-import { backupData } from '../../../../src/engines/native/backupData.ts';
-import { createNativePoint } from '../../../../src/engines/native/createPoint.ts';
+import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
+import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { LOG, payloads, TestCluster } from '../../../support/cluster.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
-import { Alarms } from '../../../../src/engines/follow/alarms.ts';
-import { PointKeeper, prunablePoints } from '../../../../src/engines/follow/points.ts';
-import type { FollowEvent } from '../../../../src/engines/follow/status.ts';
+import { Alarms } from '../../../../src/engines/common/follow/alarms.ts';
+import { PointKeeper, prunablePoints } from '../../../../src/engines/common/follow/points.ts';
+import type { FollowEvent } from '../../../../src/engines/common/follow/status.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { CLUSTER_ID } from '../../../support/cluster.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';

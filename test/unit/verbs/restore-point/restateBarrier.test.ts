@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isWithheld, withheld } from '../../../../src/core/restate/atPoint.ts';
+import { isWithheld, withheld } from '../../../../src/core/restate/rebuild/atPoint.ts';
 import {
   CHAINS,
   type Chains,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { observeForRestore } from '../../../../src/engines/restate/backup/pointVolumes.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
-import type { FoundPoint } from '../../../../src/engines/restorePoints.ts';
+import type { FoundPoint } from '../../../../src/engines/restate/moments/points.ts';
 import { FINGERPRINT } from '../../../support/restate/evidence.ts';
 import { registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 

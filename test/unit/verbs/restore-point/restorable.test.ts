@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { logsAtPoint } from '../../../../src/core/restate/atPoint.ts';
 import type { NodeSettings } from '../../../../src/core/restate/evidence.ts';
+import { logsAtPoint } from '../../../../src/core/restate/rebuild/atPoint.ts';
 import { checkSettings } from '../../../../src/engines/restate/backup/createPoint.ts';
 import { copy, found, node, segment } from '../../../support/restate/evidence.ts';
 import { seal } from '../../core/restate/rebuilt.ts';

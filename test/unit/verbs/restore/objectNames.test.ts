@@ -2,8 +2,8 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { readGiven } from '../../../../src/cli/userFiles.ts';
-import { labelObject } from '../../../../src/core/restate/objectState.ts';
-import { formatObject } from '../../../../src/core/restate/objectText.ts';
+import { labelObject } from '../../../../src/core/restate/objects/objectState.ts';
+import { formatObject } from '../../../../src/core/restate/objects/objectText.ts';
 import type { AdminClient } from '../../../../src/engines/restate/history/adminClient.ts';
 import { readServiceState } from '../../../../src/engines/restate/history/serviceState.ts';
 import {

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { formatCell, formatCsvLine, formatValues } from '../../../../src/cli/valueText.ts';
-import { withoutChanges } from '../../../../src/core/restate/objectHistory.ts';
-import { NO_STATE } from '../../../../src/core/restate/objectState.ts';
-import { escapeText } from '../../../../src/core/restate/objectText.ts';
+import { withoutChanges } from '../../../../src/core/restate/objects/objectHistory.ts';
+import { NO_STATE } from '../../../../src/core/restate/objects/objectState.ts';
+import { escapeText } from '../../../../src/core/restate/objects/objectText.ts';
 import { parseKeyFile } from '../../../../src/verbs/objectOptions.ts';
 import {
   type Candidate,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { type Change, withoutChanges } from '../../../../src/core/restate/objectHistory.ts';
-import { hashState, NO_STATE } from '../../../../src/core/restate/objectState.ts';
+import { type Change, withoutChanges } from '../../../../src/core/restate/objects/objectHistory.ts';
+import { hashState, NO_STATE } from '../../../../src/core/restate/objects/objectState.ts';
 import { AdminClient } from '../../../../src/engines/restate/history/adminClient.ts';
 import { sendWrites } from '../../../../src/engines/restate/history/replaceState.ts';
 import { chooseCandidates } from '../../../../src/verbs/restore/restate/state/candidates.ts';

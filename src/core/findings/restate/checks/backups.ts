@@ -1,6 +1,11 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { describeGaps, describeRollback, type LogRange, MAX_LAG_MS } from '../../../restate/archiveReport.ts';
-import { describeMissedObjective } from '../../../restate/restoreTime.ts';
+import {
+  describeGaps,
+  describeRollback,
+  type LogRange,
+  MAX_LAG_MS,
+} from '../../../restate/restore/archiveReport.ts';
+import { describeMissedObjective } from '../../../restate/restore/restoreTime.ts';
 import { EPOCH_PREFIX, SCHEMA } from '../../../restate/values.ts';
 import { durationText, listed, momentText } from '../../../text.ts';
 import type { Assessment } from '../../assessment.ts';

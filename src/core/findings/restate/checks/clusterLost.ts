@@ -1,5 +1,5 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { holdsData, judgeRemains, type LossKind, type Remains } from '../../../restate/remains.ts';
+import { holdsData, judgeRemains, type LossKind, type Remains } from '../../../restate/nodes/remains.ts';
 import { listed, listOf, logsText, momentText } from '../../../text.ts';
 import { type Finding, type FindingCode, severityOf } from '../../finding.ts';
 

@@ -1,8 +1,8 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { logId } from '../../../ids.ts';
-import { copiesIn, listGivenUp, mostCopies } from '../../../restate/endLog.ts';
-import { isLeaderKnown } from '../../../restate/rebuildPartitions.ts';
-import type { SetEvidence } from '../../../restate/setEvidence.ts';
+import { copiesIn, listGivenUp, mostCopies } from '../../../restate/logs/endLog.ts';
+import { isLeaderKnown } from '../../../restate/rebuild/rebuildPartitions.ts';
+import type { SetEvidence } from '../../../restate/rebuild/setEvidence.ts';
 import { type Chains, formatReplication, nodeName } from '../../../restate/values.ts';
 import { inflect, listed, plural } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';

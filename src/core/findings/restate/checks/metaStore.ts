@@ -1,7 +1,7 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { HOW_TO_SEE_SERVICES } from '../../../restate/rebuildSet.ts';
+import { awaitsMembership } from '../../../restate/logs/workingCopies.ts';
+import { HOW_TO_SEE_SERVICES } from '../../../restate/rebuild/rebuildSet.ts';
 import { type ClusterNode, SCHEMA } from '../../../restate/values.ts';
-import { awaitsMembership } from '../../../restate/workingCopies.ts';
 import { inflect, listed } from '../../../text.ts';
 import { describeNonVoters } from '../../../voters.ts';
 import type { Check } from '../../finding.ts';

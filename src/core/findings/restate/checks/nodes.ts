@@ -1,5 +1,5 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { isLogStoreOf } from '../../../restate/readmission.ts';
+import { isLogStoreOf } from '../../../restate/nodes/readmission.ts';
 import { listed, listOf } from '../../../text.ts';
 import type { AssessedServer } from '../../assessment.ts';
 import type { Check, Finding } from '../../finding.ts';

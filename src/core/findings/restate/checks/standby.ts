@@ -1,11 +1,11 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { SEED_AGAIN } from '../../../restate/standby.ts';
+import { SEED_AGAIN } from '../../../restate/standby/standby.ts';
 import {
   findAbandonObstacle,
   judgeStandby,
   type StandbyAlarm,
   type StandbyObservation,
-} from '../../../restate/standbyHealth.ts';
+} from '../../../restate/standby/standbyHealth.ts';
 import { momentText } from '../../../text.ts';
 import { type Finding, worstFirst } from '../../finding.ts';
 

@@ -1,7 +1,7 @@
 import { largest } from '../../../../core/compare.ts';
 import { isPortError, PortError } from '../../../../core/errors.ts';
-import { splitLogletId } from '../../../../core/restate/loglets.ts';
-import type { NewRecord, StoredRecord } from '../../../../core/restate/records.ts';
+import { splitLogletId } from '../../../../core/restate/logs/loglets.ts';
+import type { NewRecord, StoredRecord } from '../../../../core/restate/logs/records.ts';
 import { collectBuffersPromptly } from '../../../../system/garbage.ts';
 import { systemClock } from '../../../../system/machine.ts';
 import { retry } from '../../../../system/retry.ts';

@@ -9,8 +9,6 @@ import { joined } from '../../../../core/reconstruct/segments.ts';
 import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
 import { intervals, listOf, plural } from '../../../../core/text.ts';
 import { type DataBackup, requireArchive, requireRegister } from '../../../../engines/native/cluster.ts';
-import { observeCluster } from '../../../../engines/native/clusterState.ts';
-import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
 import {
   assertRestoreFits,
   continueLog,
@@ -18,17 +16,20 @@ import {
   readBackSpans,
   recordLoss,
   writeManifest,
-} from '../../../../engines/native/restore/installArchives.ts';
-import { findFinalLoglets, findSegmentsInNeed } from '../../../../engines/native/restore/observeLog.ts';
-import type { Applying, NativePlanKind } from '../../../../engines/planTarget.ts';
+} from '../../../../engines/native/load/installArchives.ts';
+import { findFinalLoglets, findSegmentsInNeed } from '../../../../engines/native/load/observeLog.ts';
+import { observeCluster } from '../../../../engines/native/observe/clusterState.ts';
+import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { shortRanges } from '../../../../plans/recap.ts';
-import { applier, type Procedure, planner, stepResult } from '../../../../plans/steps.ts';
+import { applier, type Procedure, planner } from '../../../../plans/steps.ts';
 import { endingText, MOST_IN_FULL, titleOf } from '../../../../plans/text.ts';
 import { repositoryIdentity } from '../../../../repository/identity.ts';
 import { withoutProbes } from '../../../../repository/limited.ts';
 import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
+import { stepResult } from '../../../../runs/step.ts';
+import type { Applying, NativePlanKind } from '../../../planTarget.ts';
 import { draftRestore, manifestStepSchema, type RestorePlan, restoredStepSchema } from './plan.ts';
 
 interface RestoreInput extends Applying<RestorePlan> {

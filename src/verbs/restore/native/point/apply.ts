@@ -3,18 +3,19 @@ import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { encodeLogStep } from '../../../../core/logSteps.ts';
 import { listOf, momentText, plural, truncateLines } from '../../../../core/text.ts';
+import { requireNative } from '../../../../engines/native/backup/points.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
-import { type RefillLog, refillLogs } from '../../../../engines/native/restore/refillLog.ts';
-import type { Applying, NativePlanKind } from '../../../../engines/planTarget.ts';
-import { requireNative } from '../../../../engines/restorePoints.ts';
+import { type RefillLog, refillLogs } from '../../../../engines/native/load/refillLog.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
-import { applier, type Procedure, planner, runSteps, type Step } from '../../../../plans/steps.ts';
+import { applier, type Procedure, planner, runSteps } from '../../../../plans/steps.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import type { NativePoint } from '../../../../repository/restorePoint.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
+import type { Step } from '../../../../runs/step.ts';
+import type { Applying, NativePlanKind } from '../../../planTarget.ts';
 import { draftRestorePoint, type RestorePointPlan } from './plan.ts';
 
 interface PointApply extends Applying<RestorePointPlan> {

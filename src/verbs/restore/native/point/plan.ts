@@ -10,7 +10,7 @@ import {
 import type { LogId } from '../../../../core/ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../../core/quorum.ts';
 import { findPointObstacles, isRestoredFrom } from '../../../../core/restorePoint.ts';
-import type { HeldLog, PointState } from '../../../../engines/native/observePoint.ts';
+import type { HeldLog, PointState } from '../../../../engines/native/observe/observePoint.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';

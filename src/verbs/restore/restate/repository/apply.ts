@@ -4,16 +4,18 @@ import { nextCommand } from '../../../../core/commandLine.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { attempt, causeOf, DrError, isPortError, reasonOf } from '../../../../core/errors.ts';
-import { type ApplicationResult, applicationResultSchema } from '../../../../core/restate/application.ts';
-import { needsAttention } from '../../../../core/restate/applicationText.ts';
+import {
+  type ApplicationResult,
+  applicationResultSchema,
+} from '../../../../core/restate/application/application.ts';
+import { needsAttention } from '../../../../core/restate/application/applicationText.ts';
+import { pausedSubscriptionSchema, RESUME_FLAG } from '../../../../core/restate/application/subscriptions.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
-import { pausedSubscriptionSchema, RESUME_FLAG } from '../../../../core/restate/subscriptions.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
-import { requireBackups } from '../../../../engines/backups.ts';
-import type { RestateConnection } from '../../../../engines/connection.ts';
-import type { RestateApplying, RestatePlanKind } from '../../../../engines/planTarget.ts';
 import { backUpRestored } from '../../../../engines/restate/backup/registerSets.ts';
 import { readClusterTime } from '../../../../engines/restate/client/clusterClock.ts';
+import type { RestateConnection } from '../../../../engines/restate/connection.ts';
+import { requireBackups } from '../../../../engines/restate/connection.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
 import { assertOwnDestination } from '../../../../engines/restate/load/destination.ts';
 import { Loader, type Members, membersStepSchema } from '../../../../engines/restate/load/loader.ts';
@@ -32,18 +34,13 @@ import { checkInvocations, checkMessages } from '../../../../engines/restate/obs
 import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
-import { adoptFingerprint } from '../../../../plans/runs/directory.ts';
-import {
-  type Procedure,
-  planner,
-  runProcedure,
-  StepResult,
-  stepResult,
-  summarized,
-} from '../../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure, summarized } from '../../../../plans/steps.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { writeOrigin } from '../../../../repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
+import { adoptFingerprint } from '../../../../runs/directory.ts';
+import { StepResult, stepResult } from '../../../../runs/step.ts';
+import type { RestateApplying, RestatePlanKind } from '../../../planTarget.ts';
 import { restoredLogsStepSchema } from '../volumes/plan.ts';
 import { assertOldClusterStopped, assertStillEmpty } from './checks.ts';
 import {

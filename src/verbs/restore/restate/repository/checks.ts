@@ -1,8 +1,8 @@
 import { DrError, NoChange } from '../../../../core/errors.ts';
-import { judgeSigns } from '../../../../core/restate/clusterSigns.ts';
-import { findIncompatibilities } from '../../../../core/restate/compatibility.ts';
+import { judgeSigns } from '../../../../core/restate/nodes/clusterSigns.ts';
+import { findIncompatibilities } from '../../../../core/restate/nodes/compatibility.ts';
+import { findTargetObstacles, listEmptyNodes } from '../../../../core/restate/restore/target.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
-import { findTargetObstacles, listEmptyNodes } from '../../../../core/restate/target.ts';
 import type { RestateContext } from '../../../../engines/restate/context.ts';
 import { withDestination } from '../../../../engines/restate/load/destination.ts';
 import { findClusterSigns, type Search } from '../../../../engines/restate/load/oldCluster.ts';

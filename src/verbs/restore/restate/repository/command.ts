@@ -1,9 +1,9 @@
 import type { Options } from '../../../../cli/options.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
-import { involvesRelease17 } from '../../../../core/restate/compatibility.ts';
-import { listEmptyNodes } from '../../../../core/restate/target.ts';
-import { requireBackups } from '../../../../engines/backups.ts';
-import type { RestateConnection } from '../../../../engines/connection.ts';
+import { involvesRelease17 } from '../../../../core/restate/nodes/compatibility.ts';
+import { listEmptyNodes } from '../../../../core/restate/restore/target.ts';
+import type { RestateConnection } from '../../../../engines/restate/connection.ts';
+import { requireBackups } from '../../../../engines/restate/connection.ts';
 import { findReplayedEdits } from '../../../../engines/restate/history/replayedEdits.ts';
 import { type CopyRequest, resolveMapping } from '../../../../engines/restate/load/copyMapping.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';

@@ -1,8 +1,8 @@
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import type { RestateConnection } from '../../../../engines/connection.ts';
-import type { RestatePlanKind } from '../../../../engines/planTarget.ts';
+import type { RestateConnection } from '../../../../engines/restate/connection.ts';
 import { storeMeasurement, withWatchMs } from '../../../../engines/restate/load/measure.ts';
 import { type Clock, steadyClock } from '../../../../system/ports.ts';
+import type { RestatePlanKind } from '../../../planTarget.ts';
 import type { RestoreClusterPlan } from './plan.ts';
 
 /** Every partition answers when this step ends. */

@@ -4,29 +4,29 @@ import { inlineCommand } from '../../../../core/commandLine.ts';
 import { grouped } from '../../../../core/compare.ts';
 import { encodeConsent } from '../../../../core/consent.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { applicationResultSchema } from '../../../../core/restate/application.ts';
-import { SIGNING_KEY_ASSUMPTION } from '../../../../core/restate/applicationSettings.ts';
-import { type ClusterSign, judgeSigns } from '../../../../core/restate/clusterSigns.ts';
+import { applicationResultSchema } from '../../../../core/restate/application/application.ts';
+import { SIGNING_KEY_ASSUMPTION } from '../../../../core/restate/application/applicationSettings.ts';
+import { failingInvocationsSchema } from '../../../../core/restate/application/failingInvocations.ts';
+import { servicesSchema } from '../../../../core/restate/application/services.ts';
+import {
+  pausedSubscriptionSchema,
+  type Subscription,
+  subscriptionSchema,
+} from '../../../../core/restate/application/subscriptions.ts';
+import { copiesIn } from '../../../../core/restate/logs/endLog.ts';
+import { type ClusterSign, judgeSigns } from '../../../../core/restate/nodes/clusterSigns.ts';
 import {
   describeUnknownRelease,
   findIncompatibilities,
   listVersionAssumptions,
   type Requirements,
-} from '../../../../core/restate/compatibility.ts';
-import { copiesIn } from '../../../../core/restate/endLog.ts';
-import { failingInvocationsSchema } from '../../../../core/restate/failingInvocations.ts';
-import { ALL_OBJECTS, listObjects } from '../../../../core/restate/objectState.ts';
+} from '../../../../core/restate/nodes/compatibility.ts';
+import { ALL_OBJECTS, listObjects } from '../../../../core/restate/objects/objectState.ts';
 import {
   type Selection,
   selectedLogsSchema,
   selectedSourceSchema,
-} from '../../../../core/restate/selection.ts';
-import { servicesSchema } from '../../../../core/restate/services.ts';
-import {
-  pausedSubscriptionSchema,
-  type Subscription,
-  subscriptionSchema,
-} from '../../../../core/restate/subscriptions.ts';
+} from '../../../../core/restate/objects/selection.ts';
 import {
   byMetadataServer,
   type CopyMapping,
@@ -34,14 +34,14 @@ import {
   findTargetObstacles,
   listEmptyNodes,
   type Target,
-} from '../../../../core/restate/target.ts';
+} from '../../../../core/restate/restore/target.ts';
 import { listOf } from '../../../../core/text.ts';
-import { replicationSchema, restateHead } from '../../../../engines/restate/format/planHead.ts';
 import type { ReplayedEdit } from '../../../../engines/restate/history/replayedEdits.ts';
 import type { ArchiveMarks } from '../../../../engines/restate/load/oldCluster.ts';
 import { type Draft, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
+import { replicationSchema, restateHead } from '../../../restatePlanHead.ts';
 import { restoredLogsStepSchema } from '../volumes/plan.ts';
 
 const timeSchema = z.number().int().min(0);

@@ -1,12 +1,15 @@
 import type { Output } from '../../../../cli/app.ts';
 import { sumBy } from '../../../../core/compare.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { describeApplication } from '../../../../core/restate/applicationText.ts';
-import { describeUnknownRelease } from '../../../../core/restate/compatibility.ts';
-import { describeFailing } from '../../../../core/restate/failingInvocations.ts';
-import { describeServices } from '../../../../core/restate/services.ts';
-import { describePlannedPause, describeSubscriptions } from '../../../../core/restate/subscriptions.ts';
-import type { CopyMapping, Mapped } from '../../../../core/restate/target.ts';
+import { describeApplication } from '../../../../core/restate/application/applicationText.ts';
+import { describeFailing } from '../../../../core/restate/application/failingInvocations.ts';
+import { describeServices } from '../../../../core/restate/application/services.ts';
+import {
+  describePlannedPause,
+  describeSubscriptions,
+} from '../../../../core/restate/application/subscriptions.ts';
+import { describeUnknownRelease } from '../../../../core/restate/nodes/compatibility.ts';
+import type { CopyMapping, DeploymentMapping } from '../../../../core/restate/restore/target.ts';
 import { formatReplication } from '../../../../core/restate/values.ts';
 import { durationText, listOf, plural, truncateLines } from '../../../../core/text.ts';
 import { describeUnconfirmed } from '../../../../engines/restate/observe/tails.ts';
@@ -70,7 +73,7 @@ function summarizePartitions(logs: RestoreClusterPlan['logs']): string {
 }
 
 function describeCopy({ deployments, kafkaClusters }: CopyMapping): string[] {
-  const describe = (kind: string, flag: string, { id, from, to }: Mapped): string => {
+  const describe = (kind: string, flag: string, { id, from, to }: DeploymentMapping): string => {
     const name = from === undefined ? id : `${id} (${from})`;
     const outcome = to === undefined ? `left out; ${flag} ${id}=ADDRESS keeps it` : `mapped to ${to}`;
     return `  ${kind} ${name}: ${outcome}`;

@@ -3,17 +3,16 @@ import { nextCommand } from '../../../../core/commandLine.ts';
 import { missingFlags } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
-import type { LogPosition } from '../../../../core/restate/objectCalls.ts';
+import type { LogPosition } from '../../../../core/restate/objects/objectCalls.ts';
 import {
   findState,
   hashState,
   labelObject,
   type ServiceState,
   toObjectId,
-} from '../../../../core/restate/objectState.ts';
+} from '../../../../core/restate/objects/objectState.ts';
 import { plural } from '../../../../core/text.ts';
-import type { RestateConnection } from '../../../../engines/connection.ts';
-import type { RestateApplying, RestatePlanKind } from '../../../../engines/planTarget.ts';
+import type { RestateConnection } from '../../../../engines/restate/connection.ts';
 import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
 import { findChanges } from '../../../../engines/restate/history/changes.ts';
 import { readAppliedPositions, viewCluster } from '../../../../engines/restate/history/laterRecords.ts';
@@ -25,8 +24,10 @@ import { type NodeOpener, preparePastNode } from '../../../../engines/restate/lo
 import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
 import { exitByDecision, nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
-import type { JournalRecord } from '../../../../plans/runs/journal.ts';
-import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure } from '../../../../plans/steps.ts';
+import type { JournalRecord } from '../../../../runs/journal.ts';
+import { stepResult } from '../../../../runs/step.ts';
+import type { RestateApplying, RestatePlanKind } from '../../../planTarget.ts';
 import { draftRestoreState } from './plan.ts';
 import {
   type ObjectOutcome,

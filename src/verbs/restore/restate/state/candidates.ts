@@ -1,7 +1,11 @@
 import { ascending, omitUndefined } from '../../../../core/compare.ts';
-import type { Call } from '../../../../core/restate/objectCalls.ts';
-import { type Change, type ReplayResult, withoutChanges } from '../../../../core/restate/objectHistory.ts';
-import { describeChange } from '../../../../core/restate/objectSchemas.ts';
+import type { Call } from '../../../../core/restate/objects/objectCalls.ts';
+import {
+  type Change,
+  type ReplayResult,
+  withoutChanges,
+} from '../../../../core/restate/objects/objectHistory.ts';
+import { describeChange } from '../../../../core/restate/objects/objectSchemas.ts';
 import {
   findState,
   hashState,
@@ -11,7 +15,7 @@ import {
   type ObjectId,
   type ObjectState,
   type ServiceState,
-} from '../../../../core/restate/objectState.ts';
+} from '../../../../core/restate/objects/objectState.ts';
 import {
   type DamageCriteria,
   diagnoseObject,
@@ -19,7 +23,7 @@ import {
   hasCriteria,
   matchesCriteria,
   namesWriter,
-} from '../../../../core/restate/stateRepair.ts';
+} from '../../../../core/restate/objects/stateRepair.ts';
 import { listOf } from '../../../../core/text.ts';
 import { isWritable } from '../../../../engines/restate/history/adminClient.ts';
 import type { PlannedObject, RestoreStatePlan } from './schema.ts';

@@ -2,13 +2,17 @@ import type { Options } from '../../../../cli/options.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
 import { usageError } from '../../../../core/errors.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { parseDeploymentTime } from '../../../../core/restate/invocationId.ts';
-import type { LogPosition } from '../../../../core/restate/objectCalls.ts';
-import { labelObject } from '../../../../core/restate/objectState.ts';
-import { type DamageCriteria, mayBeDamage, namesWriter } from '../../../../core/restate/stateRepair.ts';
+import { parseDeploymentTime } from '../../../../core/restate/application/invocationId.ts';
+import type { LogPosition } from '../../../../core/restate/objects/objectCalls.ts';
+import { labelObject } from '../../../../core/restate/objects/objectState.ts';
+import {
+  type DamageCriteria,
+  mayBeDamage,
+  namesWriter,
+} from '../../../../core/restate/objects/stateRepair.ts';
 import { listOf } from '../../../../core/text.ts';
-import type { RestateConnection } from '../../../../engines/connection.ts';
 import type { ClusterView } from '../../../../engines/restate/archive/clusterWatch.ts';
+import type { RestateConnection } from '../../../../engines/restate/connection.ts';
 import type { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
 import { findChanges } from '../../../../engines/restate/history/changes.ts';
 import { type RecordsRead, readAppliedPositions } from '../../../../engines/restate/history/laterRecords.ts';

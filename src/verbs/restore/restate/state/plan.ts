@@ -5,7 +5,7 @@ import {
   labelObject,
   listObjects,
   type ObjectId,
-} from '../../../../core/restate/objectState.ts';
+} from '../../../../core/restate/objects/objectState.ts';
 import { listOf } from '../../../../core/text.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';

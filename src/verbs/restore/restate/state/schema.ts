@@ -1,9 +1,13 @@
 import { z } from 'zod';
 import { type Frozen, positionSchema } from '../../../../core/codec/common.ts';
-import { changeSchema, objectIdShape, objectValuesSchema } from '../../../../core/restate/objectSchemas.ts';
-import { OUTCOMES } from '../../../../core/restate/stateRepair.ts';
-import { restateHead } from '../../../../engines/restate/format/planHead.ts';
+import {
+  changeSchema,
+  objectIdShape,
+  objectValuesSchema,
+} from '../../../../core/restate/objects/objectSchemas.ts';
+import { OUTCOMES } from '../../../../core/restate/objects/stateRepair.ts';
 import { plannedResult } from '../../../../plans/plan.ts';
+import { restateHead } from '../../../restatePlanHead.ts';
 import { restoreClusterPlanSchema } from '../repository/plan.ts';
 
 export const positionsSchema = z.array(z.object({ logId: z.number(), next: positionSchema }));

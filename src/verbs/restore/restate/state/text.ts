@@ -4,9 +4,13 @@ import type { NextCommand } from '../../../../core/commandLine.ts';
 import { grouped } from '../../../../core/compare.ts';
 import { missingFlags } from '../../../../core/consent.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { labelObject, listObjects, type ObjectDifference } from '../../../../core/restate/objectState.ts';
-import { formatObject } from '../../../../core/restate/objectText.ts';
-import type { Outcome } from '../../../../core/restate/stateRepair.ts';
+import {
+  labelObject,
+  listObjects,
+  type ObjectDifference,
+} from '../../../../core/restate/objects/objectState.ts';
+import { formatObject } from '../../../../core/restate/objects/objectText.ts';
+import type { Outcome } from '../../../../core/restate/objects/stateRepair.ts';
 import { listOf, plural } from '../../../../core/text.ts';
 import { actionsText, titleOf } from '../../../../plans/text.ts';
 import type { ObjectOutcome, PlannedObject, RestoreStatePlan } from './schema.ts';

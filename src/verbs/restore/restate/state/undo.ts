@@ -1,6 +1,6 @@
 import { usageError } from '../../../../core/errors.ts';
-import type { Call } from '../../../../core/restate/objectCalls.ts';
-import { describeChange } from '../../../../core/restate/objectSchemas.ts';
+import type { Call } from '../../../../core/restate/objects/objectCalls.ts';
+import { describeChange } from '../../../../core/restate/objects/objectSchemas.ts';
 import {
   findState,
   hashState,
@@ -9,10 +9,10 @@ import {
   type ObjectDifference,
   type ObjectId,
   type ServiceState,
-} from '../../../../core/restate/objectState.ts';
-import { judgeWrite } from '../../../../core/restate/stateRepair.ts';
+} from '../../../../core/restate/objects/objectState.ts';
+import { judgeWrite } from '../../../../core/restate/objects/stateRepair.ts';
 import { listOf } from '../../../../core/text.ts';
-import type { RestateConnection } from '../../../../engines/connection.ts';
+import type { RestateConnection } from '../../../../engines/restate/connection.ts';
 import type { Changes } from '../../../../engines/restate/history/changes.ts';
 import type { Writes } from '../../../../engines/restate/history/replaceState.ts';
 import { loadState, savedStatePath } from '../../../../engines/restate/history/savedState.ts';

@@ -2,17 +2,17 @@ import { z } from 'zod';
 import type { Output } from '../../../../cli/app.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../../core/errors.ts';
-import { registersAtPoint } from '../../../../core/restate/atPoint.ts';
-import { PROVISIONING_ADVICE } from '../../../../core/restate/target.ts';
+import { registersAtPoint } from '../../../../core/restate/rebuild/atPoint.ts';
+import { PROVISIONING_ADVICE } from '../../../../core/restate/restore/target.ts';
 import { notJoined } from '../../../../core/restate/text.ts';
 import { CHAINS } from '../../../../core/restate/values.ts';
 import { listOf, logsText, momentText } from '../../../../core/text.ts';
-import type { RestateApplying, RestatePlanKind } from '../../../../engines/planTarget.ts';
 import { copiesStepSchema, type HeldLog, setOf } from '../../../../engines/restate/backup/pointCopies.ts';
 import { checkCopies } from '../../../../engines/restate/backup/pointVolumes.ts';
 import { backUpRestored } from '../../../../engines/restate/backup/registerSets.ts';
 import type { RegisterKeep } from '../../../../engines/restate/cluster.ts';
 import { registerValue } from '../../../../engines/restate/format/encode.ts';
+import { restatePoint } from '../../../../engines/restate/moments/points.ts';
 import {
   awaitNodesJoined,
   identAt,
@@ -22,16 +22,17 @@ import { nodeStep, startNodeStep, stopNodeStep } from '../../../../engines/resta
 import { beginWith } from '../../../../engines/restate/observe/partitionSnapshots.ts';
 import { describeUnconfirmed, findTail } from '../../../../engines/restate/observe/tails.ts';
 import { freezeElections, mayPassWhileFilling } from '../../../../engines/restate/registers/patch.ts';
-import { restatePoint } from '../../../../engines/restorePoints.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
-import { type Procedure, planner, runProcedure, stepResult, summarized } from '../../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure, summarized } from '../../../../plans/steps.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import type { RestatePoint } from '../../../../repository/restorePoint.ts';
+import { stepResult } from '../../../../runs/step.ts';
 import type { Reporter } from '../../../../system/ports.ts';
 import { retry } from '../../../../system/retry.ts';
+import type { RestateApplying, RestatePlanKind } from '../../../planTarget.ts';
 import {
   draftRestore,
   findFrozenElections,

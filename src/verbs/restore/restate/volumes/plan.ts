@@ -7,19 +7,19 @@ import {
   serverIdSchema,
 } from '../../../../core/codec/common.ts';
 import { planConsents } from '../../../../core/consent.ts';
-import { findTrimmedLogs } from '../../../../core/restate/atPoint.ts';
-import { canExtend } from '../../../../core/restate/endLog.ts';
 import { STORE_KINDS } from '../../../../core/restate/evidence.ts';
-import { type LogTail, logTailSchema } from '../../../../core/restate/rebuildPlan.ts';
+import { canExtend } from '../../../../core/restate/logs/endLog.ts';
+import { findTrimmedLogs } from '../../../../core/restate/rebuild/atPoint.ts';
+import { type LogTail, logTailSchema } from '../../../../core/restate/rebuild/rebuildPlan.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { formatReplication, toServerId } from '../../../../core/restate/values.ts';
 import { inflect, listOf } from '../../../../core/text.ts';
 import type { HeldLog } from '../../../../engines/restate/backup/pointCopies.ts';
 import type { RestoreState } from '../../../../engines/restate/backup/pointVolumes.ts';
-import { restateHead } from '../../../../engines/restate/format/planHead.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
+import { restateHead } from '../../../restatePlanHead.ts';
 
 /** `restore --to POINT` for a Restate cluster whose nodes have been given copies of their volumes. */
 export const restoreRegistersPlanSchema = z.strictObject({

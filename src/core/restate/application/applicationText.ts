@@ -1,0 +1,122 @@
+import { grouped } from '../../compare.ts';
+import { inflect, listOf, momentText, plural } from '../../text.ts';
+import type { NamedInvocation } from '../logs/records.ts';
+import type { RestateLogPlan } from '../rebuild/rebuildPlan.ts';
+import type { ApplicationResult, MessageCheck } from './application.ts';
+
+/**
+ * Describes a loss and a recovery in the terms of the application. The screen gets a summary; `--json` has
+ * the full lists.
+ */
+
+const SERVICES_SHOWN = 8;
+const KEYS_SHOWN = 5;
+const STUCK_SHOWN = 10;
+
+export function describeLoss({ logId, loss: { application } }: RestateLogPlan): string[] {
+  if (application === undefined) return [];
+  const { since, until, invocations, allRecordsRead } = application;
+  const services = groupByService(invocations);
+  const unnamed = invocations.filter(({ service }) => service === undefined).length;
+  return listOf(
+    since === undefined
+      ? `It is unknown when the lost records of partition ${logId} begin, ` +
+          'because no surviving record precedes them.'
+      : `Partition ${logId} loses any work that it acknowledged after ${momentText(since)}.`,
+    until !== undefined && `The lost records continue until at least ${momentText(until)}.`,
+    invocations.length === 0
+      ? 'No surviving record names an affected invocation.'
+      : `Surviving records name ${plural(invocations.length, 'affected invocation')} (--json lists them):`,
+    ...services
+      .slice(0, SERVICES_SHOWN)
+      .map(([service, own]) => `  ${printable(service)}: ${own.length}${describeKeys(own)}`),
+    services.length > SERVICES_SHOWN && `  and ${plural(services.length - SERVICES_SHOWN, 'more service')}`,
+    unnamed > 0 && `  known only by id: ${unnamed}`,
+    !allRecordsRead && 'Some surviving records were not read, and may name more.',
+  ).map((line) => `    ${line}`);
+}
+
+/** The service with the most invocations comes first. */
+function groupByService(invocations: readonly NamedInvocation[]): [string, NamedInvocation[]][] {
+  const groups = grouped(invocations, ({ service }) => service);
+  return [...groups].sort(([a, one], [b, other]) => other.length - one.length || (a < b ? -1 : 1));
+}
+
+function describeKeys(invocations: readonly NamedInvocation[]): string {
+  const keys = [...new Set(invocations.flatMap(({ key }) => key ?? []))].sort();
+  if (keys.length === 0) return '';
+  const more = keys.length > KEYS_SHOWN ? ` and ${keys.length - KEYS_SHOWN} more` : '';
+  return (
+    `, with ${inflect(keys.length, 'key')} ` + `${keys.slice(0, KEYS_SHOWN).map(printable).join(', ')}${more}`
+  );
+}
+
+export function describeApplication(result: ApplicationResult): string[] {
+  const { messages = [], resentResults = 0, stuckInvocations: stuck, invocationsUnchecked } = result;
+  const failed = messages.filter(({ state }) => state !== 'accepted');
+  return listOf(
+    result.features && FEATURES[result.features],
+    messages.length > 0 &&
+      failed.length === 0 &&
+      'Every partition accepts new messages from the partitions that were rolled back.',
+    ...failed.map(describeMessages),
+    resentResults > 0 &&
+      `${plural(resentResults, 'waiting call')} received the result of a callee that had already completed.`,
+    invocationsUnchecked !== undefined &&
+      `NOT CHECKED: whether some invocations can never finish (${invocationsUnchecked}).`,
+    stuck?.length === 0 && 'No invocation waits for a lost call or is pinned to a lost deployment.',
+    ...describeStuck(stuck ?? []),
+  );
+}
+
+const FEATURES = {
+  confirmed: 'Stored invocations confirm the features of the cluster.',
+  corrected:
+    'Stored invocations showed that the cluster had other features than the default. They were corrected.',
+  'no evidence':
+    'No stored invocation has an idempotency key that depends on the features, so the default stays.',
+  unchecked: 'NOT CHECKED: whether the features are right. The partitions or the admin API did not answer.',
+} as const;
+
+function describeMessages({ logId, state, detail }: MessageCheck): string {
+  if (state === 'accepted late')
+    return (
+      `WARN: other partitions accept messages from partition ${logId} now, ` +
+      'but may have dropped calls and one-way sends that it made during the recovery.'
+    );
+  return state === 'dropped'
+    ? `CRITICAL: new calls and one-way sends from partition ${logId} are DROPPED ${detail}. ` +
+        'Keep traffic away from the cluster, and restore it from a restore point.'
+    : `NOT CHECKED: whether other partitions accept new messages from partition ${logId} (${detail}).`;
+}
+
+function describeStuck(stuck: NonNullable<ApplicationResult['stuckInvocations']>): string[] {
+  if (stuck.length === 0) return [];
+  return listOf(
+    `STUCK: ${plural(stuck.length, 'invocation')} can never finish. ` +
+      'Later calls to the same object wait until you run:',
+    ...stuck
+      .slice(0, STUCK_SHOWN)
+      .map(({ command, target, reason }) => `  ${command}  # ${printable(target)}: ${reason}`),
+    stuck.length > STUCK_SHOWN &&
+      `  and ${stuck.length - STUCK_SHOWN} more, listed in the journal of this run and by --json.`,
+  );
+}
+
+/** Whether the operator has something to do or to check. */
+export function needsAttention(result: ApplicationResult): boolean {
+  const { messages = [], stuckInvocations = [], invocationsUnchecked } = result;
+  const areAccepted = messages.every(({ state }) => state === 'accepted');
+  return !areAccepted || stuckInvocations.length > 0 || invocationsUnchecked !== undefined;
+}
+
+const LONGEST_NAME = 60;
+
+/**
+ * Callers choose the keys, so a key may hold a line break or a terminal escape. These lines get pasted into a
+ * shell.
+ */
+export function printable(text: string, longest = LONGEST_NAME): string {
+  const safe = text.replace(/[\p{C}\u2028\u2029`]/gu, '?');
+  return safe.length > longest ? `${safe.slice(0, longest)}…` : safe;
+}

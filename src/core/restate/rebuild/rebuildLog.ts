@@ -1,0 +1,265 @@
+import { ascending } from '../../compare.ts';
+import { decideVerdict } from '../../evidence.ts';
+import type { Interval } from '../../ids.ts';
+import type { NodeIncarnation } from '../evidence.ts';
+import { logletName, makeLogletId, splitLogletId } from '../logs/loglets.ts';
+import { isReplicated, type Loglet, type Problem, type Segment } from '../values.ts';
+import {
+  assessLoglet,
+  type LogEvidence,
+  type LogletStatus,
+  type RebuiltLog,
+  type RebuiltSegment,
+  silentCouldHold,
+} from './rebuiltLog.ts';
+
+/**
+ * Rebuilds the chain of one log from a copy of the register and the contents of the log-servers.
+ *
+ *   1. Start from the register's chain, or from LSN 1 of segment 0.
+ *   2. Walk on to the last loglet that exists. This completes a stale chain. Raising the version of an
+ *      incomplete chain would hide segments in which records are being acknowledged.
+ *   3. Compute each base: next base = base + (tail − 1). A sealed tail is the highest stored offset that may
+ *      have been acknowledged. It is proven only if the nodes were told of it, because local tails
+ *      over-report, and so may a seal that lost a race.
+ *   4. Leave out empty loglets (chains are keyed by base) and leading segments that are fully trimmed.
+ *   5. Compare the segment ends in the register with the records that the loglets hold.
+ */
+export function rebuildLog(evidence: LogEvidence): RebuiltLog | undefined {
+  const walk = new Walk(evidence);
+  if (!walk.known()) return undefined;
+  walk.onward();
+  walk.checkEnd();
+  return walk.result();
+}
+
+class Walk {
+  readonly #evidence: LogEvidence;
+  readonly #problems: Problem[] = [];
+  readonly #dropped: { logletId: bigint; because: 'empty' | 'trimmed' }[] = [];
+  readonly #lost: Interval[] = [];
+  #segments: RebuiltSegment[] = [];
+  #completed = 0;
+
+  constructor(evidence: LogEvidence) {
+    this.#evidence = evidence;
+  }
+
+  /**
+   * Loads the register's segments and checks each end against the loglets. Returns false if the log never
+   * existed.
+   */
+  known(): boolean {
+    const segments = this.#evidence.chain?.segments ?? [];
+    this.#segments = segments.map((segment, index): RebuiltSegment => {
+      const end = segments[index + 1]?.base;
+      const observed = isReplicated(segment) ? this.#assess(segment.index) : undefined;
+      if (observed !== undefined && end !== undefined) this.#checkKnownEnd(segment, end, observed);
+      return { segment, from: 'register', ...(end !== undefined && { end }), ...(observed && { observed }) };
+    });
+    return segments.length > 0 || this.#lastExisting() >= 0;
+  }
+
+  /** Completes the chain up to the last loglet that exists. */
+  onward(): void {
+    const last = this.#segments.at(-1)?.segment;
+    const until = this.#lastExisting();
+    let index = last === undefined ? 0 : last.index + 1;
+    if (index > until) return;
+    if (last?.kind === 'other') {
+      this.#report(
+        'contradiction',
+        `Segment ${last.index} of log ${this.#evidence.logId} is of kind ${last.name}, ` +
+          'so the start of the loglets that follow it cannot be determined.',
+      );
+      return;
+    }
+    let base = last === undefined ? 1n : this.#closeLast(last);
+    for (; index <= until; index += 1) {
+      const observed = this.#assess(index);
+      const tail = index === until ? undefined : this.#settledTail(index, observed, base);
+      base = this.#add(index, base, observed, tail);
+    }
+    this.#dropTrimmed();
+  }
+
+  /**
+   * Sets the end of the register's last segment, and removes its seal marker to make room for the segments
+   * that follow.
+   */
+  #closeLast(last: Segment): bigint {
+    this.#segments = this.#segments.filter((one) => one.segment.kind !== 'sealed');
+    const closed = this.#segments.at(-1);
+    if (last.kind === 'sealed' || closed?.observed === undefined) return last.base;
+    const tail = this.#settledTail(closed.segment.index, closed.observed, closed.segment.base);
+    const end = closed.segment.base + tail - 1n;
+    this.#segments = [...this.#segments.slice(0, -1), { ...closed, end }];
+    // An empty segment would share its base with its successor, and a chain allows only one segment for each
+    // base.
+    if (tail === 1n) this.#drop(this.#segments.pop(), 'empty');
+    return end;
+  }
+
+  /**
+   * Chooses the highest tail that may have been acknowledged, because a lower one could give up acknowledged
+   * records. Two other tails could be too low:
+   *
+   *   - The tail that the nodes were told lags after a restart.
+   *   - The tail on a write quorum of the answering nodes omits records whose write quorum included a lost
+   *     node.
+   *
+   * If the chosen tail is too high, the log gains records that were never acknowledged. Partitions then see
+   * some records of later segments that they have already applied.
+   */
+  #settledTail(index: number, { bounds, answering }: LogletStatus, base: bigint): bigint {
+    const { told, reachable, highest } = bounds;
+    if (highest === told) return told;
+    const name = logletName(makeLogletId(this.#evidence.logId, index));
+    const upTo =
+      highest === undefined
+        ? 'an unknown position (unreachable nodes could hold more)'
+        : `${base + highest - 1n}`;
+    this.#report(
+      'unproven',
+      `Loglet ${name} ends between ${base + told - 1n} and ${upTo}, ` +
+        `according to ${answering.join(', ') || 'no node'}. The plan uses ${base + reachable - 1n}, ` +
+        'which keeps every record on these nodes that may have been acknowledged. ' +
+        'The starts of all later segments are calculated from this end.',
+      this.#assess(index).wouldSettle,
+    );
+    return reachable;
+  }
+
+  #add(index: number, base: bigint, observed: LogletStatus, tail: bigint | undefined): bigint {
+    const { logId, otherwise, sequencers } = this.#evidence;
+    const logletId = makeLogletId(logId, index);
+    if (tail === 1n) {
+      this.#dropped.push({ logletId, because: 'empty' });
+      return base;
+    }
+    const end = tail === undefined ? undefined : base + tail - 1n;
+    const reported = sequencers.get(logletId);
+    const sequencer = reported ?? this.#guessedSequencer();
+    const segment: Segment = { kind: 'replicated', index, base, logletId, sequencer, ...otherwise };
+    this.#segments.push({
+      segment,
+      from: 'loglets' as const,
+      observed,
+      ...(end !== undefined && { end }),
+      ...(reported === undefined && { isSequencerGuessed: true as const }),
+    });
+    this.#completed += 1;
+    return end ?? base;
+  }
+
+  /**
+   * Guesses the sequencer of a loglet, and prefers a node that is no longer running. Any stopped node will
+   * do, because the loglet is then sealed before it is written again. A live node would keep writing, and
+   * log-servers that know another sequencer would refuse its writes. Besides, a live node would have reported
+   * a loglet that it had created.
+   */
+  #guessedSequencer(): NodeIncarnation {
+    const { nodes, answering, living } = this.#evidence;
+    const ended = nodes.filter(({ id }) => !living.has(id));
+    const node = [...ended, ...nodes].find(({ id }) => answering.has(id)) ?? ended[0] ?? nodes[0];
+    return { id: node?.id ?? 1, generation: node?.generation ?? 1 };
+  }
+
+  /** A register does not keep fully trimmed segments, except for the last one. */
+  #dropTrimmed(): void {
+    while (this.#segments.length > 1) {
+      const [head] = this.#segments;
+      if (head?.from !== 'loglets' || head.observed === undefined || head.end === undefined) return;
+      if (head.segment.base + head.observed.trimPoint < head.end) return;
+      this.#drop(this.#segments.shift(), 'trimmed');
+    }
+  }
+
+  #drop(dropped: RebuiltSegment | undefined, because: 'empty' | 'trimmed'): void {
+    if (dropped?.segment.kind !== 'replicated') return;
+    this.#dropped.push({ logletId: dropped.segment.logletId, because });
+  }
+
+  /**
+   * The end in the register is authoritative, even if the log-servers were told of a higher one. When two
+   * seals run at once, the one that loses the update of the chain can complete records beyond the valid end,
+   * and tell every node that they are acknowledged. This has been observed in Restate.
+   */
+  #checkKnownEnd(segment: Segment, end: bigint, { bounds, exists }: LogletStatus): void {
+    if (segment.kind !== 'replicated') return;
+    const name = logletName(segment.logletId);
+    const reached = bounds.highest === undefined ? undefined : segment.base + bounds.highest - 1n;
+    if (reached === undefined || reached >= end) return;
+    this.#lost.push({ from: reached, to: end });
+    const held = exists ? `records only up to ${reached}` : 'none of its records';
+    this.#report(
+      'loss',
+      `Loglet ${name} ended at ${end}, but its log-servers hold ${held}. The missing records were on lost disks.`,
+    );
+  }
+
+  /**
+   * Checks that no loglet follows the last one. Either the last one is open on a write quorum, or the
+   * unreachable nodes are too few to hold a successor.
+   */
+  checkEnd(): void {
+    const { logId, answers, answering, otherwise, nodes } = this.#evidence;
+    const last = this.#segments.at(-1);
+    if (last?.segment.kind === 'other') return;
+    if (last?.observed?.state === 'active' || !silentCouldHold(answering, otherwise, nodes)) return;
+    const given = last?.segment.kind === 'replicated' ? answers.get(last.segment.logletId) : undefined;
+    const silent = nodes.filter(({ id, roles }) => roles.includes('log-server') && !answering.has(id));
+    this.#report(
+      'unproven',
+      `Log ${logId} may continue after segment ${last?.segment.index ?? 0}, ` +
+        `because ${silent.map(({ name }) => name).join(', ')} are unreachable and could have ` +
+        'acknowledged records of a later loglet on their own.',
+      assessLoglet(given ?? [], otherwise, nodes).wouldSettle,
+    );
+  }
+
+  result(): RebuiltLog {
+    const last = this.#segments.at(-1);
+    const { logId } = this.#evidence;
+    return {
+      logId,
+      verdict: decideVerdict(this.#problems),
+      segments: this.#segments,
+      dropped: this.#dropped,
+      last: last?.segment.kind === 'sealed' ? 'sealed in the chain' : (last?.observed?.state ?? 'unknown'),
+      ...(last !== undefined && findAtRisk(last)),
+      lost: this.#lost,
+      completed: this.#completed,
+      problems: this.#problems,
+    };
+  }
+
+  #lastExisting(): number {
+    const { logId, answers, nodes, otherwise } = this.#evidence;
+    const last = [...answers]
+      .filter(([logletId]) => splitLogletId(logletId).logId === logId)
+      .sort(([one], [other]) => ascending(one, other))
+      .findLast(([, given]) => assessLoglet(given, otherwise, nodes).exists);
+    return last === undefined ? -1 : splitLogletId(last[0]).index;
+  }
+
+  #assess(index: number): LogletStatus {
+    const { logId, chain, answers, otherwise, nodes } = this.#evidence;
+    const known = chain?.segments.find((one): one is Loglet => isReplicated(one) && one.index === index);
+    return assessLoglet(answers.get(makeLogletId(logId, index)) ?? [], known ?? otherwise, nodes);
+  }
+
+  #report(weighs: Problem['weighs'], message: string, wouldSettle?: Problem['wouldSettle']): void {
+    const { logId } = this.#evidence;
+    const settle = wouldSettle !== undefined && wouldSettle.length > 0;
+    this.#problems.push({ weighs, logId, message, ...(settle && { wouldSettle }) });
+  }
+}
+
+function findAtRisk({ segment, end, observed }: RebuiltSegment): { atRisk?: Interval } {
+  if (observed === undefined || end !== undefined) return {};
+  const { committed, highest } = observed.bounds;
+  const from = segment.base + committed - 1n;
+  if (highest === undefined) return { atRisk: { from } };
+  return highest > committed ? { atRisk: { from, to: segment.base + highest - 1n } } : {};
+}

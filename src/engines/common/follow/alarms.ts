@@ -1,0 +1,66 @@
+import type { LogId } from '../../../core/ids.ts';
+import type { AlarmKind } from './status.ts';
+
+export interface Alarm<Kind extends string = AlarmKind> {
+  readonly kind: Kind;
+  readonly logId: LogId | null;
+  readonly message: string;
+}
+
+type AlarmListener<Kind extends string> = (
+  event: Alarm<Kind> & { readonly event: 'alarm' | 'cleared' },
+) => void;
+
+/**
+ * The active alarms. Each is reported when it is raised and when it clears, but not when only its message
+ * changes.
+ */
+export class Alarms<Kind extends string = AlarmKind> {
+  readonly #standing = new Map<string, Alarm<Kind>>();
+  readonly #notify: AlarmListener<Kind>;
+
+  constructor(emit: AlarmListener<Kind>) {
+    this.#notify = emit;
+  }
+
+  raise(kind: Kind, logId: LogId | null, message: string): void {
+    const key = keyOf(kind, logId);
+    if (this.#standing.has(key)) return;
+    const alarm = { kind, logId, message };
+    this.#standing.set(key, alarm);
+    this.#notify({ event: 'alarm', ...alarm });
+  }
+
+  /** Like `raise`, but an active alarm takes the new message. */
+  update(kind: Kind, logId: LogId | null, message: string): void {
+    this.raise(kind, logId, message);
+    this.#standing.set(keyOf(kind, logId), { kind, logId, message });
+  }
+
+  /** Whether this alarm is active for the cluster as a whole. */
+  has(kind: Kind): boolean {
+    return this.#standing.has(keyOf(kind, null));
+  }
+
+  clear(logId: LogId | null, ...kinds: readonly Kind[]): void {
+    for (const kind of kinds) {
+      const alarm = this.#standing.get(keyOf(kind, logId));
+      if (alarm === undefined) continue;
+      this.#standing.delete(keyOf(kind, logId));
+      this.#notify({ event: 'cleared', ...alarm });
+    }
+  }
+
+  /** Reports an irreversible event, which does not become an active alarm. */
+  once(kind: Kind, logId: LogId | null, message: string): void {
+    this.#notify({ event: 'alarm', kind, logId, message });
+  }
+
+  all(): Alarm<Kind>[] {
+    return [...this.#standing.values()];
+  }
+}
+
+function keyOf(kind: string, logId: LogId | null): string {
+  return `${kind} ${logId ?? ''}`;
+}

@@ -1,0 +1,103 @@
+import { attempt, isPortError, type PortError } from '../../../../core/errors.ts';
+import { findUnreadable } from '../../../../repository/checks/content.ts';
+import type { KnownDamage } from '../../../../repository/checks/knownDamage.ts';
+import type { Repository } from '../../../../repository/repository.ts';
+import { type Clock, type Random, withMethods } from '../../../../system/ports.ts';
+
+interface ContentReaderOptions {
+  readonly repository: Repository;
+  readonly damage: KnownDamage;
+  readonly clock: Clock;
+  readonly random: Pick<Random, 'below'>;
+}
+
+/** Each read counts as at least this many bytes, so that the budget also limits the number of requests. */
+const LEAST_BYTES = 64 * 1024;
+
+/**
+ * Reads the objects in turn to find damaged content, and continues in each check where the previous one
+ * stopped.
+ */
+export class ContentReader {
+  readonly #deps: ContentReaderOptions;
+  readonly #metered: Repository;
+  /** When each object was last read or first listed, in the order in which the objects are due. */
+  readonly #queue = new Map<string, number>();
+  /** The objects that the store refuses to return, for example because their encryption key is disabled. */
+  readonly #refused = new Map<string, PortError>();
+  /** It is negative after an object that was larger than the rest of the budget. */
+  #budget = 0;
+
+  constructor(deps: ContentReaderOptions) {
+    const { repository } = deps;
+    this.#deps = deps;
+    this.#metered = withMethods(repository, {
+      get: async (key) => {
+        this.#budget -= LEAST_BYTES;
+        const bytes = await repository.get(key);
+        this.#budget -= Math.max(0, (bytes?.length ?? 0) - LEAST_BYTES);
+        return bytes;
+      },
+    });
+  }
+
+  /** Every object has been read, or was first listed, at this time or later. */
+  get readSince(): number | undefined {
+    return this.#queue.values().next().value;
+  }
+
+  /** The reason why an object could not be read. It stays set until that object is read or deleted. */
+  get refusal(): PortError | undefined {
+    return this.#refused.values().next().value;
+  }
+
+  /** Reads each object at most once, until the budget is used up. */
+  async read(keys: Iterable<string>, budget: number, signal: AbortSignal): Promise<void> {
+    const { clock, damage } = this.#deps;
+    // Damaged objects stay in the queue, because an operator may put back a copy with the same timestamp.
+    this.#enqueue(new Set([...keys, ...damage.problems.map(({ key }) => key)]));
+    this.#budget = Math.min(0, this.#budget) + budget;
+    await this.#retryRefused(signal);
+    for (const key of [...this.#queue.keys()]) {
+      if (this.#budget <= 0 || signal.aborted) return;
+      // The object moves to the end first, so that one unreadable object does not block the others.
+      this.#queue.delete(key);
+      this.#queue.set(key, clock.now());
+      await this.#examine(key);
+    }
+  }
+
+  /** Stops at the first object that is still refused, so that the alarm clears soon after the cause has gone. */
+  async #retryRefused(signal: AbortSignal): Promise<void> {
+    for (const key of [...this.#refused.keys()]) {
+      if (signal.aborted) return;
+      if (this.#queue.has(key)) await this.#examine(key);
+      else this.#refused.delete(key);
+      if (this.#refused.has(key)) return;
+    }
+  }
+
+  async #examine(key: string): Promise<void> {
+    const { damage } = this.#deps;
+    // A second read rules out damage in transit.
+    const read = async () =>
+      (await findUnreadable(this.#metered, key)) && (await findUnreadable(this.#metered, key));
+    const problem = await attempt(read, 'denied');
+    if (isPortError(problem)) return void this.#refused.set(key, problem);
+    this.#refused.delete(key);
+    if (problem === undefined) damage.forget(key);
+    else await damage.add(key, problem);
+  }
+
+  /**
+   * New objects start at a random one, so that a follower that is often restarted does not always read the
+   * same ones.
+   */
+  #enqueue(keys: ReadonlySet<string>): void {
+    const { clock, random } = this.#deps;
+    for (const key of this.#queue.keys()) if (!keys.has(key)) this.#queue.delete(key);
+    const added = [...keys].filter((key) => !this.#queue.has(key));
+    const first = added.length === 0 ? 0 : random.below(added.length);
+    for (const key of [...added.slice(first), ...added.slice(0, first)]) this.#queue.set(key, clock.now());
+  }
+}

@@ -1,0 +1,24 @@
+import type { CheckedCluster } from '../../../../repository/checks/documents.ts';
+import type { ObjectProblem } from '../../../../repository/checks/problem.ts';
+
+/** The result of listing one cluster's backups. */
+export interface Inspection {
+  /** The unusable objects that the newest snapshot, restore point or moment needs. */
+  readonly newest: readonly ObjectProblem[];
+  /** The unusable objects that only older backups need. It may repeat objects of `newest`. */
+  readonly older: readonly ObjectProblem[];
+  /** The objects whose content is worth reading. */
+  readonly keys: Iterable<string>;
+  /**
+   * Replaces the objects that the follower or the cluster can still supply, or asks the task that writes
+   * them.
+   */
+  repair(signal: AbortSignal): Promise<void>;
+}
+
+/** Knows which objects the backups of one engine need. */
+export interface Inspector {
+  /** Returns `undefined` while the follower does not know yet which cluster it follows. */
+  cluster(): CheckedCluster | undefined;
+  inspect(): Promise<Inspection>;
+}

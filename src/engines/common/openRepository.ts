@@ -1,0 +1,95 @@
+import type { Config, RepositoryConfig, RestateConfig } from '../../config/config.ts';
+import { DrError, isPortError, type PortError } from '../../core/errors.ts';
+import { type BackendOptions, openBackend } from '../../repository/backends/schemes.ts';
+import type { Repository } from '../../repository/repository.ts';
+import { keyless } from '../../repository/signed/keyless.ts';
+import { from } from '../../system/origin.ts';
+import type { Prompter, Random, Reporter, Runtime } from '../../system/ports.ts';
+
+export interface ConnectOptions extends Runtime {
+  readonly random: Random;
+  readonly prompter: Prompter;
+  readonly version: string;
+  /** True if the command creates things. An unused repository is then given an identity. */
+  readonly create: boolean;
+  /** Aborted when the process is asked to end. */
+  readonly interrupt?: AbortSignal;
+}
+
+/**
+ * With `create`, a missing repository is created. Without it, a forgotten mount is an error and does not
+ * become a new repository.
+ */
+export async function openConfiguredRepository(
+  {
+    repository,
+    timeouts,
+    stateDir,
+    source,
+  }: Pick<Config, 'repository' | 'stateDir' | 'source'> & Pick<RestateConfig, 'timeouts'>,
+  create: boolean,
+  { reporter, interrupt, clock }: Pick<ConnectOptions, 'reporter' | 'interrupt' | 'clock'>,
+): Promise<Repository | undefined> {
+  if (repository === undefined) return undefined;
+  const request = { ...repository, firstAnswerMs: timeouts.requestMs, stateDir, interrupt };
+  const { url, keys } = repository;
+  if (keys === undefined || source === undefined)
+    return keyless(await openRepositoryAt(request, create, reporter));
+  const { openWithCurrentKeys } = await import('./keyWatch.ts');
+  const backend = await openUnsigned(request, create, reporter);
+  return await openWithCurrentKeys({ backend, url, keys, source, clock, reporter });
+}
+
+export type RepositoryToOpen = RepositoryConfig &
+  Pick<BackendOptions, 'firstAnswerMs' | 'stateDir' | 'isReadOnly' | 'interrupt'>;
+
+export async function openRepositoryAt(
+  config: RepositoryToOpen,
+  create: boolean,
+  reporter?: Reporter,
+): Promise<Repository> {
+  const repository = await openUnsigned(config, create, reporter);
+  if (config.keys === undefined) return repository;
+  const { signedRepository } = await import('./signing.ts');
+  return await signedRepository(repository, config.keys, reporter);
+}
+
+async function openUnsigned(
+  repository: RepositoryToOpen,
+  create: boolean,
+  reporter?: Reporter,
+): Promise<Repository> {
+  const warn = (message: string) => reporter?.warn(`${repository.url}: ${message}`);
+  try {
+    return from('repository', await openBackend({ ...repository, create, warn }));
+  } catch (error) {
+    if (!isPortError(error, 'unavailable', 'denied')) throw error;
+    return from('repository', absentRepository(repository.url, error));
+  }
+}
+
+/**
+ * Stands in for a configured repository that could not be opened, for example on an unmounted disk. A
+ * recovery must be possible without it, so only requests to it fail. It never appears to be empty.
+ */
+function absentRepository(url: string, error: PortError): Repository {
+  const fail = () => Promise.reject(error);
+  return {
+    url,
+    putIfAbsent: fail,
+    put: fail,
+    get: fail,
+    list: () => ({ [Symbol.asyncIterator]: () => ({ next: fail }) }),
+    delete: fail,
+    probe: fail,
+    close: async () => {},
+  };
+}
+
+export function noRepository(file: string): DrError {
+  return new DrError('E_CONFIG', {
+    message: `${file} does not configure a repository. Nothing was read or written.`,
+    hint: 'Add `repository: {url: s3://bucket/prefix}` (or file:///dir), or pass `--repository URL`.',
+    context: { file },
+  });
+}

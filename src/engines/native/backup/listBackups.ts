@@ -1,0 +1,129 @@
+import { diffChains } from '../../../core/chainDiff.ts';
+import { toJson } from '../../../core/codec/common.ts';
+import { PortError } from '../../../core/errors.ts';
+import { type ClusterId, clusterId, type LogId } from '../../../core/ids.ts';
+import { isRestoredFrom } from '../../../core/restorePoint.ts';
+import { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
+import { type PointRef, RestorePoints } from '../../../repository/restorePoints.ts';
+import { isFingerprint } from '../../../repository/retentionPolicy.ts';
+import { unlessSigned } from '../../../repository/signed/keyless.ts';
+import { withMethods } from '../../../system/ports.ts';
+import type {
+  BackupsDiffResult,
+  BackupsListResult,
+  BackupsShowResult,
+  SourceReport,
+} from '../../common/backupReports.ts';
+import type { Connection } from '../connection.ts';
+import { requireRepository } from '../connection.ts';
+import { type ChainBackups, findSnapshot, formatId, mapLogs } from './snapshots.ts';
+
+/** Reads and checks every snapshot in the repository. Damaged snapshots are included in the list. */
+export async function listBackups(
+  deps: ChainBackups,
+  options: { readonly logs?: readonly LogId[] } = {},
+): Promise<BackupsListResult> {
+  const configSavedAt = (await deps.snapshots.loadConfig())?.savedAt ?? null;
+  const logs = await mapLogs(deps, options.logs, async ({ snapshots }, logId, listed) => {
+    const listing: Pick<BackupsListResult, 'snapshots' | 'fences'> = { snapshots: [], fences: [] };
+    for await (const found of snapshots.documents(logId, listed)) {
+      const { generation, version } = found.ref;
+      const named = { id: formatId(found.ref), logId, generation, version };
+      if ('problem' in found) listing.snapshots.push({ ...named, state: 'damaged', problem: found.problem });
+      else if (found.document.kind === 'fence')
+        listing.fences.push({ ...named, recovery: found.document.recovery });
+      else if (found.document.kind === 'snapshot') {
+        const { takenAt, writtenBy, chain } = found.document;
+        const about = { takenAt, writtenBy, segments: chain.segments.length, trimPoint: chain.trimPoint };
+        listing.snapshots.push({ ...named, state: 'sound', ...about, sizeBytes: found.sizeBytes });
+      }
+    }
+    return listing;
+  });
+  return {
+    repository: deps.snapshots.repository.url,
+    snapshots: logs.flatMap(({ snapshots }) => snapshots),
+    fences: logs.flatMap(({ fences }) => fences),
+    configSavedAt,
+  };
+}
+
+/** Returns one snapshot as it is stored. See `findSnapshot` for the format of `id`. */
+export async function showBackup(deps: ChainBackups, id: string): Promise<BackupsShowResult> {
+  const ref = await findSnapshot(deps, id);
+  const document = await deps.snapshots.read(ref);
+  return {
+    id: formatId(ref),
+    ...ref,
+    repository: deps.snapshots.repository.url,
+    document: JSON.parse(toJson(document)) as Record<string, unknown>,
+  };
+}
+
+/** What changed from one snapshot to another. */
+export async function diffBackups(
+  deps: ChainBackups,
+  { from, to }: { readonly from: string; readonly to: string },
+): Promise<BackupsDiffResult> {
+  const [before, after] = [await findSnapshot(deps, from), await findSnapshot(deps, to)];
+  const [older, newer] = [await deps.snapshots.read(before), await deps.snapshots.read(after)];
+  return {
+    repository: deps.snapshots.repository.url,
+    from: formatId(before),
+    to: formatId(after),
+    changes: diffChains(older.chain, newer.chain),
+  };
+}
+
+/** A native cluster from whose restore point this one descends. */
+export interface Source {
+  readonly clusterId: ClusterId;
+  readonly report: SourceReport;
+  /** Reads that cluster's backups. Its MetaStore counts as unreachable. */
+  readonly deps: ChainBackups;
+}
+
+/**
+ * Finds the cluster that this one was restored from, then the one before that, and so on. The link is the id
+ * of a restored loglet, which is derived from the id of the point, so it lasts until the point or that
+ * loglet's segment is gone.
+ */
+export async function findSources(connection: Connection): Promise<Source[]> {
+  const own = requireRepository(connection);
+  const { repository } = own.snapshots;
+  const { clock, random } = connection.cluster;
+  const all = await unlessSigned(new RestorePoints(repository).list());
+  const metaStore = withMethods(own.metaStore, {
+    get: () =>
+      Promise.reject(new PortError('unavailable', { subject: 'get', message: 'it is not configured' })),
+  });
+  const sources: Source[] = [];
+  let candidates = all.filter(
+    ({ cluster }) => !isFingerprint(cluster) && cluster !== connection.cluster.clusterId,
+  );
+  for (;;) {
+    const point = await findRestoredPoint((sources.at(-1)?.deps ?? own).snapshots, candidates);
+    if (point === undefined) return sources;
+    const id = clusterId(point.cluster);
+    const snapshots = new Snapshots({ repository, clusterId: id, clock, random, writtenBy: '' });
+    const restorePoints = all.filter(({ cluster }) => cluster === id).length;
+    const report = { clusterId: id, point: { id: point.id, at: point.at }, restorePoints };
+    sources.push({ clusterId: id, report, deps: { metaStore, snapshots, reporter: own.reporter } });
+    candidates = candidates.filter(({ cluster }) => cluster !== id);
+  }
+}
+
+async function findRestoredPoint(
+  snapshots: Snapshots,
+  points: readonly PointRef[],
+): Promise<PointRef | undefined> {
+  if (points.length === 0) return undefined;
+  for await (const [logId, refs] of snapshots.listDocuments()) {
+    const oldest = refs.find(({ version }) => version > 0);
+    const item = oldest && (await snapshots.find(oldest));
+    const first = item !== undefined && 'document' in item ? item.document.chain.segments[0] : undefined;
+    const point = first && points.find(({ id }) => isRestoredFrom(id, logId, first.logletId));
+    if (point !== undefined) return point;
+  }
+  return undefined;
+}

@@ -1,0 +1,101 @@
+import { coverageOf, type DataObject } from '../../../core/archive.ts';
+import { sha256 } from '../../../core/canonical.ts';
+import { type Chain, findSegment, type Segment } from '../../../core/chain.ts';
+import type { LogId } from '../../../core/ids.ts';
+import { openLoglet } from '../../../log/loglets/kinds.ts';
+import { type BrokenManifest, DataCheck } from '../../../repository/checks/dataCheck.ts';
+import { hideObjects, KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import { encodeDataObject } from '../../../repository/native/data/dataObject.ts';
+import { objectKey } from '../../../repository/native/data/format.ts';
+import { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { toArray } from '../../../system/concurrency.ts';
+import { readSpan } from '../client/readSpan.ts';
+import { type BackedUpCluster, type DataBackup, readRegisters } from '../cluster.ts';
+
+/**
+ * A backup skips every segment that has a manifest, so the objects that the manifests name must be checked
+ * before it. This uploads the lost ones again. The returned dependencies hide the manifests that stay broken,
+ * so that a backup reports their entries as missing and no new restore point relies on them.
+ */
+export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataBackup> {
+  const { archive } = cluster;
+  const { clusterId, objectBytes } = archive;
+  const { intact } = await KnownDamage.read(archive.repository, clusterId);
+  const check = new DataCheck(intact, clusterId);
+  await check.list();
+  const chains = check.keys.size === 0 ? [] : await readRegisters(cluster.metaStore);
+  const broken = await check.findBroken(chains.flatMap((chain) => check.listWholeSegments(chain)));
+  const deps = { cluster, archive: new LogArchive({ repository: intact, clusterId, objectBytes }) };
+  const hidden = new Set((await replaceObjects(deps, chains, broken)).map(({ manifest }) => manifest));
+  const repository = hideObjects(intact, hidden);
+  return { cluster, archive: new LogArchive({ repository, clusterId, objectBytes }) };
+}
+
+/**
+ * Uploads the very objects that the manifests name, so that existing restore points work again. Returns the
+ * manifests that stay broken, because they are unusable themselves or because no server holds their entries.
+ */
+export async function replaceObjects(
+  deps: DataBackup,
+  chains: readonly Chain[],
+  broken: readonly BrokenManifest[],
+): Promise<BrokenManifest[]> {
+  const left: BrokenManifest[] = [];
+  const outcomes = new Map<string, boolean>();
+  for (const one of broken) {
+    const segment = findBrokenSegment(chains, one);
+    let isWhole = one.missing !== undefined;
+    for (const object of one.missing ?? []) {
+      const isReplaced =
+        outcomes.get(object.sha256) ??
+        (segment !== undefined && (await replaceObject(deps, one.logId, segment, object)));
+      outcomes.set(object.sha256, isReplaced);
+      isWhole &&= isReplaced;
+    }
+    if (!isWhole) left.push(one);
+  }
+  return left;
+}
+
+/** Writes lost manifests again. A manifest gets its old key if the same objects still cover its entries. */
+export async function replaceManifests(
+  archive: LogArchive,
+  chains: readonly Chain[],
+  broken: readonly BrokenManifest[],
+): Promise<void> {
+  for (const one of broken) {
+    const segment = findBrokenSegment(chains, one);
+    if (segment === undefined || one.missing !== undefined) continue;
+    const span = { from: one.from, to: one.to };
+    const { used, gaps } = coverageOf(await archive.objects(one.logId, one.logletId), span);
+    if (gaps.length === 0) await archive.putPart(one.logId, segment, { span, objects: used });
+  }
+}
+
+function findBrokenSegment(
+  chains: readonly Chain[],
+  { logId, logletId }: BrokenManifest,
+): Segment | undefined {
+  const chain = chains.find((one) => one.logId === logId);
+  return chain && findSegment(chain, logletId);
+}
+
+async function replaceObject(
+  { cluster, archive }: DataBackup,
+  logId: LogId,
+  segment: Segment,
+  object: DataObject,
+): Promise<boolean> {
+  // No server holds an archived segment.
+  if (segment.kind === 'archive') return false;
+  const loglet = openLoglet(segment, cluster.logServers);
+  const { from, to } = object;
+  const entries = (await toArray(readSpan(loglet, object, cluster.clock))).flat();
+  if (BigInt(entries.length) < to - from) return false;
+  const { clusterId } = archive;
+  const { logletId } = segment;
+  const bytes = encodeDataObject({ clusterId, logId, logletId, from }, entries);
+  if (sha256(bytes) !== object.sha256) return false;
+  await archive.repository.putIfAbsent(objectKey(clusterId, logId, logletId, object), bytes, object.sha256);
+  return true;
+}

@@ -1,0 +1,235 @@
+import { type Chain, type RegisterState, registerState, rewrittenSegments } from '../../../core/chain.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
+import { type Generation, sameGeneration } from '../../../core/generation.ts';
+import type { LogId, Position } from '../../../core/ids.ts';
+import type { DataManifest } from '../../../repository/native/data/format.ts';
+import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import type {
+  LogDocument,
+  SnapshotDocument,
+  SnapshotRef,
+} from '../../../repository/native/snapshots/format.ts';
+import { Semaphore } from '../../../system/concurrency.ts';
+import type { BackupsVerifyResult, HistoryProblem, LogVerdict } from '../../common/backupReports.ts';
+import { neededByPoints, type PointNeeds } from './points.ts';
+import { type ChainBackups, formatId, mapLogs } from './snapshots.ts';
+
+/**
+ * Reads every document in the repository, and checks the documents against each other and against the
+ * registers. Writes nothing.
+ */
+export async function verifyBackups(
+  deps: ChainBackups,
+  options: { readonly logs?: readonly LogId[]; readonly archive?: LogArchive } = {},
+): Promise<BackupsVerifyResult> {
+  const { archive } = options;
+  const data = archive && {
+    archive,
+    points: await neededByPoints(archive),
+    turns: new Semaphore(DATA_LOGS_AT_A_TIME),
+  };
+  const logs = await mapLogs(deps, options.logs, (limited, logId, listed) =>
+    verifyLog(limited, { logId, listed }, data),
+  );
+  return {
+    // An empty repository has no problems, but it is not ok, because nothing can be restored from it.
+    ok: logs.length > 0 && logs.every(({ problems, newest }) => problems.length === 0 && newest !== null),
+    repository: deps.snapshots.repository.url,
+    logs,
+  };
+}
+
+/** Each log holds one object of entries in memory while its data is verified. */
+const DATA_LOGS_AT_A_TIME = 4;
+
+async function verifyLog(
+  deps: ChainBackups,
+  { logId, listed }: { readonly logId: LogId; readonly listed: readonly SnapshotRef[] | undefined },
+  data:
+    | {
+        readonly archive: LogArchive;
+        readonly points: ReadonlyMap<LogId, PointNeeds> | undefined;
+        readonly turns: Semaphore;
+      }
+    | undefined,
+): Promise<LogVerdict> {
+  const check = new HistoryCheck();
+  for await (const found of deps.snapshots.documents(logId, listed)) {
+    if ('problem' in found) check.damaged(formatId(found.ref), found.ref, found.problem);
+    else check.sound(formatId(found.ref), found.document);
+  }
+  const { newest, snapshots, gaps, problems } = check;
+  const id = newest === undefined ? null : formatId(newest);
+  const register = await attempt(() => deps.metaStore.get(logId));
+  const chain = isPortError(register) ? newest?.chain : register;
+  const trimPoint = chain?.trimPoint ?? 0n;
+  const ofPoints = data?.points === undefined ? 0n : (data.points.get(logId)?.from ?? trimPoint);
+  const from = ofPoints < trimPoint ? ofPoints : trimPoint;
+  const read = data && (await data.turns.take(() => verifyData(data.archive, logId, { chain, from })));
+  const standing = isPortError(register) ? 'unknown' : REPORTED[registerState(register, newest?.chain)];
+  // If the two histories differ, the backup's may be the wrong one. A MetaStore that was lost or rolled back
+  // does not mean that anything is wrong with the backups.
+  const message = 'The history in the MetaStore differs from this snapshot.';
+  if (standing === 'differs') problems.push({ kind: 'differs', id: id ?? logId, message });
+  return {
+    logId,
+    snapshots,
+    gaps,
+    newest: id,
+    register: standing,
+    problems: [...problems, ...(read?.problems ?? [])],
+    ...(read && { data: read.data }),
+  };
+}
+
+/**
+ * Checks the documents of one log against each other, oldest first. Each snapshot must link to the previous
+ * one, the versions of a generation must have no hole, nothing may follow a fence, and no later chain may
+ * rewrite a segment that an earlier one had ended. Pruned documents may be missing only at the old end.
+ * Documents are processed one at a time, and only the last is kept in memory.
+ */
+class HistoryCheck {
+  readonly problems: HistoryProblem[] = [];
+  snapshots = 0;
+  gaps = 0;
+  newest: SnapshotDocument | undefined;
+  /** True after a damaged document, because the next snapshot's link to its predecessor cannot be checked. */
+  #isBlind = false;
+  #generation: Generation | undefined;
+  #opening: number | undefined;
+  /** The version of the last document in this generation. */
+  #last: number | undefined;
+  #isFenced = false;
+
+  damaged(id: string, at: { generation: Generation; version: number }, problem: string): void {
+    this.#enter(at.generation);
+    this.#report('damaged', id, problem);
+    this.#isBlind = true;
+    this.#last = at.version;
+  }
+
+  sound(id: string, document: LogDocument): void {
+    this.#enter(document.generation);
+    if (document.kind === 'opening') {
+      this.#opening = document.generationStart;
+      return;
+    }
+    if (document.version > 0) this.#checkPlace(id, document);
+    this.#last = document.version;
+    if (document.kind === 'fence') this.#isFenced = true;
+    if (document.kind === 'gap') this.gaps += 1;
+    if (document.kind === 'snapshot') this.#addSnapshot(id, document);
+  }
+
+  #enter(generation: Generation): void {
+    if (this.#generation !== undefined && sameGeneration(this.#generation, generation)) return;
+    this.#generation = generation;
+    this.#opening = undefined;
+    this.#last = undefined;
+    this.#isFenced = false;
+  }
+
+  #checkPlace(id: string, document: LogDocument): void {
+    const { version } = document;
+    if (this.#isFenced)
+      this.#report('pastFence', id, 'This snapshot was written after a recovery closed its generation.');
+    if (this.#opening === undefined && this.#last === undefined)
+      this.#report('openingMissing', id, 'The record of the first version of its generation is missing.');
+    const isFirst = this.#last === undefined;
+    const isOldest = isFirst && this.newest === undefined;
+    const expected = isFirst ? (this.#opening ?? version) : (this.#last ?? 0) + 1;
+    if (version !== expected && !isOldest)
+      this.#report('hole', id, `Version ${expected}, which should precede it, is missing.`);
+  }
+
+  #addSnapshot(id: string, document: SnapshotDocument): void {
+    this.snapshots += 1;
+    const before = this.newest;
+    const { previous } = document;
+    if (!this.#isBlind && before !== undefined && previous?.digest !== before.digest)
+      this.#report('linkBroken', id, 'It does not link to the preceding snapshot.');
+    if (before !== undefined && sameGeneration(before.generation, document.generation))
+      for (const index of rewrittenSegments(before.chain, document.chain))
+        this.#report(
+          'rewritten',
+          id,
+          `Segment ${index} differs from the same segment in the previous version.`,
+        );
+    for (const key of document.damagedCopies ?? []) this.#reportCopy(key);
+    this.newest = document;
+    this.#isBlind = false;
+  }
+
+  /** Many snapshots share a part, and its damage is reported once. */
+  #reportCopy(key: string): void {
+    if (this.problems.some(({ id }) => id === key)) return;
+    this.#report(
+      'damaged',
+      key,
+      'This copy of a part of the chain is damaged or missing. ' +
+        'The other copy is intact, so every snapshot can still be read.',
+    );
+  }
+
+  #report(kind: HistoryProblem['kind'], id: string, message: string): void {
+    this.problems.push({ kind, id, message });
+  }
+}
+
+/** Results use the opposite point of view: they describe the snapshot relative to the register. */
+export const REPORTED = {
+  lost: 'lost',
+  older: 'backwards',
+  same: 'same',
+  diverged: 'differs',
+  newer: 'behind',
+} as const satisfies Record<RegisterState, BackupsVerifyResult['logs'][number]['register']>;
+
+/**
+ * Verifies every object and manifest of a log against its digest, then checks that everything named by a
+ * manifest or by the register's chain exists. It writes nothing, and holds one object in memory at a time.
+ * `from` is the first position that is still needed; objects below it may have been pruned.
+ */
+export async function verifyData(
+  archive: LogArchive,
+  logId: LogId,
+  { chain, from: needed = 0n }: { readonly chain?: Chain | undefined; readonly from?: Position } = {},
+) {
+  const data = { manifests: 0, objects: 0, bytes: 0 };
+  const problems: HistoryProblem[] = [];
+  const say = (id: string, message: string) => problems.push({ kind: 'data', id, message });
+  const there = new Set<string>();
+  const digests = new Set<string>();
+  const manifests: { readonly key: string; readonly manifest: DataManifest }[] = [];
+  for await (const named of archive.names(logId)) {
+    try {
+      if (named.kind !== 'object') {
+        const { digest } = named.kind === 'segment' ? named.ref : named;
+        const manifest = await archive.manifest(named.key, digest);
+        data.manifests += 1;
+        manifests.push({ key: named.key, manifest });
+        digests.add(manifest.digest);
+      } else {
+        await archive.verifyObject(logId, named.logletId, named.object);
+        data.objects += 1;
+        data.bytes += named.object.sizeBytes;
+      }
+    } catch (error) {
+      if (!isPortError(error, 'corrupt', 'notFound')) throw error;
+      say(named.key, `It cannot be used: ${error.message}.`);
+    }
+    if (named.kind === 'object') there.add(`${named.logletId} ${named.object.sha256}`);
+  }
+  for (const { key, manifest } of manifests)
+    for (const { sha256, from, to } of manifest.objects)
+      if (to > needed && !there.has(`${manifest.logletId} ${sha256}`))
+        say(key, `The data object for positions ${from} to ${to} is missing.`);
+  for (const { archive: place, index } of chain?.segments ?? [])
+    if (place !== undefined && !digests.has(place.manifest))
+      say(
+        `${logId}`,
+        `Segment ${index} is read from the repository through manifest ${place.manifest}, ` +
+          'which is missing or damaged.',
+      );
+  return { data, problems };
+}

@@ -1,0 +1,163 @@
+import type { Span } from '../../../core/archive.ts';
+import { exportedPayload } from '../../../core/codec/exportedEntry.ts';
+import { DrError } from '../../../core/errors.ts';
+import type { Position } from '../../../core/ids.ts';
+import { LIMITS } from '../../../core/limits.ts';
+import { plural } from '../../../core/text.ts';
+import type { AppendResult } from '../../../log/client/appendQueue.ts';
+import type { VirtualLog } from '../../../log/client/virtualLog.ts';
+import { orInterrupted } from '../../../system/retry.ts';
+
+interface AppendedLines {
+  readonly outcome: AppendResult['outcome'];
+  readonly entries: number;
+  readonly acknowledged: number;
+  readonly ranges: readonly Span[];
+}
+
+const BATCH_ENTRIES = 1_000;
+const BATCH_BYTES = 1024 * 1024;
+
+/** Appends one entry for each payload, in order. Stops at the first batch that is not fully acknowledged. */
+export async function appendAll(
+  log: VirtualLog,
+  payloads: AsyncIterable<Uint8Array>,
+): Promise<AppendedLines> {
+  const ranges: { from: Position; to: Position }[] = [];
+  let entries = 0;
+  let acknowledged = 0;
+  for await (const batch of batches(payloads)) {
+    entries += batch.length;
+    const result = await log.append(batch).catch((error: unknown): AppendResult => {
+      if (acknowledged === 0 || !(error instanceof DrError) || error.code !== 'E_APPEND_FAILED') throw error;
+      // A partial result keeps the failure from hiding the entries that were acknowledged before it.
+      return { outcome: 'partial', positions: [], missing: batch.length };
+    });
+    const positions = result.positions.slice(0, countAcknowledged(result));
+    acknowledged += positions.length;
+    for (const position of positions) extend(ranges, position);
+    if (result.outcome !== 'acknowledged') return { outcome: result.outcome, entries, acknowledged, ranges };
+  }
+  // With empty input no request has been sent yet. Read the chain, so that a missing log is an error and not
+  // an empty success.
+  if (entries === 0) await log.chain();
+  return { outcome: 'acknowledged', entries, acknowledged, ranges };
+}
+
+/** How many of the positions in a result are certainly in the log. */
+export function countAcknowledged(result: AppendResult): number {
+  return result.outcome === 'unknown' ? result.acknowledged : result.positions.length;
+}
+
+function extend(ranges: { from: Position; to: Position }[], position: Position): void {
+  const last = ranges.at(-1);
+  if (last?.to === position) last.to = position + 1n;
+  else ranges.push({ from: position, to: position + 1n });
+}
+
+/**
+ * If a line is invalid, the lines before it are appended first, so that the user can fix it and resume from
+ * that line.
+ */
+async function* batches(payloads: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
+  let batch: Uint8Array[] = [];
+  let bytes = 0;
+  let number = 0;
+  try {
+    for await (const payload of payloads) {
+      number += 1;
+      if (payload.length > LIMITS.entryBytes)
+        throw refused(
+          `Line ${number} has ${payload.length} bytes, but an entry may have at most ${LIMITS.entryBytes}.`,
+        );
+      batch.push(payload);
+      bytes += payload.length;
+      if (batch.length < BATCH_ENTRIES && bytes < BATCH_BYTES) continue;
+      yield batch;
+      batch = [];
+      bytes = 0;
+    }
+  } catch (error) {
+    if (batch.length > 0) yield batch;
+    throw error;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+/**
+ * The longest line that an entry can need, even in the format of `log export`, which has both escaped text
+ * and base64.
+ */
+const LONGEST_LINE = 8 * LIMITS.entryBytes;
+
+/**
+ * Splits a stream into lines without their terminators. The last line needs no terminator. The bytes are not
+ * decoded.
+ */
+export async function* splitLines(
+  chunks: AsyncIterable<Uint8Array>,
+  longest = LONGEST_LINE,
+): AsyncGenerator<Uint8Array> {
+  // The pieces of a line are joined once, at its end. Joining them for each chunk would take quadratic time.
+  let pieces: Uint8Array[] = [];
+  let length = 0;
+  let number = 1;
+  for await (const chunk of chunks) {
+    let start = 0;
+    for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, start)) {
+      const line =
+        length === 0 ? chunk.slice(start, end) : Buffer.concat([...pieces, chunk.subarray(start, end)]);
+      yield line.at(-1) === 13 ? line.subarray(0, -1) : line;
+      pieces = [];
+      length = 0;
+      number += 1;
+      start = end + 1;
+    }
+    pieces.push(chunk.slice(start));
+    length += chunk.length - start;
+    // The extra byte may be the carriage return of a line that is exactly at the limit.
+    if (length > longest + 1) throw refused(`Line ${number} is longer than ${longest} bytes.`);
+  }
+  if (length > 0) yield Buffer.concat(pieces);
+}
+
+/**
+ * Passes lines through until the signal aborts. Rerunning the command with the same input would append
+ * duplicates, so an interruption stops between two lines and reports the line number.
+ */
+export async function* untilInterrupted(
+  lines: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  const reading = lines[Symbol.asyncIterator]();
+  for (let taken = 0; ; taken += 1) {
+    const next = await orInterrupted({ signal }, reading.next()).catch((error: unknown) => {
+      if (!signal.aborted) throw error;
+      throw new DrError('E_INTERRUPTED', {
+        message: `Interrupted after ${plural(taken, 'line')}. Those lines are in the log, and no later line is.`,
+        hint: `To append the rest, run the command again with the input starting at line ${taken + 1}.`,
+        context: { lines: taken },
+      });
+    });
+    if (next.done === true) return;
+    yield next.value;
+  }
+}
+
+/** Parses the entries from the output of `log export`. */
+export async function* exportedEntries(lines: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  let number = 0;
+  for await (const line of lines) {
+    number += 1;
+    const payload = exportedPayload(line);
+    if (payload === undefined) throw refused(`Line ${number} is not in the format of \`log export\`.`);
+    yield payload;
+  }
+}
+
+function refused(why: string): DrError {
+  return new DrError('E_USAGE', {
+    message: `${why} All earlier lines were appended; this line and later ones were not.`,
+    hint: '`vlog-dr log tail LOG` shows where the log ends now.',
+  });
+}

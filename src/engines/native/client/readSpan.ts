@@ -1,0 +1,68 @@
+import type { Span } from '../../../core/archive.ts';
+import type { Entry } from '../../../core/chain.ts';
+import { smallest, sumBy } from '../../../core/compare.ts';
+import type { Position } from '../../../core/ids.ts';
+import { LIMITS } from '../../../core/limits.ts';
+import type { Reply } from '../../../log/askAll.ts';
+import type { Loglet } from '../../../log/loglets/loglet.ts';
+import { CHUNK_BYTES, type LogletRead } from '../../../log/loglets/readCopy.ts';
+import type { Clock } from '../../../system/ports.ts';
+
+/** A span whose first entry no server returns. */
+export interface Unread extends Span {
+  readonly replies: readonly Reply<unknown>[];
+}
+
+/** The number of concurrent reads, so that the server prepares a chunk while this process handles another. */
+const READS_AHEAD = 3;
+/** After a slower read, only one is started. Reads that shared a slow link could all reach their timeout. */
+const QUICK_READ_MS = 100;
+/** A read aims at a little less than one response holds, because the next entries may be larger. */
+const TARGET_BYTES = (7 / 8) * CHUNK_BYTES;
+
+interface PendingRead extends Span {
+  readonly result: Promise<LogletRead & { readonly tookMs: number }>;
+}
+
+/**
+ * Yields the entries of a span that the caller knows to be determined, in chunks, and prefetches the next
+ * chunks. It stops at the first entry that cannot be read, and returns the rest of the span as unread.
+ */
+export async function* readSpan(
+  loglet: Pick<Loglet, 'read'>,
+  span: Span,
+  clock: Pick<Clock, 'now'>,
+): AsyncGenerator<readonly Entry[], Unread | undefined> {
+  const start = (from: Position, to: Position): PendingRead => startRead(loglet, { from, to }, clock);
+  // The reads cover consecutive ranges. The first has no estimate of the entries' size, and asks for all.
+  const pending = span.from < span.to ? [start(span.from, span.to)] : [];
+  for (let read = pending.shift(); read !== undefined; read = pending.shift()) {
+    const found = await read.result;
+    if (found.read === 'none') return { from: read.from, to: span.to, replies: found.replies };
+    const next = read.from + BigInt(found.entries.length);
+    if (next < read.to && pending.length > 0) pending.unshift(start(next, read.to));
+    const count = estimateChunkLength(found.entries);
+    const ahead = found.tookMs < QUICK_READ_MS ? READS_AHEAD : 1;
+    for (let from = pending.at(-1)?.to ?? next; from < span.to && pending.length < ahead; from += count)
+      pending.push(start(from, smallest(from + count, span.to)));
+    yield found.entries;
+  }
+  return undefined;
+}
+
+function startRead(loglet: Pick<Loglet, 'read'>, { from, to }: Span, clock: Pick<Clock, 'now'>): PendingRead {
+  const began = clock.now();
+  const result = loglet
+    .read({ from, to, determined: true })
+    .then((found) => ({ ...found, tookMs: clock.now() - began }));
+  // The error is thrown where the read is awaited. Until then it must not count as an unhandled rejection.
+  result.catch(() => {});
+  return { from, to, result };
+}
+
+/** Estimates how many entries like these fit in one response. */
+function estimateChunkLength(entries: readonly Entry[]): bigint {
+  const bytes = sumBy(entries, ({ payload }) => payload.length);
+  const count = Math.floor((TARGET_BYTES * entries.length) / Math.max(1, bytes));
+  return BigInt(Math.max(1, Math.min(count, LIMITS.batchEntries)));
+}

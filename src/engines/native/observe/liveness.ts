@@ -1,0 +1,135 @@
+import type { Segment } from '../../../core/chain.ts';
+import { EnsembleSplit } from '../../../core/ensemble.ts';
+import { DrError, isPortError, refusal } from '../../../core/errors.ts';
+import type { Observation, Sighting } from '../../../core/evidence.ts';
+import type { ServerId, StoreId } from '../../../core/ids.ts';
+import { listed } from '../../../core/text.ts';
+import { askEach, askStatus } from '../../../log/askAll.ts';
+import { storesOf } from '../../../log/loglets/kinds.ts';
+import type { Cluster } from '../cluster.ts';
+
+type Servers = Pick<Cluster, 'logServers' | 'clusterId'>;
+
+/** Adds to each unreachable server which of the other servers can reach it. */
+export async function withSightings(cluster: Cluster, observation: Observation): Promise<Observation> {
+  const { servers } = observation;
+  const sightings = await findSightings(cluster, {
+    unreachable: servers.flatMap(({ serverId, answer }) => (answer.kind === 'silent' ? serverId : [])),
+    witnesses: servers.flatMap(({ serverId, answer }) => (answer.kind === 'answered' ? serverId : [])),
+  });
+  if (sightings.size === 0) return observation;
+  return {
+    ...observation,
+    servers: servers.map((server) => {
+      const sighting = sightings.get(server.serverId);
+      return sighting && server.answer.kind === 'silent'
+        ? { ...server, answer: { ...server.answer, sighting } }
+        : server;
+    }),
+  };
+}
+
+/**
+ * Asks the `witnesses` which of the `unreachable` servers they can reach. A server of an earlier release
+ * cannot answer this.
+ */
+async function findSightings(
+  { logServers, clusterId }: Servers,
+  { unreachable, witnesses }: Record<'unreachable' | 'witnesses', readonly ServerId[]>,
+): Promise<Map<ServerId, Sighting>> {
+  const sightings = new Map<ServerId, Sighting>();
+  if (unreachable.length === 0) return sightings;
+  const replies = await askEach(logServers, witnesses, (server) => server.reachPeers(unreachable));
+  for (const reply of replies) {
+    for (const peer of reply.kind === 'yes' ? reply.value : []) {
+      if (peer.clusterId !== clusterId) continue;
+      const seenBy = [...(sightings.get(peer.serverId)?.seenBy ?? []), reply.serverId];
+      sightings.set(peer.serverId, { storeId: peer.storeId, seenBy });
+    }
+  }
+  return sightings;
+}
+
+/**
+ * Throws `E_SERVER_ALIVE` if a store that is about to be given up is demonstrably running: another server
+ * reaches it, its address rejects our credentials, or it is a split ensemble. A server that runs on a new
+ * disk is no obstacle, because the old store is gone.
+ */
+export async function assertNotAlive(
+  cluster: Servers,
+  stores: readonly { readonly serverId: ServerId; readonly storeId: StoreId }[],
+): Promise<void> {
+  if (stores.length === 0) return;
+  const replies = await askStatus(cluster.logServers);
+  const witnesses = replies.flatMap((reply) =>
+    reply.kind === 'yes' && reply.value.serverId === reply.serverId ? reply.serverId : [],
+  );
+  const unreachable = [...new Set(stores.map(({ serverId }) => serverId))].filter(
+    (id) => !witnesses.includes(id),
+  );
+  const sightings = await findSightings(cluster, { unreachable, witnesses });
+  const alive = unreachable.flatMap((serverId) => {
+    const reply = replies.find((one) => one.serverId === serverId);
+    if (reply?.kind === 'nothing' && isPortError(reply.error, 'denied'))
+      return { serverId, proof: `${serverId} is running, but access to it failed (${reply.error.message}).` };
+    if (reply?.kind === 'nothing' && reply.error instanceof EnsembleSplit)
+      return { serverId, proof: `${serverId} is running, but ${reply.error.detail}.` };
+    const sighting = sightings.get(serverId);
+    if (sighting === undefined || !stores.some(({ storeId }) => storeId === sighting.storeId)) return [];
+    return {
+      serverId,
+      proof: `${serverId} is running with its data: ${listed(sighting.seenBy)} can reach it.`,
+    };
+  });
+  if (alive.length === 0) return;
+  throw new DrError('E_SERVER_ALIVE', {
+    message:
+      `${alive.map(({ proof }) => proof).join(' ')} A running server cannot be declared lost. ` +
+      'No loss was recorded.',
+    context: { servers: alive.map(({ serverId }) => serverId) },
+  });
+}
+
+/**
+ * A resumed run takes the decision to give up entries from its journal. Servers that have returned since
+ * then may hold those entries, so this throws if any server other than the `responders` has a copy.
+ */
+export async function assertStillSilent(
+  { logServers }: Servers,
+  segment: Segment,
+  responders: readonly ServerId[],
+): Promise<void> {
+  const { copies } = await storesOf(segment, logServers).states();
+  const returned = copies.map(({ serverId }) => serverId).filter((id) => !responders.includes(id));
+  if (returned.length === 0) return;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message:
+      `${listed(returned)} can be reached again, so fewer entries of loglet ${segment.logletId} ` +
+      'may have to be given up. No loss was recorded.',
+  });
+}
+
+/**
+ * Throws `E_WRONG_CLUSTER` if a configured address belongs to another cluster. The operator has to settle
+ * that before anything is changed.
+ */
+export async function assertOneCluster({ logServers, clusterId }: Servers): Promise<void> {
+  const replies = await askStatus(logServers);
+  const foreign = replies.flatMap((reply) =>
+    reply.kind === 'yes' && reply.value.clusterId !== clusterId
+      ? { serverId: reply.serverId, found: reply.value.clusterId }
+      : [],
+  );
+  const [first] = foreign;
+  if (first === undefined) return;
+  const addresses = foreign.map(
+    ({ serverId, found }) => `The address of ${serverId} belongs to cluster ${found}.`,
+  );
+  throw refusal('E_WRONG_CLUSTER', {
+    message: `${addresses.join(' ')} The configuration is for cluster ${clusterId}.`,
+    hint:
+      'Correct these addresses in the configuration, remove them from it, ' +
+      'or stop the servers that answer there.',
+    context: { found: first.found, configured: clusterId },
+  });
+}

@@ -1,0 +1,85 @@
+import { attempt, isPortError, NotOffered } from '../../../core/errors.ts';
+import type { ClusterState } from '../../../core/findings/native/clusterState.ts';
+import { pathsToProbe } from '../../../core/findings/native/lastLoglet.ts';
+import type { PathProblem, PeerReport } from '../../../core/findings/native/paths.ts';
+import type { ServerId } from '../../../core/ids.ts';
+import type { ServerStatus } from '../../../core/logletState.ts';
+import type { LogServer, ProbedPeer, ReachedPeer } from '../../../log/logServer.ts';
+import type { Cluster } from '../cluster.ts';
+
+/**
+ * Asks each server that runs a sequencer whether it reaches the other members. That takes one request per
+ * server, however many logs there are. The request holds only server ids, which the server looks up in its
+ * own configuration.
+ */
+export async function probePaths(
+  { logServers }: Pick<Cluster, 'logServers'>,
+  { logs, servers }: ClusterState,
+): Promise<Map<ServerId, PeerReport>> {
+  const wanted = new Map<ServerId, Map<ServerId, ServerStatus>>();
+  for (const { from, to } of logs.flatMap(({ last }) => (last === undefined ? [] : pathsToProbe(last)))) {
+    const answer = servers.get(to)?.server.answer;
+    if (answer?.kind === 'answered') wanted.set(from, (wanted.get(from) ?? new Map()).set(to, answer.status));
+  }
+  const reports = [...wanted].map(
+    async ([from, peers]) => [from, await askAboutPeers(logServers.get(from), [...peers.values()])] as const,
+  );
+  return new Map(await Promise.all(reports));
+}
+
+/** `peers` holds the status that each peer has reported to this machine. */
+async function askAboutPeers(
+  server: LogServer | undefined,
+  peers: readonly ServerStatus[],
+): Promise<PeerReport> {
+  if (server === undefined) return 'no answer';
+  const ids = peers.map(({ serverId }) => serverId);
+  const probed = await attempt(async () => server.probePeers?.(ids));
+  if (probed === undefined || probed instanceof NotOffered) return await askEarlierServer(server, peers);
+  if (isPortError(probed)) return 'no answer';
+  return listProblems(peers, (peer) =>
+    judgeProbe(
+      peer,
+      probed.find(({ serverId }) => serverId === peer.serverId),
+    ),
+  );
+}
+
+/** The incarnation distinguishes a server from another process that runs on a copy of its disk. */
+function judgeProbe(expected: ServerStatus, probed: ProbedPeer | undefined): PathProblem | undefined {
+  if (probed === undefined) return 'unreachable';
+  if (probed.outcome !== 'reached') return probed.outcome;
+  return probed.incarnation === expected.incarnation ? undefined : 'other server';
+}
+
+/**
+ * Releases 364d43e1 and d245e23f can only ask their peers for their status. They wait for one second, which a
+ * first TLS handshake may exceed, so a missing peer is asked about twice.
+ */
+async function askEarlierServer(server: LogServer, peers: readonly ServerStatus[]): Promise<PeerReport> {
+  const reached: ReachedPeer[] = [];
+  const find = ({ serverId }: ServerStatus) => reached.find((one) => one.serverId === serverId);
+  for (let round = 0; round < 2; round += 1) {
+    const missing = peers.filter((peer) => find(peer) === undefined).map(({ serverId }) => serverId);
+    const answer = missing.length === 0 ? [] : await attempt(() => server.reachPeers(missing));
+    if (isPortError(answer)) return answer instanceof NotOffered ? 'too old' : 'no answer';
+    reached.push(...answer);
+  }
+  return listProblems(peers, (peer) => {
+    const found = find(peer);
+    if (found === undefined) return 'unreachable';
+    return found.storeId === peer.storeId ? undefined : 'other server';
+  });
+}
+
+function listProblems(
+  peers: readonly ServerStatus[],
+  findProblem: (peer: ServerStatus) => PathProblem | undefined,
+): PeerReport {
+  const problems = new Map<ServerId, PathProblem>();
+  for (const peer of peers) {
+    const problem = findProblem(peer);
+    if (problem !== undefined) problems.set(peer.serverId, problem);
+  }
+  return problems;
+}

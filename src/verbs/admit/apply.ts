@@ -1,0 +1,122 @@
+import { canonicalJson } from '../../core/canonical.ts';
+import { refusal } from '../../core/errors.ts';
+import type { Observation } from '../../core/evidence.ts';
+import { describeGeneration } from '../../core/generation.ts';
+import type { ServerId } from '../../core/ids.ts';
+import { listKnownLogs } from '../../core/missingLogs.ts';
+import { plural } from '../../core/text.ts';
+import type { Cluster } from '../../engines/native/cluster.ts';
+import { observe } from '../../engines/native/observe/observe.ts';
+import { askAll, describeReplies } from '../../log/askAll.ts';
+import { recordLog } from '../../log/client/recordLog.ts';
+import type { Draft } from '../../plans/plan.ts';
+import { applier, checkStep, type Procedure, planner } from '../../plans/steps.ts';
+import { isNotMade } from '../../repository/backends/file.ts';
+import { TaskPool } from '../../system/concurrency.ts';
+import type { Applying } from '../planTarget.ts';
+import { type AdmitPlan, type AdmitPlanInput, draftAdmit } from './plan.ts';
+
+/**
+ * Gives the store its first generation. The store's identity is part of the plan, so another disk is refused.
+ */
+export function admitSteps({
+  server,
+  storeId,
+  generation,
+}: Draft<AdmitPlan>): Procedure<Applying<AdmitPlan>, void> {
+  return {
+    steps: [
+      checkStep(assertHolds),
+      {
+        name: 'admit',
+        describe:
+          `Admit store ${storeId} of ${server} at generation ` +
+          `${generation && describeGeneration(generation)}, and record the names of the cluster's logs on it.`,
+        run: async (input) => {
+          await admit(input);
+          await recordLogs(input);
+        },
+      },
+    ],
+    result: () => undefined,
+  };
+}
+
+export const applyAdmit = applier(admitSteps);
+
+async function assertHolds({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
+  const now = draftAdmit(await observeAdmit(cluster, plan.server));
+  // Clients keep reconfiguring, so a later chain snapshot of a log counts as the same source.
+  const toSource = (name: string): string => name.replace(/^snapshot \d+/, 'snapshot');
+  const sources = new Set(now.toldBy.map(toSource));
+  const isSame =
+    now.storeId === plan.storeId &&
+    canonicalJson(now.generation ?? null) === canonicalJson(plan.generation ?? null) &&
+    plan.toldBy.every((name) => sources.has(toSource(name)));
+  if (now.decision === 'nothing to do' || (now.decision === 'apply' && isSame)) return;
+  throw refusal('E_PLAN_OUT_OF_DATE', {
+    message: [
+      `The cluster has changed since the plan to admit ${plan.server} was made.`,
+      ...now.problems,
+    ].join(' '),
+  });
+}
+
+async function admit({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
+  const { server: id, generation, storeId } = plan;
+  if (generation === undefined || storeId === undefined)
+    throw new Error(`a plan to admit ${id} names no store`);
+  const [reply] = await askAll(cluster.logServers, [id], (server) => server.admit(generation, storeId));
+  if (reply?.kind === 'yes') return;
+  // Another operator may have admitted the store, or a recovery may have fenced it in the meantime.
+  if (reply?.kind === 'no' && reply.refusal.code === 'alreadyAdmitted') return;
+  throw refusal(reply?.kind === 'no' ? 'E_PLAN_OUT_OF_DATE' : 'E_UNREACHABLE', {
+    message: `${id} was not admitted: ${describeReplies(reply === undefined ? [] : [reply])}.`,
+  });
+}
+
+const LOGS_AT_A_TIME = 64;
+
+/** Without the names, a cluster would forget its logs once all of its original disks had been replaced. */
+async function recordLogs({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
+  const observation = await observe(cluster);
+  const answer = observation.servers.find(({ serverId }) => serverId === plan.server)?.answer;
+  const store = answer?.kind === 'answered' ? answer : undefined;
+  const recorded = new Set(store?.trims.map(({ logId }) => logId));
+  const unrecorded = listKnownLogs(observation).filter((logId) => !recorded.has(logId));
+  let failures = 0;
+  await TaskPool.each(unrecorded, LOGS_AT_A_TIME, async (logId) => {
+    // One failure ends the attempt, because each further call to a dead server would cost a timeout.
+    const [reply] = store && failures === 0 ? await recordLog(cluster.logServers, logId, [store.status]) : [];
+    if (reply?.kind !== 'yes') failures += 1;
+  });
+  if (failures > 0)
+    cluster.reporter.warn(
+      `${plan.server} is admitted, but has not recorded the names of ${plural(failures, 'log')}. ` +
+        '`vlog-dr reconfigure --all --apply` records them.',
+    );
+}
+
+export const planAdmit = planner(draftAdmit, admitSteps);
+
+export async function observeAdmit(cluster: Cluster, server: ServerId): Promise<AdmitPlanInput> {
+  if (!cluster.logServers.has(server))
+    throw refusal('E_UNKNOWN_SERVER', { message: `${server} is not in the configuration.` });
+  const observation = await observe(cluster);
+  const repositoryKnows = await mayRepositoryKnow(cluster, observation);
+  return { observation, clusterName: cluster.name, server, repositoryKnows };
+}
+
+/**
+ * A repository that gave no evidence may still hold an existing cluster, if it is unreachable or if it is an
+ * empty directory, as an unmounted share would be. An empty bucket holds none.
+ */
+async function mayRepositoryKnow(
+  { snapshots }: Pick<Cluster, 'snapshots'>,
+  { repository, rejected, numberTaken }: Observation,
+): Promise<boolean> {
+  if (snapshots === undefined || repository !== undefined) return false;
+  const { url } = snapshots.repository;
+  if (/^file:/i.test(url)) return !(await isNotMade(url));
+  return numberTaken !== undefined || rejected.some(({ source }) => source === 'snapshot');
+}

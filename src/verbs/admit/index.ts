@@ -1,0 +1,1 @@
+export { planAdmit } from './apply.ts';

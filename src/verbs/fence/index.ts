@@ -1,0 +1,1 @@
+export { planFence } from './apply.ts';

@@ -1,0 +1,158 @@
+import type { Cli, Files } from '../cli/app.ts';
+import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
+import { metaStoreAt } from '../config/normalize.ts';
+import { refusal } from '../core/errors.ts';
+import type { EvidenceOptions } from '../core/evidence.ts';
+import type { AnyConnection } from '../engines/clusters/connection.ts';
+import type { Drivers } from '../engines/clusters/drivers.ts';
+import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/metastore/admin.ts';
+import type { Cluster } from '../engines/native/cluster.ts';
+import { assertOneCluster } from '../engines/native/observe/liveness.ts';
+import type { ExtraEvidence } from '../engines/native/observe/observe.ts';
+import type { RegisterKeep } from '../engines/restate/cluster.ts';
+import type { RestateConnection } from '../engines/restate/connection.ts';
+import type { RestateContext } from '../engines/restate/context.ts';
+import type { MetaStore } from '../log/metaStore.ts';
+import type { PlanKind, PlanTarget } from '../plans/flow.ts';
+import type { Plan } from '../plans/plan.ts';
+import type { Journal } from '../runs/journal.ts';
+import type { RunStore } from '../runs/store.ts';
+import { journalFor } from './earlierPlans.ts';
+import { openEvidence } from './openEvidence.ts';
+import { isRestatePlan } from './restatePlanHead.ts';
+
+type Host = Files & Drivers & Pick<Cli, 'signal' | 'defer'>;
+
+/** The context of an apply to a native cluster. The plan was made with the same `into` and `extra`. */
+interface NativeRun {
+  readonly cluster: Cluster;
+  readonly into: MetaStore;
+  readonly extra: ExtraEvidence;
+  readonly journal: Journal;
+  readonly writeLines: Files['writeLines'];
+  /** Controls the processes of the MetaStore's members. It is opened on demand. */
+  readonly metaStoreAdmin: () => Promise<MetaStoreAdmin>;
+}
+
+/** The context of an apply to a Restate cluster. */
+interface RestateRun
+  extends RestateContext,
+    Pick<Drivers, 'openThrowAwayRestate' | 'connectRestateTo' | 'startWatchdog'> {
+  /** Its signal is aborted on an interrupt, and the process does not exit before the deferred work is done. */
+  readonly command: Pick<Cli, 'signal' | 'defer'>;
+  readonly connection: RestateConnection;
+  readonly evidence: EvidenceOptions;
+  readonly journal: Journal;
+  readonly runs: Pick<RunStore, 'show'>;
+  readonly keep: RegisterKeep;
+  /** Controls the processes of the cluster's etcd members. It is opened on demand. */
+  readonly registerStoreAdmin: () => Promise<RegisterStoreAdmin | undefined>;
+}
+
+export type NativePlanKind<P extends Plan> = PlanKind<P, NativeRun>;
+export type RestatePlanKind<P extends Plan> = PlanKind<P, RestateRun>;
+
+/** The context of the steps of most native plans. */
+export interface Applying<P extends Plan> extends Pick<NativeRun, 'cluster' | 'journal'> {
+  readonly plan: P;
+}
+
+/** The context of the steps of most Restate plans. */
+export interface RestateApplying<P extends Plan> extends RestateContext {
+  readonly plan: P;
+  readonly journal: Journal;
+}
+
+/** Presents a connection of either engine to the plan flow. */
+export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: RunStore): PlanTarget {
+  return {
+    cluster: connection.config.cluster,
+    runs,
+    hasRepository: connection.config.repository !== undefined,
+    nameMetaStore: (evidence) => nameTarget(connection.config, evidence),
+    assertOwns: (plan, isResumed) => assertSameCluster(connection, plan, isResumed),
+    assertChangeable: async () => {
+      if (connection.engine === 'native') await assertOneCluster(connection.cluster);
+    },
+    openContext: async (saved, run) =>
+      await openRun(drivers, connection, saved.evidence, {
+        runs,
+        journal: await journalFor(runs, saved, run),
+      }),
+  };
+}
+
+async function openRun(
+  drivers: Host,
+  connection: AnyConnection,
+  evidence: EvidenceOptions,
+  { runs, journal }: Pick<RestateRun, 'runs' | 'journal'>,
+): Promise<NativeRun | RestateRun> {
+  if (connection.engine === 'native')
+    return {
+      ...(await openEvidence(drivers, connection, evidence)),
+      cluster: connection.cluster,
+      journal,
+      writeLines: drivers.writeLines,
+      metaStoreAdmin: () => drivers.openMetaStoreAdmin(connection.config),
+    };
+  return {
+    ...connection,
+    connection,
+    journal,
+    runs,
+    evidence,
+    keep: drivers.registerKeep(connection.config),
+    connectRestateTo: drivers.connectRestateTo,
+    command: drivers,
+    startWatchdog: drivers.startWatchdog,
+    openThrowAwayRestate: drivers.openThrowAwayRestate,
+    registerStoreAdmin: () => drivers.openRegisterStoreAdmin(connection.config),
+  };
+}
+
+/**
+ * Names the MetaStore to which a plan writes, as an address that `--metastore` accepts. The name is printed
+ * and saved, so it holds no credentials.
+ */
+export function nameTarget(config: AnyConfig, { into }: EvidenceOptions): string {
+  if (into === undefined || config.driver === 'restate') return nameMetaStore(config.metaStore);
+  // The paths in the evidence are already absolute.
+  const metaStore = metaStoreAt(into, config, (path) => path);
+  return metaStore === undefined ? withoutSecrets(into) : nameMetaStore(metaStore);
+}
+
+function nameMetaStore(metaStore: AnyConfig['metaStore']): string {
+  switch (metaStore.kind) {
+    case 'file':
+      return metaStore.dir;
+    case 'file-http':
+    case 'zookeeper':
+      return withoutSecrets(metaStore.url);
+    case 'etcd': {
+      const endpoints = metaStore.endpoints.map(withoutSecrets);
+      const hosts = endpoints.map((url, index) => (index === 0 ? url : url.replace(/^\w+:\/\//, '')));
+      return `etcd+${hosts.join(',')}${'prefix' in metaStore ? metaStore.prefix : ''}`;
+    }
+    case 'builtin':
+      return "the built-in metadata store of the cluster's nodes";
+    case 'object-store':
+      return "the object store that holds the metadata of the cluster's nodes";
+  }
+}
+
+function withoutSecrets(url: string): string {
+  return url.replace(/\/\/[^/]*@/, '//').replace(/[?#].*/, '');
+}
+
+function assertSameCluster({ engine, config }: AnyConnection, plan: Plan, isResumed = false): void {
+  // The last step of these plans changes the configuration. The run store has checked that the run is its own.
+  const isHandedOver = isResumed && (plan.kind === 'promote-standby' || plan.kind === 'restore-cluster');
+  if ((isHandedOver || isOfCluster(config, plan.cluster)) && (engine === 'restate') === isRestatePlan(plan))
+    return;
+  throw refusal('E_WRONG_CLUSTER', {
+    message:
+      `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}), but the configuration ` +
+      `describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}).`,
+  });
+}

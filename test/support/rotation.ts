@@ -1,0 +1,30 @@
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+
+/** The text that selects the variants of this run: `ROTATION`, or else the commit. */
+export function rotationKey(): string {
+  if (process.env.ROTATION) return process.env.ROTATION;
+  try {
+    const options = { cwd: import.meta.dirname, encoding: 'utf8', stdio: 'pipe' } as const;
+    return execFileSync('git', ['rev-parse', 'HEAD'], options).slice(0, 8);
+  } catch {
+    // A source archive has no commit.
+    return 'none';
+  }
+}
+
+/** Chooses `count` variants, in their given order. The key `all` chooses every variant. */
+export function choose<T>(key: string, name: string, variants: readonly T[], count: number): T[] {
+  if (key === 'all') return [...variants];
+  const offset = createHash('sha256').update(`${key} ${name}`).digest().readUInt32BE();
+  return variants.filter((_, index) => (index + offset) % variants.length < count);
+}
+
+/** Returns the variants that this commit runs, and prints how to replay that choice. */
+export function rotate<T>(name: string, variants: readonly T[], count = 1): T[] {
+  const key = rotationKey();
+  const chosen = choose(key, name, variants, count);
+  if (chosen.length < variants.length)
+    console.info(`${name}: ${chosen.length} of ${variants.length} variants; ROTATION=${key} replays them`);
+  return chosen;
+}
