@@ -108,6 +108,19 @@ describe('a copy that lacks the end of a segment', () => {
     expect((await planned(ops)).decision).toBe('nothing to do');
   });
 
+  it('is sealed and completed even if the plan has no close record for it', async () => {
+    const { cluster, away, segment } = await lagging();
+    const ops = operationsOn(cluster);
+    const plan = await planned(ops);
+    // A plan has no close record while only unreachable servers know the segment's successor.
+    const logs = plan.logs.map((log) => ({
+      ...log,
+      segments: log.segments.map(({ close: _, ...rest }) => rest),
+    }));
+    expect(away.disk.loglets.get(segment.logletId)).toMatchObject({ sealed: false });
+    expect(await apply(ops, { ...plan, logs })).toMatchObject({ added: 1, failed: [] });
+  });
+
   it('is also completed below the trim point if the other copies still hold those entries', async () => {
     const { cluster } = await lagging('c', 'd');
     const chain = await register(cluster);
