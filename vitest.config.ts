@@ -101,7 +101,10 @@ export default defineConfig({
     // Test files share the modules that a worker has loaded. Otherwise, a small file spends half its time on
     // loading.
     isolate: false,
+    // Each suite would otherwise spend its first seconds on compiling the same sources again.
+    experimental: { fsModuleCache: true },
     sequence: { sequencer: DrillsFirst },
+    reporters: ['default', './test/support/fileTimes.ts'],
     globalSetup: ['test/support/s3/globalSetup.ts'],
     setupFiles: ['test/support/stalledRequests.ts'],
     projects: SUITES.flatMap(listProjects),

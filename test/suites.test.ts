@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -19,6 +20,14 @@ test.each(SUITES)('.ci/run or .ci/nightly runs the whole %s suite', (suite) => {
   const script = suite === 'quick' ? 'test' : `test:${suite}`;
   expect(JSON.parse(read('package.json')).scripts[script]).toContain(`--project '${suite}*'`);
   expect(read('.ci/run') + read('.ci/nightly')).toMatch(new RegExp(`^step .*npm (run )?${script}$`, 'm'));
+});
+
+test('.ci/nightly rejects an unknown part before it runs anything', () => {
+  expect(spawnSync('bash', ['.ci/nightly', 'suits'], { encoding: 'utf8' })).toMatchObject({
+    status: 2,
+    stdout: '',
+    stderr: expect.stringContaining('suites|'),
+  });
 });
 
 test('the workflow calls .ci/run and .ci/nightly', () => {

@@ -13,4 +13,15 @@ describeWith('s3', 'an operator who only obeys', () => {
     expect(serving).toBe('west');
     expect(screens[1]).toContain('SWITCHOVER_UNFINISHED');
   });
+
+  test('returns to production after `standby abandon` was killed in its last step', async () => {
+    const { serving } = await runTrial({
+      move: 'abandon',
+      mishap: 'kill',
+      seed: 0,
+      startsAt: 'west',
+      chooseStep: () => 'withdraw the record',
+    });
+    expect(serving).toBe('east');
+  });
 });
