@@ -17,6 +17,7 @@ import { refusal } from './core/errors.ts';
 import { parseDuration } from './core/quantities.ts';
 import { openRepositoryAt } from './engines/common/openRepository.ts';
 import type { MetaStoreAdmin } from './engines/metastore/admin.ts';
+import { readMemberList } from './engines/metastore/memberList/read.ts';
 import { connect, openMetaStoreAt } from './engines/native/connect.ts';
 import { registerKeep } from './engines/restate/registers/keep.ts';
 import { playbooksDir, RunsDirectory } from './runs/directory.ts';
@@ -92,6 +93,11 @@ export async function createApp(
         ? await connectWith(loaded, request?.create)
         : await connectRestateWith(loaded, request?.create);
     },
+    reconnect: async (loaded) => {
+      const options = { ...context, version, create: false, interrupt };
+      if (loaded.driver === 'native') return await connect(loaded, options);
+      return await (await import('./engines/restate/connect.ts')).connectRestate(loaded, options);
+    },
     connectRestateTo: async (file, request) =>
       await connectRestateWith(await loadAnyConfig({ config: file }, {}, io.cwd), request?.create),
     openRestate: async (address, route) => {
@@ -136,6 +142,7 @@ export async function createApp(
         defer,
       });
     },
+    readMemberList,
     openMetaStoreAdmin: async (loaded) => {
       const { openMetaStoreAdmin } = await import('./engines/metastore/openAdmin.ts');
       // Planning and applying share the admin, so that hosts and survivors are not examined twice.

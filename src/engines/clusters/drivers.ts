@@ -8,6 +8,7 @@ import type { ClockReading, Metric } from '../../system/ports.ts';
 import type { Exited } from '../../system/subprocess.ts';
 import type { RepositoryToOpen } from '../common/openRepository.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from '../metastore/admin.ts';
+import type { MemberList } from '../metastore/memberList/memberList.ts';
 import type { Connection } from '../native/connection.ts';
 import type { RegisterKeep, RestateCluster } from '../restate/cluster.ts';
 import type { RestateConnection } from '../restate/connection.ts';
@@ -67,6 +68,8 @@ export interface Drivers {
   connect(request?: { readonly create: boolean }): Promise<Connection>;
   /** For commands that work on every engine. */
   connectAny(request?: { readonly create: boolean }): Promise<AnyConnection>;
+  /** Connects with a configuration that was read again. The caller must disconnect. */
+  reconnect(config: AnyConfig): Promise<{ readonly connection: AnyConnection; disconnect(): Promise<void> }>;
   /** Connects to the Restate cluster that this file describes, regardless of the command line. */
   connectRestateTo(configFile: string, request?: { readonly create: boolean }): Promise<RestateConnection>;
 
@@ -74,6 +77,8 @@ export interface Drivers {
   registerKeep(config: RestateConfig): RegisterKeep;
   /** Opens a MetaStore other than the configured one, given its address or directory. */
   openMetaStore(url: string, config: Config): Promise<MetaStore>;
+  /** Asks etcd or ZooKeeper for its members. Returns `undefined` for any other kind of MetaStore. */
+  readMemberList(config: Pick<AnyConfig, 'metaStore' | 'timeouts'>): Promise<MemberList | undefined>;
   /** Manages the members of the configured MetaStore as processes with data directories. */
   openMetaStoreAdmin(config: Config): Promise<MetaStoreAdmin>;
   /**

@@ -11,13 +11,14 @@ import type { BackupFollower, FollowStatus } from '../common/follow/follower.ts'
 import { retryPauseMs } from '../common/follow/loop.ts';
 import type { PointKeeper, PointMaker } from '../common/follow/points.ts';
 import { FOLLOW_DEFAULTS, type FollowEvent, type FollowOptions } from '../common/follow/status.ts';
+import { recordMembers } from '../metastore/memberList/recorded.ts';
 import type { Cluster } from '../native/cluster.ts';
 import type { Connection } from '../native/connection.ts';
 import { requireRepository } from '../native/connection.ts';
 import { NativeInspector } from '../native/follow/nativeInspector.ts';
 import { ownRepository, readRequirements } from '../native/observe/ownRepository.ts';
 import { BASE_EVERY_MS } from '../restate/backup/backupRecords.ts';
-import { BackupsWithConfig } from '../restate/backup/savedConfig.ts';
+import { BackupsWithConfig, textToSave } from '../restate/backup/savedConfig.ts';
 import type { RestateConnection } from '../restate/connection.ts';
 import { requireBackups } from '../restate/connection.ts';
 import { BaseKeeper } from '../restate/follow/baseKeeper.ts';
@@ -71,16 +72,18 @@ export async function startNative(
 ): Promise<EngineFollower | undefined> {
   const { cluster } = connection;
   const { snapshots } = requireRepository(connection);
-  const config = await readText(connection.config.file);
+  const text = await readText(connection.config.file);
   // Transient failures are retried. Wrong credentials and a missing bucket fail at once.
   const prepared = await whenReady(cluster, signal, async () => {
     const guarantees = await snapshots.repository.probe();
     const repositoryId = await ownRepository(snapshots, await readRequirements(cluster));
+    const config = await recordMembers(connection.config, text, () => snapshots.loadConfig());
     await snapshots.saveConfig(config);
     await cluster.metaStore.list();
-    return { guarantees, repositoryId };
+    return { guarantees, repositoryId, config };
   });
   if (prepared === undefined) return undefined;
+  const { config } = prepared;
   const options = { ...FOLLOW_DEFAULTS, ...request.options };
   const follower = new Follower({ cluster, snapshots, options, emit }, prepared.guarantees);
   const counted = new CountedRepository(snapshots.repository);
@@ -102,7 +105,8 @@ export async function startRestate(
   if (guarantees === undefined) return undefined;
   const counted = new CountedRepository(context.repository);
   const { damage } = counted;
-  const { text: config, repository: stored, recoveryTimeObjectiveMs: objectiveMs } = connection.config;
+  const config = textToSave(connection.config);
+  const { repository: stored, recoveryTimeObjectiveMs: objectiveMs } = connection.config;
   // Damaged sets and chunks are hidden from the writers, so that a new backup does not rely on them.
   const intact = { ...context, repository: damage.intact };
   const backups = new BackupsWithConfig(intact, config);

@@ -10,7 +10,7 @@ import type { Reporter } from '../../system/ports.ts';
 import { credentialsNow, etcdOptions, warnOfRenewal } from '../common/credentials.ts';
 import { type ConnectOptions, openConfiguredRepository, openRepositoryAt } from '../common/openRepository.ts';
 import { openPlatform, type Platform } from '../hosts/open.ts';
-import { BackupsWithConfig } from './backup/savedConfig.ts';
+import { BackupsWithConfig, textToSave } from './backup/savedConfig.ts';
 import type { NodeControl, RestateCluster } from './cluster.ts';
 import type { RestateConnection } from './connection.ts';
 import { decodeChains, decodedOrUndefined } from './format/decode.ts';
@@ -49,7 +49,7 @@ export async function connectRestate(
       : undefined;
   const snapshotCache = cacheStore && new SnapshotCache(cacheStore, reporter);
   const writtenBy = `vlog-dr ${context.version}`;
-  const backups = repository && new BackupsWithConfig({ repository, clock, writtenBy }, config.text);
+  const backups = repository && new BackupsWithConfig({ repository, clock, writtenBy }, textToSave(config));
   const { name, fingerprint } = config.cluster;
   const { recoveryTimeObjectiveMs, standby: standbyConfig } = config;
   const connection: RestateConnection = {

@@ -97,6 +97,11 @@ export class Connection {
     return this.#loss === undefined;
   }
 
+  /** A server puts its `myid` into the first byte of each session id. */
+  get serverId(): number {
+    return this.#client.getSessionId().readUInt8(0);
+  }
+
   get(path: string): Promise<Reply<{ data: Buffer; stat: ZnodeStat }>> {
     return this.#request((done) =>
       this.#client.getData(path, (error, data, stat) =>

@@ -161,6 +161,11 @@ export class ZooKeeperSession {
     return this.#ensure(this.#absolute(path));
   }
 
+  /** Returns the `myid` of the server that holds the session. */
+  readServerId(): Promise<number> {
+    return this.#call('connect', false, async ({ serverId }) => serverId);
+  }
+
   /** Asks one server for its state, outside the session. */
   readStatus(server: ZooKeeperServer): Promise<ServerStatus> {
     return readServerStatus(server, { timeoutMs: this.#timeoutMs, tls: currentValue(this.#tls) });

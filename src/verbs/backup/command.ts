@@ -6,6 +6,7 @@ import { logId } from '../../core/ids.ts';
 import { describeGaps } from '../../core/restate/restore/archiveReport.ts';
 import { inflect, listOf, momentText, plural, ranges, truncateLines } from '../../core/text.ts';
 import { extendLocks } from '../../engines/clusters/locks.ts';
+import { recordMembers } from '../../engines/metastore/memberList/recorded.ts';
 import { backupNow } from '../../engines/native/backup/backupChains.ts';
 import { backupData, type LogDataBackup } from '../../engines/native/backup/backupData.ts';
 import { prepareDataBackup } from '../../engines/native/backup/repairData.ts';
@@ -138,9 +139,11 @@ async function backupChains(
   const stage = app.reporter.stage('backing up the chains');
   // If a stale register were backed up as the newest, it would hide later versions from the next recovery.
   await assertCurrent(connection.cluster, logs.length === 0 ? {} : { logs });
-  const result = await backupNow(requireRepository(connection), {
+  const deps = requireRepository(connection);
+  const text = await app.readText(connection.config.file);
+  const result = await backupNow(deps, {
     ...(logs.length === 0 ? {} : { logs }),
-    config: await app.readText(connection.config.file),
+    config: await recordMembers(connection.config, text, () => deps.snapshots.loadConfig()),
   });
   stage.done(plural(result.logs.length, 'log'));
   return result;

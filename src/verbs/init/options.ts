@@ -5,7 +5,8 @@ export const init = [
     description:
       "Queries one running server for the cluster's identity and members, and prompts for anything " +
       'that is missing. With --new, it describes a native cluster that does not exist yet, ' +
-      'and contacts no server. With --from-repository, it recovers the configuration of a ' +
+      'and contacts no LogServer. It reads the members of etcd or ZooKeeper if they are running. ' +
+      'With --from-repository, it recovers the configuration of a ' +
       'native or Restate cluster from its backups, and the other flags replace saved settings. ' +
       'It never overwrites a file, and reports every flag that has no effect.',
     examples: [

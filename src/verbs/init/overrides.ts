@@ -108,7 +108,13 @@ function overrideRestate(
     : undefined;
   const remaining = nodes.filter((node) => addresses?.some((address) => sameAddress(address, node.address)));
   const etcd = options.list('etcd');
+  // A recovery of the new etcd must not stop the members of the old one.
+  const isOtherEtcd =
+    etcd.length > 0 &&
+    metaStore.kind === 'etcd' &&
+    !etcd.some((url) => metaStore.endpoints.some((endpoint) => sameAddress(url, endpoint)));
   return listOf<ConfigEdit>(
+    isOtherEtcd && [['metaStore', 'members'], undefined],
     addresses && [['addresses'], addresses],
     addresses && remaining.length < nodes.length && [['nodes'], remaining.length > 0 ? remaining : undefined],
     etcd.length > 0 &&

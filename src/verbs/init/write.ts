@@ -7,6 +7,7 @@ import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import type { App } from '../app.ts';
 import { warnOfIgnoredFlags } from './flags.ts';
+import { addMembers } from './members.ts';
 
 export function outputFile(app: Files, options: Options<'init'>): string {
   return app.absolute(options.text('out') ?? options.text('config') ?? 'vlog-dr.yaml');
@@ -60,7 +61,7 @@ export function completeConfig(
 /** Writes a new configuration file, and returns its path. */
 export async function writeConfig(app: App, options: Options<'init'>, draft: string): Promise<string> {
   const file = outputFile(app, options);
-  await app.writeNewText(file, completeConfig(app, options, draft).text);
+  await app.writeNewText(file, await addMembers(app, options, completeConfig(app, options, draft)));
   return file;
 }
 

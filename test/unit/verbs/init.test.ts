@@ -70,6 +70,7 @@ async function runInit(values: Readonly<Record<string, unknown>>, repository?: R
     absolute: (path: string) => (path.startsWith('/') ? path : `/here/${path}`),
     exists: async () => false,
     writeNewText: async (file: string, text: string) => void Object.assign(seen, { file, text }),
+    readMemberList: async () => undefined,
     openRepository: async ({ url }: { url: string }) =>
       (url.includes('lab') && repository) || new MemoryRepository(),
     openLogServer: async () => ({ status: async () => status, inventory: () => [] }),

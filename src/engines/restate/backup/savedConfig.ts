@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { RestateConfig } from '../../../config/config.ts';
 import { digestSchema, fingerprintSchema } from '../../../core/codec/common.ts';
 import { createObject } from '../../../repository/documents.ts';
 import type { SavedConfig } from '../../../repository/identity.ts';
@@ -11,6 +12,7 @@ import {
 import { listed, type Repository, readObject } from '../../../repository/repository.ts';
 import { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { Clock } from '../../../system/ports.ts';
+import { recordMembers } from '../../metastore/memberList/recorded.ts';
 
 /**
  * The configuration file of a Restate cluster, saved so that it survives the loss of the operator's machine.
@@ -43,12 +45,22 @@ export async function loadRestateConfig(
   return undefined;
 }
 
+/** The text to save, or a function that derives it from the one that was saved last. */
+export type ConfigText = string | ((newest: SavedConfig | undefined) => Promise<string>);
+
+export function textToSave(config: RestateConfig): ConfigText | undefined {
+  const { text } = config;
+  return text && ((newest) => recordMembers(config, text, async () => newest));
+}
+
 /** Saves a configuration, unless the one that was saved last is identical. */
 export async function saveRestateConfig(
   repository: Repository,
-  { fingerprint, text, now }: { readonly fingerprint: bigint; readonly text: string; readonly now: number },
+  request: { readonly fingerprint: bigint; readonly text: ConfigText; readonly now: number },
 ): Promise<void> {
+  const { fingerprint, now } = request;
   const newest = await loadRestateConfig(repository, fingerprint);
+  const text = typeof request.text === 'string' ? request.text : await request.text(newest);
   if (newest?.text === text) return;
   // The last save must sort last, even if an earlier writer's clock was ahead.
   const savedAt = Math.max(now, (newest?.savedAt ?? 0) + 1);
@@ -64,10 +76,10 @@ export async function saveRestateConfig(
  */
 export class BackupsWithConfig extends SetBackups {
   readonly #clock: Clock;
-  readonly #text: string | undefined;
+  readonly #text: ConfigText | undefined;
   readonly #saved = new Set<bigint>();
 
-  constructor(deps: ConstructorParameters<typeof SetBackups>[0], text: string | undefined) {
+  constructor(deps: ConstructorParameters<typeof SetBackups>[0], text: ConfigText | undefined) {
     super(deps);
     this.#clock = deps.clock;
     this.#text = text;

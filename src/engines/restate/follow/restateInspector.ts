@@ -14,7 +14,12 @@ import type { Inspection, Inspector } from '../../common/follow/checks/inspectio
 import { PointList } from '../../common/follow/checks/pointList.ts';
 import type { PointKeeper } from '../../common/follow/points.ts';
 import { repairArchive } from '../archive/repairArchive.ts';
-import { configPrefix, loadRestateConfig, saveRestateConfig } from '../backup/savedConfig.ts';
+import {
+  type ConfigText,
+  configPrefix,
+  loadRestateConfig,
+  saveRestateConfig,
+} from '../backup/savedConfig.ts';
 import type { BackedUpRestate } from '../context.ts';
 import type { DataTasks } from './dataFollower.ts';
 import type { SetFollower } from './setFollower.ts';
@@ -22,7 +27,7 @@ import type { SetFollower } from './setFollower.ts';
 interface RestateInspectorOptions extends BackedUpRestate {
   readonly damage: KnownDamage;
   /** The text of the configuration, which the follower saves with its first backup. */
-  readonly config: string | undefined;
+  readonly config: ConfigText | undefined;
   readonly registers: Pick<SetFollower, 'saved' | 'saveAgain'>;
   /** Absent without `--data`. */
   readonly data: DataTasks | undefined;

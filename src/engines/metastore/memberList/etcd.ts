@@ -1,0 +1,106 @@
+import type { EtcdConfig } from '../../../config/config.ts';
+import type { MemberConfig } from '../../../config/members.ts';
+import { name as nameSchema } from '../../../config/schema/values.ts';
+import { attempt, isPortError, PortError } from '../../../core/errors.ts';
+import { translated } from '../../../log/metastore/etcd/failures.ts';
+import { EtcdGateway, type ListedMember, MEMBERS } from '../../../log/metastore/etcd/gateway.ts';
+import { isLoopback } from '../../../system/network.ts';
+import { etcdOptions } from '../../common/credentials.ts';
+import type { MemberList } from './memberList.ts';
+
+type Etcd = Omit<EtcdConfig, 'prefix'>;
+
+/** The reply of one configured endpoint. */
+export interface EndpointReply {
+  readonly endpoint: string;
+  readonly memberId: string;
+  readonly members: readonly ListedMember[];
+}
+
+export async function readEtcdMembers(
+  etcd: Etcd,
+  requestTimeoutMs: number,
+): Promise<MemberList<MemberConfig>> {
+  const gateway = new EtcdGateway(etcdOptions({ ...etcd, prefix: '' }, { requestTimeoutMs }));
+  const ask = async (endpoint: string): Promise<EndpointReply> => {
+    const { header } = await gateway.status(endpoint);
+    const { members } = await gateway.ask(endpoint, MEMBERS, {});
+    return { endpoint, memberId: header.member_id, members };
+  };
+  const results = await Promise.all(
+    etcd.endpoints.map((endpoint) => attempt(() => translated('member list', () => ask(endpoint)))),
+  ).finally(() => gateway.close());
+  const replies = results.flatMap((result) => (isPortError(result) ? [] : result));
+  if (replies.length === 0) throw results[0];
+  return toMemberList(etcd, replies);
+}
+
+/** Throws `PortError` if the endpoints disagree, because nothing shows which of them is right. */
+export function toMemberList(etcd: Etcd, replies: readonly EndpointReply[]): MemberList<MemberConfig> {
+  const lists = replies.map(({ members }) =>
+    members
+      .map(({ ID }) => ID)
+      .sort()
+      .join(),
+  );
+  if (new Set(lists).size > 1)
+    throw new PortError('conflict', {
+      subject: 'etcd member list',
+      message: 'the endpoints list different members',
+    });
+  const listed = replies[0]?.members ?? [];
+  const members: MemberConfig[] = [];
+  const unlocated: string[] = [];
+  const unconfigured: string[] = [];
+  for (const member of listed) {
+    const name = chooseName(member, listed);
+    const clientUrl = chooseClientUrl(member, etcd.endpoints, replies);
+    const peerUrl = member.peerURLs.find(isHttp);
+    // A spare learner is left out, because a recovery would make it a voter.
+    if (member.isLearner && !etcd.endpoints.includes(clientUrl ?? '')) continue;
+    const label = `${name} (${member.peerURLs.join(', ')})`;
+    if (clientUrl === undefined || peerUrl === undefined) unlocated.push(label);
+    else members.push({ name, clientUrl, peerUrl });
+    if (!etcd.members?.some((one) => member.peerURLs.includes(one.peerUrl))) unconfigured.push(label);
+  }
+  members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+  return { settings: { members }, unlocated, unconfigured };
+}
+
+/** etcd accepts any name, even a duplicate, and a member that has never started has none. */
+function chooseName({ ID, name }: ListedMember, all: readonly ListedMember[]): string {
+  const isUsable = nameSchema.safeParse(name).success && all.filter((one) => one.name === name).length === 1;
+  return isUsable ? name : `member-${BigInt(ID).toString(16)}`;
+}
+
+/**
+ * Members often advertise an address that only their own host can use, so the endpoint at which a member has
+ * answered is preferred. However, if there are fewer endpoints than members, one may be a load balancer.
+ */
+function chooseClientUrl(
+  { ID, clientURLs }: ListedMember,
+  endpoints: readonly string[],
+  replies: readonly EndpointReply[],
+): string | undefined {
+  const others = replies[0]?.members.filter((member) => member.ID !== ID) ?? [];
+  const own = clientURLs.filter((url) => isHttp(url) && !others.some((one) => one.clientURLs.includes(url)));
+  const configured = own.find((url) => endpoints.includes(url));
+  const answered = replies.find(({ memberId }) => memberId === ID)?.endpoint;
+  const advertised = own.find((url) => endpoints.some((endpoint) => isReachableLike(url, endpoint)));
+  return (
+    configured ?? (endpoints.length > others.length ? (answered ?? advertised) : (advertised ?? answered))
+  );
+}
+
+/** The scheme must match too, so that a password for an https endpoint is never sent without TLS. */
+function isReachableLike(url: string, endpoint: string): boolean {
+  const { protocol, hostname } = new URL(url);
+  const known = new URL(endpoint);
+  if (protocol !== known.protocol || hostname === '0.0.0.0' || hostname === '[::]') return false;
+  const isLocal = (host: string): boolean => host === '[::1]' || isLoopback(host);
+  return !isLocal(hostname) || isLocal(known.hostname);
+}
+
+function isHttp(url: string): boolean {
+  return /^https?:\/\/[^/]+$/.test(url) && URL.canParse(url);
+}

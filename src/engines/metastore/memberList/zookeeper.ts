@@ -1,0 +1,109 @@
+import type { ZooKeeperMetaStoreConfig } from '../../../config/config.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
+import {
+  formatServer,
+  formatZooKeeperUrl,
+  parseZooKeeperUrl,
+  type ZooKeeperServer,
+} from '../../../log/zookeeper/address.ts';
+import { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
+import { credentialsNow, loginNow } from '../../common/credentials.ts';
+import type { MemberList } from './memberList.ts';
+
+/** The reply of one server: its `myid`, and the ensemble's `server.N` lines. */
+export interface ServerReply {
+  readonly myid: number;
+  readonly config: string;
+}
+
+interface Participant {
+  readonly myid: number;
+  readonly host: string;
+  readonly clientPort: number | undefined;
+}
+
+const PARTICIPANT = /^server\.(\d+)=\[?([^|;\]\s]+?)\]?:\d+:\d+(?:\|[^;\s]*)?:participant(?:;\S*:(\d+))?$/gm;
+
+export function readZooKeeperMembers(
+  config: ZooKeeperMetaStoreConfig,
+  timeoutMs: number,
+): Promise<MemberList> {
+  const { usesTls } = parseZooKeeperUrl(config.url);
+  const options = { timeoutMs, auth: loginNow(config), tls: credentialsNow(config) };
+  return locateMembers(config.url, async (server) => {
+    const url = formatZooKeeperUrl({ servers: [server], root: '', usesTls });
+    const session = new ZooKeeperSession({ ...options, url });
+    try {
+      const stored = await session.get('/zookeeper/config');
+      return { myid: await session.readServerId(), config: stored?.data.toString() ?? '' };
+    } finally {
+      await session.close();
+    }
+  });
+}
+
+/**
+ * Matches the servers of the URL with the `server.N` lines, which may use other host names and usually lack
+ * the client ports. A participant that the URL omits is added only if it answers with the expected id.
+ */
+export async function locateMembers(
+  url: string,
+  ask: (server: ZooKeeperServer) => Promise<ServerReply>,
+): Promise<MemberList> {
+  const address = parseZooKeeperUrl(url);
+  const results = await Promise.all(address.servers.map((server) => attempt(() => ask(server))));
+  const replies = results.map((result) => (isPortError(result) ? undefined : result));
+  if (replies.every((reply) => reply === undefined)) throw results[0];
+  const participants = parseParticipants(replies.find((reply) => reply?.config)?.config ?? '');
+  const unanswered = participants.filter(
+    ({ myid }) => !replies.some((one) => one?.config && one.myid === myid),
+  );
+  const found = address.servers.map((server, index) => {
+    const reply = replies[index];
+    // A standalone server has no lines, and its id means nothing.
+    return { server, myid: reply?.config ? reply.myid : findByHost(unanswered, server) };
+  });
+  // A server that could not be identified may be any of the remaining participants.
+  const isIdentified = found.every(({ myid }) => myid !== undefined);
+  const omitted = isIdentified
+    ? participants.filter(({ myid }) => !found.some((one) => one.myid === myid))
+    : [];
+  const unlocated: Participant[] = [];
+  for (const participant of omitted) {
+    const { myid, host, clientPort = address.servers[0]?.port ?? 0 } = participant;
+    const server = { host, port: clientPort };
+    const reply = await attempt(() => ask(server));
+    if (!isPortError(reply) && reply.config !== '' && reply.myid === myid) found.push({ server, myid });
+    else unlocated.push(participant);
+  }
+  const members = found
+    .filter(({ myid }) => myid && found.filter((one) => one.myid === myid).length === 1)
+    .map(({ server, myid }) => ({ name: `zk${myid}`, address: formatServer(server), myid }));
+  const servers = found.map(({ server }) => server);
+  const isExtended = servers.length > address.servers.length;
+  return {
+    settings: { ...(isExtended && { url: formatZooKeeperUrl({ ...address, servers }) }), members },
+    unlocated: unlocated.map(describe),
+    unconfigured: omitted.map(describe),
+  };
+}
+
+function parseParticipants(config: string): Participant[] {
+  return [...config.matchAll(PARTICIPANT)].map(([, myid, host = '', port]) => ({
+    myid: Number(myid),
+    host,
+    clientPort: port === undefined ? undefined : Number(port),
+  }));
+}
+
+function findByHost(
+  participants: readonly Participant[],
+  { host, port }: ZooKeeperServer,
+): number | undefined {
+  const matches = participants.filter((one) => one.host === host && (one.clientPort ?? port) === port);
+  return matches.length === 1 ? matches[0]?.myid : undefined;
+}
+
+function describe({ myid, host }: Participant): string {
+  return `server.${myid} (${host})`;
+}

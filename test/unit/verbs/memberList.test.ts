@@ -1,0 +1,112 @@
+import { describe, expect, test } from 'vitest';
+import { PortError } from '../../../src/core/errors.ts';
+import { toMemberList } from '../../../src/engines/metastore/memberList/etcd.ts';
+import { locateMembers } from '../../../src/engines/metastore/memberList/zookeeper.ts';
+import type { ListedMember } from '../../../src/log/metastore/etcd/gateway.ts';
+import { formatServer } from '../../../src/log/zookeeper/address.ts';
+
+describe('the members of etcd', () => {
+  const member = (n: number, changed: Partial<ListedMember> = {}): ListedMember => ({
+    ID: String(n),
+    name: `m${n}`,
+    clientURLs: [`https://m${n}.test:2379`],
+    peerURLs: [`https://m${n}.test:2380`],
+    isLearner: false,
+    ...changed,
+  });
+  /** The n-th endpoint is answered by the member with the id n. */
+  const read = (endpoints: string[], members: ListedMember[]) =>
+    toMemberList(
+      { kind: 'etcd', endpoints },
+      endpoints.map((endpoint, index) => ({ endpoint, memberId: String(index + 1), members })),
+    );
+  const clientUrls = (...given: Parameters<typeof read>) =>
+    read(...given).settings.members.map(({ clientUrl }) => clientUrl);
+
+  test('get the endpoints at which they answered, if they advertise other addresses', () => {
+    const endpoints = ['https://a.test:1', 'https://b.test:1'];
+    expect(clientUrls(endpoints, [member(2), member(1)])).toEqual(endpoints);
+  });
+
+  test('do not get the address of a load balancer', () => {
+    const balancer = 'https://etcd.test:2379';
+    const own = ['https://m1.test:2379', 'https://m2.test:2379'];
+    expect(clientUrls([balancer], [member(1), member(2)])).toEqual(own);
+    expect(
+      clientUrls(
+        [balancer],
+        own.map((url, at) => member(at + 1, { clientURLs: [balancer, url] })),
+      ),
+    ).toEqual(own);
+  });
+
+  test.for(['https://localhost:2379', 'https://0.0.0.0:2379', 'http://m2.test:2379', 'unix:///etcd.sock'])(
+    'are not located at %s',
+    (url) => {
+      const { unlocated } = read(['https://m1.test:2379'], [member(1), member(2, { clientURLs: [url] })]);
+      expect(unlocated).toEqual(['m2 (https://m2.test:2380)']);
+    },
+  );
+
+  test('get valid and unique names, and exclude a spare learner', () => {
+    const named = ['default', 'default', 'a b'].map((name, at) => member(at + 1, { name }));
+    const { members } = read(['https://m1.test:2379'], [...named, member(4, { isLearner: true })]).settings;
+    expect(members.map(({ name }) => name)).toEqual(['member-1', 'member-2', 'member-3']);
+  });
+
+  test('are unknown if the endpoints are separate clusters', () => {
+    const replies = [1, 2].map((n) => ({
+      endpoint: `https://m${n}.test:2379`,
+      memberId: `${n}`,
+      members: [member(n)],
+    }));
+    const endpoints = replies.map(({ endpoint }) => endpoint);
+    expect(() => toMemberList({ kind: 'etcd', endpoints }, replies)).toThrow('different members');
+  });
+});
+
+describe('the members of ZooKeeper', () => {
+  const LINES = [
+    'server.1=a.test:2888:3888:participant',
+    'server.2=b.test:2888:3888:participant',
+    'server.3=[fd00::3]:2888:3888:participant;0.0.0.0:2183',
+    'server.4=d.test:2888:3888:observer',
+    'version=0',
+  ].join('\n');
+  const locate = (url: string, ids: Record<string, number>, config = LINES) =>
+    locateMembers(url, async (server) => {
+      const myid = ids[formatServer(server)];
+      if (myid === undefined) throw new PortError('unavailable', { subject: 'zookeeper', message: 'down' });
+      return { myid, config };
+    });
+
+  test('complete a URL that names one server by an alias', async () => {
+    const list = await locate('zk://alias.test/p', {
+      'alias.test:2181': 2,
+      'a.test:2181': 1,
+      '[fd00::3]:2183': 3,
+    });
+    expect(list.settings).toMatchObject({
+      url: 'zk://alias.test:2181,a.test:2181,[fd00::3]:2183/p',
+      members: [{ name: 'zk2', address: 'alias.test:2181', myid: 2 }, { myid: 1 }, { myid: 3 }],
+    });
+    expect(list.unconfigured).toEqual(['server.1 (a.test)', 'server.3 (fd00::3)']);
+  });
+
+  test('exclude a guessed address at which no server, or another one, answers', async () => {
+    const { settings, unlocated } = await locate('zk://a.test', { 'a.test:2181': 1, 'b.test:2181': 1 });
+    expect(settings.url).toBeUndefined();
+    expect(unlocated).toEqual(['server.2 (b.test)', 'server.3 (fd00::3)']);
+  });
+
+  test('are not called unconfigured while an unidentified server of the URL is down', async () => {
+    expect(await locate('zk://a.test,b.test,alias.test', { 'a.test:2181': 1 })).toMatchObject({
+      settings: { members: [{ myid: 1 }, { myid: 2 }] },
+      unconfigured: [],
+    });
+  });
+
+  test('need no settings for a standalone server', async () => {
+    expect((await locate('zk://a.test', { 'a.test:2181': 1 }, '')).settings).toEqual({ members: [] });
+  });
+});
