@@ -61,6 +61,11 @@ export class Host {
     return join(this.#dir, `disk${disk}`, path.slice(this.#disks[disk].length));
   }
 
+  /** If this directory exists at boot, it receives the host's changes to /usr, so packages can be installed. */
+  get ownUsr(): string {
+    return join(this.#dir, 'usr');
+  }
+
   async write(path: string, content: string | Buffer, mode = 0o644): Promise<void> {
     await mkdir(dirname(this.path(path)), { recursive: true });
     await writeFile(this.path(path), content, { mode });
@@ -81,8 +86,10 @@ export class Host {
   }
 
   async boot(): Promise<void> {
+    const share = (path: string) =>
+      path === '/usr' && existsSync(this.ownUsr) ? `--overlay=/usr:${this.ownUsr}:/usr` : `--bind-ro=${path}`;
     const mounts = [
-      ...this.#shared.map((path) => `--bind-ro=${path}`),
+      ...this.#shared.map(share),
       ...this.#disks.map((point) => `--bind=${this.path(point)}:${point}`),
     ];
     // The console must be read, or systemd blocks as soon as its buffer is full.
