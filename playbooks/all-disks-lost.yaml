@@ -24,6 +24,7 @@ steps:
     title: Are the old disks definitely gone?
     why: A restore point is older than the last append. Restarting the servers with their old disks would lose nothing.
     question: Do the old disks still exist?
+    show: servers
     options:
       - id: gone
         title: No, they are permanently lost

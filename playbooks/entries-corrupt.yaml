@@ -34,7 +34,7 @@ steps:
     when: { finding: ENTRIES_CORRUPT }
     why: Only segments that have ended can be repaired. A reconfiguration ends the last segment.
     command: reconfigure ${log}
-    each: { of: log, finding: ENTRIES_CORRUPT }
+    each: { of: log, partial: true, finding: ENTRIES_CORRUPT }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
     verify: { writable: true }
     ifItFails: The log continues in its current loglet. Damage in earlier segments can still be repaired.
@@ -46,7 +46,7 @@ steps:
     when: { finding: RECORDS_DAMAGED }
     why: A copy that lost its newest entries with a server's journal can be repaired only after its segment has ended.
     command: reconfigure ${log}
-    each: { of: log, finding: RECORDS_DAMAGED }
+    each: { of: log, partial: true, finding: RECORDS_DAMAGED }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
     verify: { writable: true }
     ifItFails: The log continues in its current loglet. Damage in earlier segments can still be repaired.

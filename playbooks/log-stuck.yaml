@@ -40,7 +40,7 @@ steps:
       The end of the old loglet is settled, and a new loglet is installed and activated. If another client does this at the
       same moment, one of the two wins, and both see the same log.
     command: reconfigure ${log}
-    each: { of: log, finding: [LOG_STUCK_SEALED, LOG_NOT_ACTIVATED, SEQUENCER_GONE] }
+    each: { of: log, partial: true, finding: [LOG_STUCK_SEALED, LOG_NOT_ACTIVATED, SEQUENCER_GONE] }
     needs:
       {
         metaStore: [ok, degraded],

@@ -31,6 +31,7 @@ steps:
       disks, nothing is lost. If the servers are permanently lost, the log can continue from the longest reachable copy, and
       the loss is recorded in the chain for readers to see.
     question: Can one of the listed sets of servers return with its old disks?
+    show: servers
     options:
       - id: wait
         title: Yes, or perhaps - wait for it
@@ -65,7 +66,7 @@ steps:
       The loglet is sealed on the reachable servers, and the loss is recorded in the chain before the log continues. If the
       unreachable servers return, they must be fenced before they are used.
     command: seal ${log}
-    each: { of: log, finding: LOGLET_UNSEALABLE }
+    each: { of: log, partial: true, finding: LOGLET_UNSEALABLE }
     needs: { finding: LOGLET_UNSEALABLE, metaStore: [ok, degraded] }
     consents:
       accept-loss: >-
@@ -111,6 +112,7 @@ steps:
     each:
       {
         of: log,
+        partial: true,
         finding: [LOG_NOT_WRITABLE, LOG_STUCK_SEALED, SEQUENCER_GONE, LOG_NOT_ACTIVATED, LOGLET_UNSEALABLE],
       }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }

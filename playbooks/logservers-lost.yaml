@@ -30,6 +30,7 @@ steps:
       Servers that restart by themselves need no recovery. However, appends may be blocked until then. Moving a log is safe,
       and you can move it back at any time.
     question: Will the unreachable servers return within minutes?
+    show: servers
     options:
       - id: wait
         title: Yes - wait for them
@@ -80,6 +81,7 @@ steps:
     command: reconfigure ${log}
     each:
       of: log
+      partial: true
       finding:
         [
           LOG_NOT_WRITABLE,

@@ -38,6 +38,7 @@ steps:
       If the members can be started with their data, the MetaStore works again and nothing needs to be rebuilt. Use this
       playbook if more than half of the data directories are permanently lost, or if you cannot wait for them.
     question: Can a majority of the members be started again with their data?
+    show: members
     options:
       - id: start-them
         title: Yes, they can be started

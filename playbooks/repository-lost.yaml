@@ -118,7 +118,7 @@ steps:
       A log records its repository when it starts a new segment. From then on it requires the new repository, as it did the
       old one.
     command: reconfigure ${log}
-    each: { of: log }
+    each: { of: log, partial: true }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
     verify: { writable: true, not: { finding: [WRONG_REPOSITORY, REPOSITORY_UNREACHABLE] } }
     ifItFails: The log accepts appends as before, and its snapshots are best-effort. Run the step again later.

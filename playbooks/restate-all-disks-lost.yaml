@@ -30,6 +30,7 @@ steps:
     why: >-
       A node also starts empty if its volume was not mounted. Restarting the nodes with their old disks would lose nothing.
     question: Do the old disks still exist?
+    show: servers
     options:
       - id: gone
         title: No, they are permanently lost

@@ -33,6 +33,7 @@ steps:
       If the members can be started with their data, the metadata store works again and nothing needs to be rebuilt. Use
       this playbook if most of their data is permanently lost, or if you cannot wait for it.
     question: Can most members of the etcd be started again with their data?
+    show: members
     options:
       - id: start-them
         title: Yes, they can be started

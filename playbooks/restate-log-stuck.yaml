@@ -55,7 +55,7 @@ steps:
       The log-servers settle the end of the sealed loglet, and a new segment on the reachable log-servers is added to the
       chain. If Restate does this at the same moment, one of the two wins, and both see the same log.
     command: reconfigure ${log}
-    each: &each { of: log, finding: [LOG_STUCK_SEALED, LOG_NOT_WRITABLE] }
+    each: &each { of: log, partial: true, finding: [LOG_STUCK_SEALED, LOG_NOT_WRITABLE] }
     needs:
       &needs {
         finding: [LOG_STUCK_SEALED, LOG_NOT_WRITABLE],

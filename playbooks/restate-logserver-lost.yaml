@@ -33,6 +33,7 @@ steps:
     title: Wait for the nodes, or continue without them
     why: If a node returns with its directory, nothing is lost. If the directory is gone, waiting does not help.
     question: Can the unreachable nodes return with their directories?
+    show: servers
     options:
       - id: wait
         title: Yes, or perhaps - wait for them

@@ -36,6 +36,7 @@ steps:
       If the nodes are only stopped, start them with their directories, and nothing needs to be rebuilt. Use this playbook
       if most of the replicated-metadata-server directories are permanently lost.
     question: Can most of the store's members be started again with their directories?
+    show: servers
     options:
       - id: start-them
         title: Yes, they can be started

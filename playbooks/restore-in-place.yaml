@@ -26,6 +26,7 @@ steps:
     title: Are the old disks definitely gone?
     why: The backup is older than the last append. Restarting the servers with their old disks would lose nothing.
     question: Do the old disks still exist?
+    show: servers
     options:
       - id: gone
         title: No, they are permanently lost
@@ -74,7 +75,7 @@ steps:
     when: { finding: [SEGMENT_UNREADABLE, SEGMENT_LOST] }
     why: Every object is checked. Readers then read those positions directly from the repository.
     command: restore ${log}
-    each: { of: log, finding: [SEGMENT_UNREADABLE, SEGMENT_LOST] }
+    each: { of: log, partial: true, finding: [SEGMENT_UNREADABLE, SEGMENT_LOST] }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
     consents:
       accept-loss: The positions that the plan lists are not in the repository either, and are recorded as lost.

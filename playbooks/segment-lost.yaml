@@ -38,6 +38,7 @@ steps:
       One old disk of the loglet is enough to read every position that it held. The entries are lost only if all those disks
       are destroyed and the entries were not backed up.
     question: Can one of the named servers come back with its old disk?
+    show: servers
     options:
       - id: bring-back
         title: Yes, or perhaps - bring it back
@@ -98,7 +99,7 @@ steps:
       The backed-up entries of the lost segments become part of the log again. They are read directly from the repository,
       and are not copied to the servers.
     command: restore ${log}
-    each: { of: log, finding: [SEGMENT_UNREADABLE, SEGMENT_LOST] }
+    each: { of: log, partial: true, finding: [SEGMENT_UNREADABLE, SEGMENT_LOST] }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
     consents:
       accept-loss: >-

@@ -40,6 +40,7 @@ steps:
       A newly formatted store is empty, and refuses all requests until it is admitted. If the old disk still exists, prefer
       it, because it may hold the only evidence of some loglets.
     question: Does the old disk of that server still exist?
+    show: servers
     options:
       - id: old-disk-exists
         title: Yes, it can be put back

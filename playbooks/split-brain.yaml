@@ -156,7 +156,7 @@ steps:
     when: { finding: [LOG_NOT_WRITABLE, LOG_STUCK_SEALED, SEQUENCER_GONE, LOG_NOT_ACTIVATED] }
     why: The last loglet needs a server that was stopped. A new loglet on reachable servers accepts appends again.
     command: reconfigure ${log}
-    each: { of: log, finding: [LOG_NOT_WRITABLE, LOG_STUCK_SEALED, SEQUENCER_GONE, LOG_NOT_ACTIVATED] }
+    each: { of: log, partial: true, finding: [LOG_NOT_WRITABLE, LOG_STUCK_SEALED, SEQUENCER_GONE, LOG_NOT_ACTIVATED] }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION, DESCRIPTORS_DIFFER] } }
     verify: { writable: true }
     ifItFails: The old loglet may already be sealed, but no entry is lost. Run the step again to finish the reconfiguration.
@@ -198,7 +198,7 @@ steps:
     when: { finding: ABANDONED, answer: { entries: done } }
     why: The warning only exists so that these entries are not forgotten, and is no longer needed.
     command: log dismiss ${log}
-    each: { of: log, finding: ABANDONED }
+    each: { of: log, partial: true, finding: ABANDONED }
     needs: { finding: ABANDONED }
     ifItFails: The warning stays. No entry was changed.
     undo: There is no need to undo this. The entries stay on their servers, and can still be exported.

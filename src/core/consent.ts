@@ -1,27 +1,35 @@
 import type { Consent } from './reconstruct/consent.ts';
 
-/** The risks that an operator accepts, each with a flag of the same name. `--yes` accepts none of them. */
-
-const WHOLE = [
-  'old-metastore-destroyed',
-  'repository-destroyed',
-  'destroyed',
-  'metastore-down',
-  'production-fenced',
-] as const;
+/**
+ * The risks that an operator accepts, each with a flag of the same name and its meaning. `--yes` accepts none
+ * of them.
+ */
+const WHOLE = {
+  'old-metastore-destroyed':
+    'You confirm that the old MetaStore can no longer accept writes. ' +
+    'Otherwise two control planes may extend a log in different ways.',
+  'repository-destroyed':
+    'You confirm that the repository is permanently lost, and will never be used again.',
+  destroyed: 'You confirm that every disk that this server ever had is destroyed.',
+  'metastore-down': 'The log is sealed now, and accepts no appends until the MetaStore returns.',
+  'production-fenced': 'You confirm that production cannot reach its clients, its deployments or Kafka.',
+} as const;
 /** These flags name the log, node or cluster that the consent is for. */
-const NAMING = [
-  'accept-loss',
-  'accept-unproven',
-  'accept-running',
-  'accept-overwrite',
-  'lost',
-  'set-aside',
-] as const;
+const NAMING = {
+  'accept-loss': 'The data that the plan lists as lost is given up, even if it was acknowledged.',
+  'accept-unproven': 'Part of the plan is not proven. If its assumption is wrong, data may be missing.',
+  'accept-running': 'If this cluster is still running, both clusters will call the same services.',
+  'accept-overwrite': 'The data that the plan lists is overwritten, and its later changes are given up.',
+  lost: 'You confirm that this node will never return with its data.',
+  'set-aside': 'The existing data is moved to another directory, and is no longer served. It is not deleted.',
+} as const;
 
 export type Risk =
-  | { readonly kind: (typeof WHOLE)[number]; readonly subject?: undefined }
-  | { readonly kind: (typeof NAMING)[number]; readonly subject: string };
+  | { readonly kind: keyof typeof WHOLE; readonly subject?: undefined }
+  | { readonly kind: keyof typeof NAMING; readonly subject: string };
+
+export const RISK_MEANINGS: Readonly<Record<Risk['kind'], string>> = { ...WHOLE, ...NAMING };
+export const RISK_KINDS = Object.keys(RISK_MEANINGS) as readonly Risk['kind'][];
 
 /**
  * A risk as plans and journals store it, and as the operator types it: `--accept-loss orders`. A plan's id
@@ -44,10 +52,13 @@ export function decodeConsent(flag: ConsentFlag): Risk {
 }
 
 function parseRisk(text: string): Risk | undefined {
-  const [, name, subject] = /^--(\S+)(?: (.+))?$/s.exec(text) ?? [];
-  const whole = WHOLE.find((kind) => kind === name);
-  const naming = NAMING.find((kind) => kind === name);
-  return subject === undefined ? whole && { kind: whole } : naming && { kind: naming, subject };
+  const [, kind = '', subject] = /^--(\S+)(?: (.+))?$/s.exec(text) ?? [];
+  if (subject === undefined) return isKeyOf(WHOLE, kind) ? { kind } : undefined;
+  return isKeyOf(NAMING, kind) ? { kind, subject } : undefined;
+}
+
+function isKeyOf<Table extends object>(table: Table, key: string): key is string & keyof Table {
+  return Object.hasOwn(table, key);
 }
 
 export interface Consents {

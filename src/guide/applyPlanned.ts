@@ -1,21 +1,12 @@
-import {
-  type ConsentFlag,
-  decodeConsent,
-  encodeConsent,
-  listGiven,
-  missingFlags,
-  type Risk,
-  toArguments,
-} from '../core/consent.ts';
+import { toArguments } from '../core/consent.ts';
 import { DrError } from '../core/errors.ts';
-import { readConsent } from '../core/reconstruct/rebuild.ts';
-import { listOf } from '../core/text.ts';
-import type { AnyPlan } from '../verbs/savedPlans.ts';
+import { hasWork } from '../plans/plan.ts';
 import { findPlanUnderApproval, requireApproval } from './approval.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';
 import type { RunStep } from './format.ts';
-import { commandText, consentExplained, describePlan, stepExplained } from './text.ts';
+import { Interview } from './interview.ts';
+import { commandText, describePlan, stepExplained } from './text.ts';
 
 /** Whether anything may have been changed by this step. */
 export async function hasBegun({ runner, progress }: Context, step: RunStep): Promise<boolean> {
@@ -27,7 +18,7 @@ export async function hasBegun({ runner, progress }: Context, step: RunStep): Pr
   return false;
 }
 
-/** Resumes the run of an earlier plan of this step, if there is one. */
+/** Resumes the run of an earlier plan of this step, if there is one. Returns false if work remains. */
 export async function resumeEarlierRun(context: Context, step: RunStep, item: string): Promise<boolean> {
   const { runner, progress } = context;
   const planned = progress.planned(step.id, item);
@@ -39,14 +30,15 @@ export async function resumeEarlierRun(context: Context, step: RunStep, item: st
     isDone
       ? { exit: 0, text: 'This step was completed before the playbook was interrupted.', runId }
       : runner.resume(runId);
-  return await unlessOutOfDate(context, step, planned, resume);
+  if (!(await unlessOutOfDate(context, step, planned, resume))) return false;
+  return (await runner.savedPlan(planned.file))?.requirements.isPartial !== true;
 }
 
 /**
  * Runs a command that makes a plan, with the same plan, review and apply flow as on the command line.
  *
  *   1. Make the plan, save it in a file, and record its id in the journal.
- *   2. If it needs consents that the playbook may offer, ask for each one and plan again with those flags.
+ *   2. If it lacks inputs or consents, ask for each one and plan again with those flags.
  *   3. Apply the file, which shows the plan and asks for the usual confirmation.
  *   4. Repeat from step 1 for logs that the plan left out, so that the other logs need not wait for a
  *      decision about them.
@@ -56,24 +48,44 @@ export async function resumeEarlierRun(context: Context, step: RunStep, item: st
  */
 export async function applyPlanned(context: Context, step: RunStep, { item, command }: Work): Promise<void> {
   const { runner, progress, options } = context;
+  const interview = new Interview(context, step, item);
   for (let isFirst = true; ; isFirst = false) {
-    const withConsents = [...command, ...progress.consents(step.id, item).flatMap(toArguments)];
-    runner.say(commandText(runner.commandLine(withConsents)));
-    const work = { item, command: withConsents };
+    const accepted = progress.consents(step.id, item).flatMap(toArguments);
+    const work = { item, command: [...command, ...interview.inputArguments, ...accepted] };
+    runner.say(commandText(runner.commandLine(work.command)));
     const pending = isFirst ? await findPlanUnderApproval(context, step, work) : undefined;
-    const made = pending && isApplicable(pending.plan) ? pending : await plan(context, step, work);
-    const missing = missingConsents(made.plan).filter((flag) => findOffer(step, flag) !== undefined);
-    if (options.dryRun) return runner.say(describePlan(made.text, missing, isApplicable(made.plan)));
-    if (missing.length > 0) {
-      runner.say(made.text);
-      // Ask for all consents before planning again, because each plan is slow while servers are unreachable.
-      for (const flag of missing) await askConsent(context, step, item, flag);
-      continue;
-    }
+    const made = pending && isApplicable(pending) ? pending : await tryPlan(context, step, work, interview);
+    if (made === undefined) continue;
+    const { consents, inputs } = interview.listOpen(made.requirements);
+    const missing = [...inputs.map(({ flag }) => flag), ...consents];
+    if (options.dryRun) return runner.say(describePlan(made.text, missing, isApplicable(made)));
+    if (missing.length > 0) runner.say(made.text);
+    // An input changes the plan, and with it the risks that the operator is asked to accept.
+    if (await interview.askInputs(inputs)) continue;
+    // Ask for all consents before planning again, because each plan is slow while servers are unreachable.
+    await interview.askConsents(consents);
+    if (consents.length > 0) continue;
     const confirm = confirmFor(context, step, item, made);
     runner.say(commandText(runner.commandLine(['apply', made.file])));
     const isApplied = await unlessOutOfDate(context, step, work, () => runner.apply(made.file, confirm));
-    if (isApplied && !leavesOut(made.plan)) return;
+    if (isApplied && !made.requirements.isPartial) return;
+  }
+}
+
+/** Returns `undefined` if the command rejected a value that the operator typed, and can type again. */
+async function tryPlan(
+  context: Context,
+  step: RunStep,
+  work: Work,
+  interview: Interview,
+): Promise<Planned | undefined> {
+  try {
+    return await plan(context, step, work);
+  } catch (error) {
+    if (!(error instanceof DrError && error.code === 'E_USAGE' && interview.discardTypedInputs()))
+      throw error;
+    context.runner.say(error.message);
+    return undefined;
   }
 }
 
@@ -124,58 +136,9 @@ export function assertSucceeded(step: RunStep, { exit, text }: Outcome): void {
   });
 }
 
-/**
- * The flags, with their values, that a plan requires but was not given. Empty if no flag can make the plan
- * acceptable.
- */
-function missingConsents(plan: AnyPlan): ConsentFlag[] {
-  switch (plan.kind) {
-    case 'rebuild-metastore': {
-      const refused = plan.logs.filter((log) => log.decision === 'refuse' && log.verdict !== 'contradiction');
-      const needs = refused.flatMap((log) => log.needs);
-      // The plan can be applied without this flag, but a log whose repository is missing needs it. Only a
-      // playbook about lost repositories offers the flag.
-      const isStranded = plan.logs.some((log) => log.repositoryMissing !== undefined);
-      if (isStranded) needs.push(encodeConsent({ kind: 'repository-destroyed' }));
-      return missingFlags({ needs: [...new Set(needs)], given: listGiven(readConsent(plan)) });
-    }
-    case 'force-new-cluster':
-      return missingConsents(plan.rebuild);
-    default:
-      return plan.decision === 'refuse' ? missingFlags(plan) : [];
-  }
-}
-
-function leavesOut(plan: AnyPlan): boolean {
-  if (plan.kind === 'force-new-cluster') return leavesOut(plan.rebuild);
-  return plan.kind === 'rebuild-metastore' && plan.logs.some(({ decision }) => decision === 'left out');
-}
-
 /** Whether the plan can be applied as it is, and there is something in it to apply. */
-function isApplicable(plan: AnyPlan): boolean {
-  switch (plan.kind) {
-    case 'rebuild-metastore':
-      return plan.logs.every((log) => log.decision !== 'refuse') && plan.actions.length > 0;
-    case 'force-new-cluster':
-      return plan.decision === 'apply' && plan.rebuild.logs.every((log) => log.decision !== 'refuse');
-    default:
-      return plan.decision === 'apply';
-  }
-}
-
-/** The operator accepts a risk by typing the name of its flag, never by answering yes. */
-async function askConsent(context: Context, step: RunStep, item: string, flag: ConsentFlag): Promise<void> {
-  const { kind, subject } = decodeConsent(flag);
-  const word = listOf<string>(kind, subject).join(' ');
-  const message = `The plan needs ${flag}. Type ${word} to accept that risk:`;
-  const explanation = consentExplained(flag, findOffer(step, flag) ?? '');
-  await ask(context, { step: step.id, item, question: flag, kind: 'typed', message, word, explanation });
-}
-
-/** Returns the playbook's explanation of a consent, if the step offers that consent. */
-function findOffer({ consents }: RunStep, flag: ConsentFlag): string | undefined {
-  const offers: Partial<Record<Risk['kind'], string>> = consents ?? {};
-  return offers[decodeConsent(flag).kind];
+function isApplicable({ plan, requirements }: Planned): boolean {
+  return !requirements.isRefused && hasWork(plan);
 }
 
 /** The usual confirmation prompt, together with the playbook's explanation of the step. */

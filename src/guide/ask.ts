@@ -7,6 +7,7 @@ import { holds } from './conditions.ts';
 import { type Context, gatherInput, Navigation } from './context.ts';
 import type { AskStep, DecideStep, Playbook } from './format.ts';
 import type { AnswerValue, EventOf, PlaybookEvent } from './progress.ts';
+import { statesText } from './states.ts';
 import { decisionExplained, wouldBeAskedText } from './text.ts';
 
 type Answer = EventOf<'answer'>;
@@ -19,6 +20,8 @@ interface Question extends Omit<GuidedQuestion, 'flag' | 'canGoBack'> {
   readonly item?: string;
   /** Set if messages must not reveal the expected word. They show this description instead. */
   readonly secret?: string;
+  /** For `typed`: a second word that is accepted, and that means no. */
+  readonly declineWord?: string;
   /**
    * Set if the answer may be a relative time. It is recorded as an absolute one, so that a resumed run keeps
    * it.
@@ -64,7 +67,9 @@ async function askPerson({ runner, progress }: Context, question: Question): Pro
   for (;;) {
     const reply = await runner.prompter.guided({ ...question, canGoBack, flag: '--answers FILE' });
     if (reply.kind !== 'answer') throw new Navigation(reply.kind);
-    if (question.kind !== 'typed' || reply.value === question.word) return reply.value;
+    if (reply.value === '' && question.kind === 'text' && question.initial === undefined) continue;
+    if (question.kind !== 'typed' || listWords(question).some((word) => word === reply.value))
+      return reply.value;
     runner.say(`That is not ${takes(question)}. Nothing was changed.`);
   }
 }
@@ -74,11 +79,13 @@ async function askPerson({ runner, progress }: Context, question: Question): Pro
  * offered now.
  */
 function accepted(question: Question, value: AnswerValue): AnswerValue {
-  const { kind, choices, word } = question;
+  const { kind, choices } = question;
   const key = answerKey(question);
   const given = [value].flat();
-  const offered = kind === 'typed' ? [word ?? ''] : choices?.map((choice) => choice.value);
-  if (given.length > 0 && given.every((one) => offered?.includes(one) !== false)) return value;
+  const offered = kind === 'typed' ? listWords(question) : choices?.map((choice) => choice.value);
+  if (given.length > 0 && given.every((one) => offered?.includes(one) !== false))
+    // A list must not disguise a word that declines.
+    return kind === 'typed' ? (given.find((one) => one !== question.word) ?? value) : value;
   throw new DrError(kind === 'typed' ? 'E_CONSENT_MISSING' : 'E_USAGE', {
     message:
       `The answers give ${JSON.stringify(value)} for \`${key}\`, which takes ${takes(question)}. ` +
@@ -86,6 +93,10 @@ function accepted(question: Question, value: AnswerValue): AnswerValue {
     hint: 'Correct the answers, or run the playbook in a terminal.',
     context: { key },
   });
+}
+
+function listWords({ word = '', declineWord }: Question): string[] {
+  return declineWord === undefined ? [word] : [word, declineWord];
 }
 
 function takes({ kind, choices, word, secret }: Question): string {
@@ -125,6 +136,7 @@ async function chosen(context: Context, step: DecideStep): Promise<AnswerValue> 
   const fits = step.options.find(
     ({ recommendedWhen }) => recommendedWhen !== undefined && holds(recommendedWhen, input),
   );
+  if (step.show !== undefined) context.runner.say(statesText(step.show, input.assessment));
   const recommended = fits?.id ?? step.recommended;
   return await ask(context, {
     step: step.id,

@@ -7,12 +7,13 @@ import type { Assessment } from '../core/findings/assessment.ts';
 import { parseMoment } from '../core/moment.ts';
 import type { AnyConnection } from '../engines/clusters/connection.ts';
 import { toAbsoluteTime } from '../engines/restate/moments/relativeTime.ts';
+import { findRequirements } from '../plans/requirements.ts';
 import type { Prompter } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
 import { assessAny } from '../verbs/assess/command.ts';
 import { describeSavedPlan } from '../verbs/runs/command.ts';
-import { decodePlanFile, findRun } from '../verbs/savedPlans.ts';
-import type { Outcome, Runner } from './context.ts';
+import { type AnyPlan, decodePlanFile, findRun, loadKind } from '../verbs/savedPlans.ts';
+import type { Confirm, Outcome, Planned, Runner } from './context.ts';
 import { playbookCommands } from './library.ts';
 import { Pages } from './pages.ts';
 
@@ -133,23 +134,32 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       const { stateDir } = await app.anyConfig();
       await app.proveWritable(`${stateDir}/plans`);
       const file = `${stateDir}/plans/${app.random.ulid()}.json`;
-      // Suppress the command's note, because the engine prints the plan's location and the command that
-      // applies it.
-      const reporter = { ...pages.reporter, note: () => {} };
-      const { text } = await runCommand([...command, '--plan-out', file], { reporter });
-      return { plan: decodePlanFile(file, await app.readText(file)).plan, file, text };
+      const { text } = await runCommand([...command, '--plan-out', file]);
+      return await toPlanned(decodePlanFile(file, await app.readText(file)).plan, file, text);
     },
     savedPlan: (file) =>
       ignoreDrError(async () => {
         const saved = decodePlanFile(file, await app.readText(file));
-        return { plan: saved.plan, file, text: await describeSavedPlan(saved, app.out) };
+        return await toPlanned(saved.plan, file, await describeSavedPlan(saved, app.out));
       }),
     apply: (file, confirm) => {
-      const prompter = { ...app.prompter, interactive: true, typed: confirm };
-      return anew(() => runCommand(['apply', file], { prompter }));
+      const typed: Confirm = async (question) => {
+        const isConfirmed = await confirm(question);
+        // With `--yes`, no prompt has shown the rest of the plan.
+        pages.showRest();
+        return isConfirmed;
+      };
+      return anew(() =>
+        runCommand(['apply', file], { prompter: { ...app.prompter, interactive: true, typed } }),
+      );
     },
     findRun: (planId) => findRun(app, planId),
     pass: (command) => runInvocation(app, invocationOf(command, [])),
-    resume: (runId) => anew(() => runCommand(['runs', 'resume', runId])),
+    // A resumed run asks nothing, so its plan cannot wait for a key.
+    resume: (runId) => anew(() => runCommand(['runs', 'resume', runId], { reporter: app.reporter })),
   };
+}
+
+async function toPlanned(plan: AnyPlan, file: string, text: string): Promise<Planned> {
+  return { plan, requirements: findRequirements(await loadKind(plan), plan), file, text };
 }

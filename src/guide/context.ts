@@ -1,6 +1,7 @@
 import type { Assessment } from '../core/findings/assessment.ts';
+import type { Plan } from '../plans/plan.ts';
+import type { Requirements } from '../plans/requirements.ts';
 import type { Prompter } from '../system/ports.ts';
-import type { AnyPlan } from '../verbs/savedPlans.ts';
 import { type ConditionInput, type FoundFile, filesIn, filled } from './conditions.ts';
 import type { Condition, Playbook } from './format.ts';
 import type { AnswersFile, PlaybookEvent, Progress } from './progress.ts';
@@ -75,7 +76,8 @@ export interface Work {
 }
 
 export interface Planned {
-  readonly plan: AnyPlan;
+  readonly plan: Plan;
+  readonly requirements: Requirements;
   /** The file that holds the plan, for `vlog-dr apply FILE`. */
   readonly file: string;
   readonly text: string;

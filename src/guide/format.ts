@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
-import type { Risk } from '../core/consent.ts';
+import { RISK_KINDS } from '../core/consent.ts';
 
 /**
  * The playbook format, version 1: one YAML file for one kind of disaster. It is documented in
@@ -97,6 +97,8 @@ const eachSchema = z.strictObject({
   of: z.enum(['log', 'server']),
   finding: oneOrMore(findingCode).optional(),
   answer: slug.optional(),
+  /** The playbook may continue without the logs for which the command is refused. */
+  partial: z.boolean().optional(),
 });
 
 const stepHead = {
@@ -113,22 +115,6 @@ const stepHead = {
   when: conditionSchema.optional(),
 };
 
-/**
- * The flags with which the operator accepts a risk. A playbook can offer them, but never pass them by itself.
- */
-export const CONSENT_FLAGS = [
-  'accept-loss',
-  'accept-unproven',
-  'accept-overwrite',
-  'lost',
-  'old-metastore-destroyed',
-  'repository-destroyed',
-  'destroyed',
-  'metastore-down',
-  'set-aside',
-  'production-fenced',
-] as const satisfies readonly Risk['kind'][];
-
 const runStepSchema = z.strictObject({
   do: z.literal('run'),
   ...stepHead,
@@ -142,8 +128,8 @@ const runStepSchema = z.strictObject({
   review: z.literal(true).optional(),
   /** The precondition. If it does not hold but `verify` already does, there is nothing to do. */
   needs: conditionSchema.optional(),
-  /** The consents that the plan may ask for, each with an explanation of what accepting it means. */
-  consents: z.partialRecord(z.enum(CONSENT_FLAGS), prose).optional(),
+  /** What each consent means in this disaster. A consent that is not listed gets its general explanation. */
+  consents: z.partialRecord(z.enum(RISK_KINDS), prose).optional(),
   /** The postcondition, which is checked by a new assessment. */
   verify: conditionSchema.optional(),
   /** The exit codes that let the playbook continue. The default is 0 and 3. */
@@ -180,6 +166,8 @@ const decideStepSchema = z.strictObject({
   do: z.literal('decide'),
   ...stepHead,
   question: line,
+  /** Prints the state of the MetaStore's members, or of the servers, above the question. */
+  show: z.enum(['members', 'servers']).optional(),
   options: z.array(optionSchema).min(2).max(9),
   recommended: slug,
 });

@@ -27,7 +27,13 @@ export class Pages {
       this.#used += 1;
       return reporter.stage(title);
     };
-    this.reporter = { stage, note: say, text: say, warn: (text) => say(`! ${text}`) };
+    // A note may hold commands that the running step waits for, so it is neither delayed nor wrapped here.
+    const note = (text: string) => {
+      this.showRest();
+      this.#used += this.#linesOf(text).length;
+      reporter.note(text);
+    };
+    this.reporter = { stage, note, text: say, warn: (text) => say(`! ${text}`) };
   }
 
   say(text: string): void {

@@ -1,18 +1,12 @@
 import type { z } from 'zod';
 import type { ConfigProblem } from '../config/config.ts';
 import { parseYaml, problemLine, toProblems } from '../config/problems.ts';
+import { RISK_KINDS } from '../core/consent.ts';
 import { DrError, messageOf } from '../core/errors.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
 import { ADDRESS_NAMES, answersIn, codesIn } from './conditions.ts';
 import { upgradePlaybook } from './earlierPlaybooks.ts';
-import {
-  CONSENT_FLAGS,
-  type Condition,
-  type Playbook,
-  playbookSchema,
-  type RunStep,
-  type Step,
-} from './format.ts';
+import { type Condition, type Playbook, playbookSchema, type RunStep, type Step } from './format.ts';
 import { type AnswersFile, answersFileSchema } from './progress.ts';
 
 /** A playbook, or everything that is wrong with its file. */
@@ -152,6 +146,9 @@ function stepProblems(path: string, step: Step, before: Step | undefined, contex
   }
 }
 
+/** Earlier releases could not ask for `--accept-running`, so users' playbooks may pass it themselves. */
+const FORBIDDEN_FLAGS = RISK_KINDS.filter((kind) => kind !== 'accept-running').map((kind) => `--${kind}`);
+
 function runProblems(path: string, step: RunStep, context: StepScope): void {
   const { known, commands, say } = context;
   const names = [...known.keys(), ...(step.each === undefined ? [] : [step.each.of])];
@@ -159,6 +156,8 @@ function runProblems(path: string, step: RunStep, context: StepScope): void {
   conditionProblems(`${path}.needs`, step.needs, context);
   conditionProblems(`${path}.verify`, step.verify, context);
   codeProblems(`${path}.each.finding`, step.each?.finding ?? [], say);
+  if (step.each?.partial === true && step.each.of !== 'log')
+    say(`${path}.each.of`, 'log, because `partial` is set', `"${step.each.of}"`);
   const from = step.each?.answer;
   if (from !== undefined && known.get(from)?.do !== 'ask')
     say(`${path}.each.answer`, 'an earlier `ask` step', `"${from}"`);
@@ -168,7 +167,7 @@ function runProblems(path: string, step: RunStep, context: StepScope): void {
     say(`${path}.command`, problem, JSON.stringify(step.command));
     return;
   }
-  const risky = CONSENT_FLAGS.map((flag) => `--${flag}`).filter((flag) => words.includes(flag));
+  const risky = FORBIDDEN_FLAGS.filter((flag) => words.some((word) => word.split('=')[0] === flag));
   if (risky.length > 0)
     say(`${path}.command`, 'no consent flag (list those under `consents`)', risky.join(' '));
   for (const flag of Object.keys(step.consents ?? {})) {

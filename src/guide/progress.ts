@@ -10,8 +10,8 @@ export type AnswerValue = string | readonly string[];
 /** One thing that happened in a run of a playbook: the result of one step of its journal. */
 export const playbookEventSchema = z.discriminatedUnion('type', [
   /**
-   * `question` is empty for the step's own question. Otherwise it is `apply`, `approval` or the flag of a
-   * consent.
+   * `question` is empty for the step's own question. Otherwise it is `apply`, `approval`, the flag of a
+   * consent or the name of an input.
    */
   z.strictObject({
     type: z.literal('answer'),
@@ -51,6 +51,8 @@ export const playbookEventSchema = z.discriminatedUnion('type', [
     /** What the command printed, for the report. */
     text: z.string(),
   }),
+  /** The command was refused for this log, and the playbook continued without it. */
+  z.strictObject({ type: z.literal('skipped'), step: z.string(), item: z.string(), because: z.string() }),
   z.strictObject({
     type: z.literal('finished'),
     step: z.string(),
@@ -163,8 +165,19 @@ export class Progress {
     return stepEvents(this.#events, 'planned', step).findLast((event) => event.item === item);
   }
 
+  /** A plan that follows a run is for the logs that the run left out, so the work is then not done. */
   hasRun(step: string, item: string): boolean {
-    return stepEvents(this.#events, 'ran', step).some((event) => event.item === item);
+    const last = this.#events.findLast(
+      (event) =>
+        (event.type === 'ran' || event.type === 'planned') && event.step === step && event.item === item,
+    );
+    return last?.type === 'ran';
+  }
+
+  /** The logs that the playbook continues without. */
+  get skippedLogs(): Set<string> {
+    const skipped = this.#events.filter((event) => event.type === 'skipped');
+    return new Set(skipped.filter(({ step, item }) => !this.hasRun(step, item)).map(({ item }) => item));
   }
 
   /**

@@ -14,6 +14,7 @@ import {
   unmet,
 } from './conditions.ts';
 import { type Context, gatherInput, type Work } from './context.ts';
+import { forEachItem, withoutLogs } from './eachItem.ts';
 import type { Condition, Each, ManualStep, RunStep } from './format.ts';
 import { type EventOf, stepEvents } from './progress.ts';
 import { commandText, filledLines, notPlannedText, stepExplained, wouldBeDoneText } from './text.ts';
@@ -26,28 +27,36 @@ export type StepEnd = Pick<EventOf<'finished'>, 'outcome' | 'because'>;
 export async function run(context: Context, step: RunStep): Promise<StepEnd> {
   const items = await listItems(context, step);
   let wasNeeded = false;
-  for (const item of items) {
+  const skipped = await forEachItem(context, step, items, async (item) => {
     if (context.progress.hasRun(step.id, item) || (await runFor(context, step, item))) wasNeeded = true;
-  }
+  });
+  // A loop that is not `partial` prepares a later step, such as replacing a disk, and must cover every log.
+  const needsEveryLog = step.each !== undefined && step.each.partial !== true;
   if (step.verify !== undefined && !context.options.dryRun)
     await untilSo(context, step.verify, {
       step: step.id,
       message: 'The command finished, but its effect is not visible. What now?',
       explanation: `${step.why}\n\nIf it fails: ${step.ifItFails}`,
+      ...(!needsEveryLog && { exceptLogs: context.progress.skippedLogs }),
     });
   if (context.options.dryRun) return { outcome: wasNeeded ? 'done' : 'already so' };
-  const because = step.verify === undefined ? await findUnfinished(context, step) : undefined;
+  const because = skipped ?? (await findUnfinished(context, step));
   if (because !== undefined) return { outcome: 'incomplete', because };
   return { outcome: didSomething(context, step) ? 'done' : 'already so' };
 }
 
 /**
- * Explains why a step without `verify` has not reached its goal; `undefined` if nothing shows that. A plan
+ * Explains why a step has not reached its goal; `undefined` if nothing shows that. A plan
  * also has nothing to do if its work is impossible, such as copies that no server can take. A command that
  * only reports has done its work whatever it found.
  */
 async function findUnfinished(context: Context, step: RunStep): Promise<string | undefined> {
   const { runner, progress } = context;
+  if (step.verify !== undefined) {
+    // The condition was awaited only for the logs that were not skipped.
+    if (progress.skippedLogs.size === 0) return undefined;
+    return unmet(step.verify, await gatherInput(context, step.verify))[0];
+  }
   const changes = stepEvents(progress.events, 'ran', step.id).filter(
     ({ command }) => step.review === undefined && runner.plans(command),
   );
@@ -152,6 +161,14 @@ function buildCommand(step: RunStep, item: string, answers: ConditionInput['answ
   return step.command.split(/\s+/).map((word) => filled(word, withItem));
 }
 
+interface Check {
+  readonly step: string;
+  readonly message: string;
+  readonly explanation: string;
+  /** The logs for which the condition need not hold. */
+  readonly exceptLogs?: ReadonlySet<string>;
+}
+
 /**
  * Assesses the cluster until the condition holds. The operator is asked whether to check again. If the tool
  * cannot prompt, the answers file must say `wait` for the step, or this throws. The checks only read, so only
@@ -160,12 +177,13 @@ function buildCommand(step: RunStep, item: string, answers: ConditionInput['answ
 async function untilSo(
   context: Context,
   condition: Condition,
-  { step, message, explanation }: { step: string; message: string; explanation: string },
+  { step, message, explanation, exceptLogs = new Set() }: Check,
 ): Promise<void> {
   let isWaiting = context.options.answers?.answers[step] === 'wait';
   let lastText = '';
   for (;;) {
-    const reasons = unmet(condition, await gatherInput(context, condition));
+    const input = await gatherInput(context, condition);
+    const reasons = unmet(condition, { ...input, assessment: withoutLogs(input.assessment, exceptLogs) });
     if (reasons.length === 0) return;
     const text = `Not yet: ${reasons.join(' ')}`;
     if (text !== lastText) context.runner.say(text);

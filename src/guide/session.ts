@@ -13,7 +13,8 @@ import { upgradePlaybook } from './earlierPlaybooks.ts';
 import type { Step } from './format.ts';
 import { listEvents, type PlaybookEvent, type PlaybookRun, Progress, playbookRunSchema } from './progress.ts';
 import { manual, run, type StepEnd } from './run.ts';
-import { incompleteText, leftOutText, stepHead, wouldStopText } from './text.ts';
+import { describeServiceBack } from './states.ts';
+import { incompleteText, leftOutText, paragraph, stepHead, wouldStopText } from './text.ts';
 
 type Session = Pick<Context, 'runner' | 'playbook' | 'playbooks' | 'options'>;
 
@@ -153,6 +154,7 @@ async function doStep(context: Context, step: Step): Promise<void> {
   const earlier = progress.events.filter(
     (event) => event.type === 'finished' && event.outcome !== 'left out',
   );
+  if (followsRecovery(context, step)) await announceService(context);
   runner.say(stepHead(step, earlier.length + 1, isInFull));
   switch (step.do) {
     case 'decide': {
@@ -174,6 +176,20 @@ async function doStep(context: Context, step: Step): Promise<void> {
       return await finish(context, step, await run(context, step));
   }
   await finish(context, step, { outcome: 'done' });
+}
+
+/** Whether this is the first step after those that ended an outage. */
+function followsRecovery({ playbook, progress, options }: Context, step: Step): boolean {
+  if (options.dryRun || playbook.severity !== 'critical' || step.phase !== 'reconstitution') return false;
+  const finished = progress.events.filter((event) => event.type === 'finished');
+  const last = finished.findLast(({ outcome }) => outcome !== 'left out');
+  return playbook.steps.some(({ id, phase }) => id === last?.step && phase === 'recovery');
+}
+
+async function announceService({ runner }: Context): Promise<void> {
+  const text = describeServiceBack(await runner.observe());
+  if (text !== undefined)
+    runner.say(['', ...paragraph(`${text} The remaining steps check and protect the data.`, '')].join('\n'));
 }
 
 async function finish({ runner, record }: Context, step: Step, end: StepEnd): Promise<void> {

@@ -13,6 +13,7 @@ import { parseAnswers } from './parse.ts';
 import { type PlaybookEvent, stepEvents } from './progress.ts';
 import type { PlaybookRunResult } from './results.ts';
 import { beginPlaybook, type Ended, loadRun, walkJournaled } from './session.ts';
+import { describeServiceBack } from './states.ts';
 import { concludedText, introText, shortIntroText } from './text.ts';
 
 type Given = Pick<Context, 'runner' | 'playbooks'>;
@@ -83,12 +84,12 @@ async function conclude(app: App, runner: Runner, playbook: Playbook, result: En
       .map((event) => ({ key: answerKey(event), value: event.value, by: event.by })),
     findings: assessment.findings,
   };
-  const text = concludedText(
-    playbook,
-    document,
-    afterwardsNow(playbook, assessment),
-    isDry || app.out.isVerbose,
-  );
+  const hasRecovered = outcome === 'done' && playbook.severity === 'critical';
+  const text = concludedText(playbook, document, {
+    afterwards: afterwardsNow(playbook, assessment),
+    service: hasRecovered ? describeServiceBack(assessment) : undefined,
+    isInFull: isDry || app.out.isVerbose,
+  });
   await runner.read(text);
   app.out.result(document, () => text);
   // A dry run has succeeded, whatever the state of the cluster.

@@ -66,10 +66,9 @@ export function decisionExplained({ why, options }: DecideStep, recommended: str
   ].join('\n');
 }
 
-export function consentExplained(flag: string, meaning: string): string {
+export function consentExplained(flag: string): string {
   return [
     `${flag} accepts a risk that the plan describes. No other answer accepts it, not even --yes.`,
-    meaning,
     'If you are unsure, stop here. This step has changed nothing, and you can resume the playbook later.',
   ].join('\n\n');
 }
@@ -202,18 +201,27 @@ const MARK = {
   'not reached': '-',
 } as const;
 
+interface Conclusion {
+  readonly afterwards: readonly string[];
+  /** Present if clients can work again. */
+  readonly service: string | undefined;
+  readonly isInFull: boolean;
+}
+
 /** How a run of a playbook ended, step by step, and what is still to be done. */
 export function concludedText(
   playbook: Playbook,
   result: PlaybookRunResult,
-  afterwards: readonly string[],
-  isInFull = true,
+  { afterwards, service, isInFull }: Conclusion,
 ): string {
   const { steps, because, findings, runId } = result;
   const wrong = groupByCause(findings.filter((finding) => finding.severity !== 'info'));
   const told = steps
     .filter(({ outcome }) => isInFull || outcome !== 'left out')
-    .map(({ outcome, title }) => `${MARK[outcome].padEnd(10)} ${title}`);
+    .flatMap(({ outcome, title, because = '' }) => [
+      `${MARK[outcome].padEnd(10)} ${title}`,
+      ...(outcome === 'incomplete' ? paragraph(because, ' '.repeat(11)) : []),
+    ]);
   if (runId === null)
     return [
       ...told,
@@ -224,12 +232,14 @@ export function concludedText(
     ...told,
     '',
     ...(because === undefined ? [] : paragraph(`Stopped by decision: ${because}`, '')),
+    ...(service !== undefined && wrong.length > 0 ? paragraph(service, '') : []),
     wrong.length > 0
       ? 'These findings still need attention:'
       : steps.some(({ outcome }) => outcome === 'incomplete')
         ? 'The assessment finds nothing wrong, but read the output of the incomplete steps.'
         : 'The cluster is healthy again.',
     ...wrong.flatMap((one) => paragraph(`${one.code}: ${one.message}`, '  ')),
+    ...listOf(wrong.length > 0 && because === undefined && 'Run `vlog-dr guide` again for these findings.'),
     // These lines are wrapped only when they are shown, because flags may be added to their commands before
     // then.
     ...(because === undefined ? afterwards.map((one) => `- ${one.trim().replace(/\s+/g, ' ')}`) : []),

@@ -14,6 +14,7 @@ import { explainFailure } from './effect.ts';
 import { planFileText, type SavedPlan } from './file.ts';
 import { type Decision, hasWork, type Plan } from './plan.ts';
 import { recapConsents } from './recap.ts';
+import { findRequirements, type Requiring } from './requirements.ts';
 import { type Reviewable, reviewText } from './review.ts';
 
 /** The cluster to which a plan applies, as the flow sees it. The engines supply it. */
@@ -46,7 +47,7 @@ export interface ApplyResult {
 }
 
 /** The behaviour of one kind of plan. Each command that makes plans has one. */
-export interface PlanKind<P extends Plan, Context> extends Reviewable<P> {
+export interface PlanKind<P extends Plan, Context> extends Reviewable<P>, Requiring<P> {
   /** The verdict and the loss, which are repeated directly above the confirmation prompt. */
   recap?(plan: P): readonly string[];
   /**
@@ -114,12 +115,17 @@ export async function finishPlan<P extends Plan, Connection>(
   const file = options.text('planOut');
   if (file !== undefined) {
     await app.writeNewText(file, planFileText(saved));
-    app.reporter.note(`The plan was saved to ${file}. Apply it with \`vlog-dr apply ${shellText([file])}\`.`);
+    if (app.isLed !== true)
+      app.reporter.note(
+        `The plan was saved to ${file}. Apply it with \`vlog-dr apply ${shellText([file])}\`.`,
+      );
   }
   if (options.flag('apply')) return applyPlan(app, connection, saved, kind);
   const next = app.typed && (kind.next ?? nextByDecision)(plan, app.typed);
   const text = () => `${reviewText(kind, plan, { ...target, metaStore: targetMetaStore }, app.out)}\n`;
-  app.out.result({ ...plan, evidence, targetMetaStore, applied: false }, text, next);
+  const { consents, inputs } = findRequirements(kind, plan);
+  const lacking = consents.length + inputs.length > 0 && { requires: { consents, inputs } };
+  app.out.result({ ...plan, evidence, targetMetaStore, ...lacking, applied: false }, text, next);
   return (kind.exitCode ?? exitByDecision)(plan);
 }
 

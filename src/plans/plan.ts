@@ -3,6 +3,7 @@ import { digestOf } from '../core/canonical.ts';
 import { clusterIdSchema, consentFlagSchema, type Frozen } from '../core/codec/common.ts';
 import type { Consents } from '../core/consent.ts';
 import { evidenceOptionsSchema } from '../core/evidence.ts';
+import { type MissingInput, missingInputSchema } from '../core/missingInput.ts';
 import { stepReportSchema } from '../runs/journal.ts';
 
 /** The fields that all plans share. `kind` names the command that makes and applies the plan. */
@@ -22,6 +23,8 @@ export const planHead = {
   needs: z.array(consentFlagSchema),
   /** The consent flags that were given. */
   given: z.array(consentFlagSchema),
+  /** The values that the plan lacks. Absent if there are none. */
+  inputs: z.array(missingInputSchema).exactOptional(),
   assumptions: z.array(z.string()),
   actions: z.array(
     z.strictObject({ step: z.string(), says: z.string(), when: z.literal('if needed').exactOptional() }),
@@ -46,6 +49,10 @@ export function plannedResult<Results extends z.ZodRawShape>(plan: z.ZodRawShape
     evidence: evidenceOptionsSchema.optional(),
     /** The MetaStore to which the plan writes. */
     targetMetaStore: z.string().optional(),
+    /** For a plan that was not applied, the consents and values that it lacks. Absent if there are none. */
+    requires: z
+      .object({ consents: z.array(consentFlagSchema), inputs: z.array(missingInputSchema) })
+      .optional(),
     applied: z.boolean(),
     runId: z.string().optional(),
     steps: z.array(stepReportSchema).optional(),
@@ -61,6 +68,7 @@ export interface Plan extends Partial<Decision> {
   readonly planId: string;
   readonly cluster: { readonly id: string; readonly name: string };
   readonly actions: readonly PlanAction[];
+  readonly inputs?: readonly MissingInput[];
   readonly logs?: readonly { readonly logId: string; readonly decision?: string }[];
 }
 

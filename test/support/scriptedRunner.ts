@@ -6,8 +6,9 @@ import type { Context, Planned, PlaybookOptions, Runner } from '../../src/guide/
 import type { Playbook } from '../../src/guide/format.ts';
 import { type PlaybookEvent, Progress } from '../../src/guide/progress.ts';
 import { type Ended, walk } from '../../src/guide/session.ts';
+import { findRequirements } from '../../src/plans/requirements.ts';
 import type { GuidedReply } from '../../src/system/ports.ts';
-import type { AnyPlan } from '../../src/verbs/savedPlans.ts';
+import { type AnyPlan, loadKind } from '../../src/verbs/savedPlans.ts';
 
 /** Returns an assessment of one log on three servers, with these findings. */
 export function seen(
@@ -139,11 +140,16 @@ export class ScriptedHands {
    * Returns the same kind of plan for every command, because the playbook engine only checks whether a plan
    * may be applied.
    */
-  #plan(command: readonly string[]): Planned {
+  async #plan(command: readonly string[]): Promise<Planned> {
     const planId = `plan ${this.planned.length + 1}`;
     const usual = { kind: 'fence', decision: 'apply', planId, needs: [], given: [] };
     const plan = { ...usual, ...this.plans.shift() } as unknown as AnyPlan;
-    const made = { plan, file: `${planId}.json`, text: command.join(' ') };
+    const made = {
+      plan,
+      requirements: findRequirements(await loadKind(plan), plan),
+      file: `${planId}.json`,
+      text: command.join(' '),
+    };
     this.planned.push(made);
     return made;
   }

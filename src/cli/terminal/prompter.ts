@@ -96,7 +96,7 @@ function listText({ choices = [], initial }: GuidedQuestion): string {
 
 function answerIn(question: GuidedQuestion, typed: string): string | readonly string[] | undefined {
   const { kind, choices = [], initial } = question;
-  if (kind === 'text' || kind === 'typed') return typed === '' ? undefined : typed;
+  if (kind === 'text' || kind === 'typed') return typed === '' ? initial : typed;
   if (typed === '') return initial;
   const chosen = typed.split(/[\s,]+/).map((one) => findChoice(choices, one));
   const values = chosen.flatMap((choice) => choice?.value ?? []);

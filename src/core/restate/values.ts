@@ -1,5 +1,6 @@
 import { namedScopes, SCOPES, type ScopedCopies } from '../durability.ts';
 import { type ServerId, serverId } from '../ids.ts';
+import type { MissingInput } from '../missingInput.ts';
 import type { RegisterSet, RegisterValue } from '../registerSet.ts';
 import type { NodeIncarnation } from './evidence.ts';
 
@@ -180,10 +181,17 @@ export interface Problem {
   readonly message: string;
   /** Sets of nodes. The problem would be settled if any one of these sets answered. */
   readonly wouldSettle?: readonly (readonly string[])[];
+  /** The value with which the operator can settle the problem. */
+  readonly input?: MissingInput;
 }
 
 export function contradiction(message: string): Problem {
   return { weighs: 'contradiction', message };
+}
+
+/** A fact that the evidence lacks. It blocks a rebuild as a contradiction does. */
+export function missingFact(message: string, input: MissingInput | undefined): Problem {
+  return { weighs: 'contradiction', message, ...(input && { input }) };
 }
 
 export function formatReplication(replication: Replication): string {

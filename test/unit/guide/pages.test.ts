@@ -76,3 +76,11 @@ test('Ctrl-C during paging reports that completed steps stay done', async () => 
   pages.say(lines('text', 100));
   await expect(pages.read()).rejects.toThrow(/Completed steps remain in effect/);
 });
+
+test('prints a command to paste at once and on one line, even if the screen is full', () => {
+  const { pages, screens } = terminal();
+  const command = `    ${'systemctl stop etcd && '.repeat(10)}true`;
+  pages.say(lines('plan', 40));
+  pages.reporter.note(`On m1:\n${command}`);
+  expect(screens[0]?.slice(-3)).toEqual(['plan 39', 'On m1:', command]);
+});

@@ -1,7 +1,13 @@
 import { omitUndefined } from '../../compare.ts';
 import type { NodeIdent, OfflineMarker } from '../evidence.ts';
 import type { FoundSet } from '../sets.ts';
-import { type ClusterNode, contradiction, type NodesConfiguration, type Problem } from '../values.ts';
+import {
+  type ClusterNode,
+  contradiction,
+  missingFact,
+  type NodesConfiguration,
+  type Problem,
+} from '../values.ts';
 
 /** The node at one address, with everything that the node or its data directory reports. */
 export interface ObservedNode {
@@ -54,10 +60,13 @@ function toNode({ address, ident }: ObservedNode, { id, name }: { id: number; na
 function unknownNode({ address, name, ident }: ObservedNode): Problem {
   const who = name === undefined ? address : `${name} (${address})`;
   const serves = ident === undefined ? '' : ', which answers,';
-  return contradiction(
+  return missingFact(
     `The node id of ${who}${serves} is unknown. It is stored in the node's data directory. ` +
       'Give `--data-dir` for a stopped node, `dataDir` in the configuration, ' +
       `or \`--node ${name ?? 'NAME'}=ID\`.`,
+    name === undefined
+      ? undefined
+      : { flag: '--node', subject: name, question: `What was the node id of ${name}, such as 2 for N2?` },
   );
 }
 

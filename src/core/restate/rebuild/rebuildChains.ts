@@ -7,6 +7,7 @@ import {
   type Chains,
   type ClusterNode,
   contradiction,
+  missingFact,
   type Problem,
   type Segment,
 } from '../values.ts';
@@ -133,8 +134,9 @@ const NO_LOGS = contradiction(
     'or a running node that still has the chains in its cache.',
 );
 
-const UNKNOWN_REPLICATION = contradiction(
+const UNKNOWN_REPLICATION = missingFact(
   'No surviving source records the replication of the logs. Give `--replication` with the value of ' +
     '`default-replication` in the nodes’ own configuration, for example `--replication "{node: 2}"`. If in ' +
     'doubt, choose the lower value: with one that is too high, a loglet could be sealed with too few nodes.',
+  { flag: '--replication', question: 'What is the default-replication of the nodes, such as 2?' },
 );

@@ -52,6 +52,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import type { Applying, NativePlanKind } from '../../planTarget.ts';
 import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
 import { exitOfRebuild, outOfDate, refuseUnlessApplicable } from './refusals.ts';
+import { rebuildRequirements } from './requirements.ts';
 import { extendedStepSchema, planSchema, type RebuildPlan } from './schema.ts';
 import { nextAfterRebuild, nextForRebuild, rebuildText, restoredText } from './text.ts';
 
@@ -62,6 +63,7 @@ export const rebuildKind: NativePlanKind<RebuildPlan> = {
   steps: rebuildSteps,
   text: (plan, { isVerbose }) => rebuildText(plan, isVerbose),
   hidesEvidence: true,
+  requirements: rebuildRequirements,
   next: nextForRebuild,
   exitCode: exitOfRebuild,
   refuseUnlessApplicable,

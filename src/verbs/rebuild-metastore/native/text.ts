@@ -118,7 +118,7 @@ function logText(log: LogPlan, detail: Detail): string[] {
     log.wouldSettle.length > 0 && `  To resolve this, bring back any of these: ${anyOfText(log.wouldSettle)}`,
     log.tooLarge !== undefined && `  TOO LARGE: ${log.tooLarge}`,
     ...log.changes.map((change) => `  ${change}`),
-    log.needs.length > 0 && `  Requires: ${log.needs.join(' ')}`,
+    log.needs.length > 0 && log.decision !== 'install' && `  Requires: ${log.needs.join(' ')}`,
   );
 }
 
@@ -161,7 +161,9 @@ function briefText(log: LogPlan): string {
       'Its chain does not fit into the MetaStore; `--verbose` shows the remedies.',
     lost !== undefined && `Some of its entries are ${lost}; \`--verbose\` lists them.`,
     wouldSettle.length > 0 && `To resolve this, bring back any of these: ${anyOfText(wouldSettle)}.`,
-    needs.length > 0 && `Needs ${needs.map((flag) => toArguments(flag)[0]).join(', ')}.`,
+    needs.length > 0 &&
+      log.decision !== 'install' &&
+      `Needs ${needs.map((flag) => toArguments(flag)[0]).join(', ')}.`,
   ).join(' ');
 }
 

@@ -20,6 +20,7 @@ import type { App } from '../../app.ts';
 import type { RestatePlanKind } from '../../planTarget.ts';
 import { planRegisters, registersSteps } from './apply.ts';
 import type { RegistersConsent } from './consent.ts';
+import { registersRequirements } from './requirements.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 import { registersText, verdictText, writtenText } from './text.ts';
 
@@ -91,6 +92,7 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
   steps: registersSteps,
   text: (plan, { isVerbose }) => registersText(plan, isVerbose),
   hidesEvidence: true,
+  requirements: registersRequirements,
   // The operator should learn about an unusable etcd survivor before confirming.
   exitCode: (plan) =>
     isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,

@@ -65,6 +65,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   // No consent can override a contradiction.
   const risks = verdict === 'contradiction' ? [] : consentNeeded(rebuilt, observation, newEtcd);
   const { needs, given } = planConsents(risks, (risk) => isGiven(risk, consent, rebuilt.nodes));
+  const inputs = rebuilt.problems.flatMap(({ input }) => input ?? []);
   const guessed = guessedSequencers(rebuilt.logs);
   const { kind, state, detail } = observation.store;
   const body: Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions' | 'decision' | 'problems'> = {
@@ -89,6 +90,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     ...(newEtcd !== undefined && { newEtcd }),
     needs,
     given,
+    ...(inputs.length > 0 && { inputs }),
   };
   const decision = decide(body);
   const problems = [

@@ -1,0 +1,63 @@
+import type { Assessment } from '../core/findings/assessment.ts';
+import { describeService } from '../core/findings/service.ts';
+import { listOf } from '../core/text.ts';
+import type { DecideStep } from './format.ts';
+
+const SERVER_STATES = {
+  ok: 'answers',
+  unreachable: 'UNREACHABLE',
+  stale: 'answers, but has missed a recovery',
+  foreign: 'belongs to another cluster',
+  unadmitted: 'answers with a new, empty disk',
+  retired: 'retired',
+  waiting: 'answers, but has not joined the cluster',
+} as const;
+
+/** With more servers than this, those that are healthy are only counted. */
+const MOST_LISTED = 7;
+
+/** The state of each member or server, which the operator needs in order to say whether it is lost. */
+export function statesText(of: NonNullable<DecideStep['show']>, assessment: Assessment): string {
+  // The members of Restate's own metadata store are its nodes.
+  const hasMembers = of === 'members' && assessment.metaStore.members.length > 0;
+  const lines = hasMembers ? describeMembers(assessment) : describeServers(assessment);
+  return ['', '  As seen from this machine:', ...lines.map((line) => `  - ${line}`)].join('\n');
+}
+
+function describeMembers({ metaStore }: Assessment): string[] {
+  return metaStore.members.map(({ id, endpoint, state, detail }) => {
+    const name = endpoint.includes(id) ? endpoint : `${id} at ${endpoint}`;
+    return describe(name, state === 'ok' ? 'answers' : 'NOT SERVING', detail);
+  });
+}
+
+function describeServers({ logServers }: Assessment): string[] {
+  const inService = logServers.filter(({ state }) => state !== 'retired');
+  const shown = inService.length > MOST_LISTED ? inService.filter(({ state }) => state !== 'ok') : inService;
+  return listOf(
+    ...shown.map(({ id, location, state, detail, node }) =>
+      describe(location ? `${id} in ${location}` : id, SERVER_STATES[state], node?.signOfLife ?? detail),
+    ),
+    shown.length < inService.length && `healthy servers: ${inService.length - shown.length}`,
+  );
+}
+
+function describe(name: string, state: string, detail: string | undefined): string {
+  return detail === undefined ? `${name}: ${state}` : `${name}: ${state} (${detail})`;
+}
+
+/** Critical findings that concern old entries or the backups, and do not keep a client from working. */
+const NOT_OF_SERVICE = ['SEGMENT_LOST', 'SEGMENT_UNREADABLE', 'WRONG_REPOSITORY'];
+
+/** Says that clients can work again. Returns `undefined` unless the assessment shows that. */
+export function describeServiceBack(assessment: Assessment): string | undefined {
+  const { metaStore, logs, partitions = [], findings } = assessment;
+  const isServing =
+    metaStore.health !== 'lost' &&
+    logs.length > 0 &&
+    logs.every(({ writable }) => writable) &&
+    partitions.every(({ answers }) => answers === 'yes') &&
+    findings.every(({ code }) => code !== 'SERVICES_NONE' && code !== 'SERVICES_MISSING') &&
+    findings.every(({ severity, code }) => severity !== 'critical' || NOT_OF_SERVICE.includes(code));
+  return isServing ? `Service is back. ${describeService(assessment)}` : undefined;
+}
