@@ -4,6 +4,7 @@ import type { ProcessIo } from './cli/terminal/terminal.ts';
 import { typedIn } from './cli/typed.ts';
 import { COMMAND_TABLE } from './commands.ts';
 import { ERROR_CATALOGUE, EXIT, type ExitCode } from './core/errorCatalogue.ts';
+import { claimProcess } from './system/ownProcess.ts';
 import { orInterrupted } from './system/retry.ts';
 import type { App } from './verbs/app.ts';
 
@@ -68,6 +69,7 @@ function commandIn(argv: readonly string[]): string {
 
 /** The entry point of `bin/vlog-dr.js`. It handles signals and sets the exit code. */
 export async function runAsProcess(argv: readonly string[]): Promise<void> {
+  claimProcess();
   const interrupt = new AbortController();
   const onSignal = () => {
     // A second signal exits immediately.

@@ -246,7 +246,8 @@ function resolveRepository(
   const url = override ?? own?.url;
   if (url === undefined) return {};
   const keys = own?.keys && { ...own.keys, ...pathsIn(own.keys, ['file', 'identity'], resolveFromFile) };
-  return { repository: { mode: 'best-effort', ...own, ...(keys && { keys }), url } };
+  const paths = own && pathsIn(own, ['caFile'], resolveFromFile);
+  return { repository: { mode: 'best-effort', ...own, ...paths, ...(keys && { keys }), url } };
 }
 
 function resolveDurability(

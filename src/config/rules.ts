@@ -115,6 +115,11 @@ const COMMON_RULES: Readonly<Record<string, Rule<AnyConfig>>> = {
       : [],
   snapshotCacheIsUsable: (config) => (config.driver === 'restate' ? snapshotCacheProblems(config) : []),
   credentialsFitTheirStore: forEachStore(credentialProblems),
+  onlyS3TakesCaFile: forEachStore((path, { url, caFile }) =>
+    caFile !== undefined && /^(gs|az):/i.test(url)
+      ? problem(`${path}.caFile`, 'an s3:// address; other stores use NODE_EXTRA_CA_CERTS', url)
+      : [],
+  ),
   onlyS3EncryptsAndRetains: ({ repository }) =>
     repository === undefined || repositoryScheme(repository.url) === 's3'
       ? []

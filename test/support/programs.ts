@@ -22,7 +22,11 @@ const zookeeper = await findZooKeeper().catch(() => undefined);
 /** Programs that need more than a PATH lookup, or that have a specific installation hint. */
 const known: Readonly<Record<string, External>> = {
   s3: { find: () => findGateway()?.root, howToGet: 'run .ci/install-s3 as root' },
-  azurite: { find: findAzurite, howToGet: 'run .ci/install-azurite' },
+  minio: { find: () => inCache('minio/bin/minio') ?? inPath('minio'), howToGet: 'run .ci/install-minio' },
+  azurite: {
+    find: () => inCache('azurite/node_modules/.bin/azurite-blob'),
+    howToGet: 'run .ci/install-azurite',
+  },
   remote: { find: findRemotePrograms, howToGet: 'run .ci/install-remote, and the tests, as root' },
   hosts: {
     find: findHostPrograms,
@@ -66,9 +70,9 @@ export function describeWith(names: string | readonly string[], title: string, b
   else describe.skip(`${title} (needs ${missing.join(', ')})`, body);
 }
 
-function findAzurite(): string | undefined {
+function inCache(path: string): string | undefined {
   const cache = process.env.XDG_CACHE_HOME || join(homedir(), '.cache');
-  return [join(cache, 'vlog-dr-ci/azurite/node_modules/.bin/azurite-blob')].find(isExecutable);
+  return [join(cache, 'vlog-dr-ci', path)].find(isExecutable);
 }
 
 function inPath(name: string): string | undefined {

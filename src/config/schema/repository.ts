@@ -28,8 +28,12 @@ export const repositorySchema = z.strictObject({
     .boolean()
     .exactOptional()
     .describe(
-      'Whether to put the bucket in the path instead of the host name. Default: true if `endpoint` is set.',
+      'Whether to put the bucket in the path instead of the host name. ' +
+        'Default: true if `endpoint` is set, or if `AWS_ENDPOINT_URL` names a self-hosted store.',
     ),
+  caFile: path
+    .exactOptional()
+    .describe('For S3: additional CA certificates with which to verify the store. Default: `AWS_CA_BUNDLE`.'),
   credentials: z
     .strictObject({
       envPrefix: z

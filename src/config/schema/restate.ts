@@ -76,7 +76,7 @@ export const restateConfigSchema = z.strictObject({
     .describe('How the nodes are stopped and started. Default: print the commands for systemd.'),
   repository: repositorySchema.exactOptional().describe('The backup repository.'),
   partitionSnapshots: repositorySchema
-    .pick({ url: true, endpoint: true, region: true, pathStyle: true, credentials: true })
+    .pick({ url: true, endpoint: true, region: true, pathStyle: true, caFile: true, credentials: true })
     .exactOptional()
     .describe("The same location as Restate's `worker.snapshots.destination`. Restore points need it."),
   snapshotCache: z

@@ -23,7 +23,7 @@ interface Service {
  */
 export async function readCertificates(config: AnyConfig): Promise<CertificateValidity[]> {
   const found = await Promise.allSettled(
-    listServices(config).flatMap(({ files, urls }) => [
+    [...listServices(config), ...listStores(config)].flatMap(({ files, urls }) => [
       ...listOf(files.certFile).map(readOwnCertificate),
       ...listOf(files.caFile).map(readAuthority),
       ...urls.flatMap(listTlsServers).map((server) => readServer(server, files, config.timeouts.requestMs)),
@@ -49,6 +49,12 @@ function listServices(config: AnyConfig): Service[] {
     etcd,
     config.zookeeper && { files: config.zookeeper, urls: [config.zookeeper.url] },
   );
+}
+
+/** A store may be behind a proxy, so only its CA file is read. */
+function listStores(config: AnyConfig): Service[] {
+  const stores = listOf(config.repository, config.driver === 'restate' && config.partitionSnapshots);
+  return stores.map(({ caFile }) => ({ files: omitUndefined({ caFile }), urls: [] }));
 }
 
 interface Server {

@@ -20,7 +20,8 @@ const BUCKET_NAMES = {
  * secret.
  */
 export function parseBucketAddress(scheme: keyof typeof BUCKET_NAMES, text: string): BucketAddress {
-  const [, given, bucket = '', rest = ''] = /^(\w+):\/\/([^/]+)(?:\/([A-Za-z0-9._/-]*))?$/.exec(text) ?? [];
+  const [, given, bucket = '', rest = ''] =
+    /^(\w+):\/\/([^/]+)(?:\/([A-Za-z0-9._/=+,:-]*))?$/.exec(text) ?? [];
   const path = rest.replace(/\/+$/, '');
   const isValidPath = path === '' || path.split('/').every((part) => !/^\.*$/.test(part));
   if (given?.toLowerCase() !== scheme || !BUCKET_NAMES[scheme].test(bucket) || !isValidPath)
@@ -28,7 +29,7 @@ export function parseBucketAddress(scheme: keyof typeof BUCKET_NAMES, text: stri
       message:
         'The repository address must have the form ' +
         `${scheme}://${scheme === 'az' ? 'container' : 'bucket'}/prefix, without credentials. ` +
-        'The prefix may contain letters, digits, dots, dashes and underscores.',
+        'The prefix may contain letters, digits and any of `._-=+,:`.',
       hint: 'Set the endpoint, region and path style separately. Credentials come from the environment.',
     });
   return {

@@ -1,4 +1,5 @@
 import { ArchivedObject, PortError, type PortFailure } from '../../core/errors.ts';
+import { listOf } from '../../core/text.ts';
 import { NOT_SENT, tlsFailure } from '../../system/network.ts';
 
 /** A failed request to an object store, in terms that are common to S3, Google Cloud Storage and Azure. */
@@ -14,16 +15,23 @@ export interface StoreFailure {
    * Whether the SDK has corrected the cause, such as the offset of its clock, so that a retry may succeed.
    */
   readonly isCorrected?: boolean;
+  /** The bucket's region, if the response names it. */
+  readonly region?: string | undefined;
+  /** Advice that applies only to this service. It replaces any other. */
+  readonly advice?: string | undefined;
 }
 
-interface KnownCause {
-  /** Matched against the failure's name and message. */
-  readonly pattern: RegExp;
+interface Cause {
   readonly failure: PortFailure;
   readonly isTransient?: boolean;
   readonly type?: typeof PortError;
   /** What the operator can do. It replaces the general advice to check the credentials. */
   readonly advice?: string;
+}
+
+interface KnownCause extends Cause {
+  /** Matched against the failure's name and message. */
+  readonly pattern: RegExp;
 }
 
 /**
@@ -56,9 +64,21 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
     advice: "This machine's clock differs too much from the server's. Correct the clock",
   },
   {
-    pattern: /^(PermanentRedirect|AuthorizationHeaderMalformed|IllegalLocationConstraintException)\b/,
+    pattern: /^Error Region is missing/,
+    failure: 'unavailable',
+    isTransient: false,
+    advice: 'Set `region` or AWS_REGION. Most self-hosted stores accept us-east-1',
+  },
+  {
+    pattern: /the server expects HTTPS/,
     failure: 'denied',
-    advice: 'The bucket is probably in another region. Check `region` and `endpoint`',
+    advice: 'Write `endpoint` with https://',
+  },
+  {
+    pattern: /SSL routines.*(wrong version number|packet length too long)/,
+    failure: 'unavailable',
+    isTransient: false,
+    advice: 'The server does not use TLS on this port. Check the scheme and the port of `endpoint`',
   },
   {
     pattern: /^NotImplemented\b/,
@@ -82,6 +102,12 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
 /** The hint of an error whose message already says what to do. */
 export const CORRECT_IT = 'Correct this, and then run `vlog-dr doctor`.';
 
+const WRITE_DENIED =
+  "Check the account's permissions. If the bucket's policy demands server-side encryption, set " +
+  '`repository.encryption`; `vlog-dr doctor` finds the algorithm.';
+
+const WRONG_REGION = /^(AuthorizationHeaderMalformed|IllegalLocationConstraintException)$/;
+
 /** The errors with which the SDKs report that they have no usable credentials. */
 const NO_CREDENTIALS = /Credential|TokenProvider|SSO/i;
 
@@ -95,16 +121,49 @@ export function toPortError(
   { writes }: { readonly writes: boolean },
 ): PortError {
   const status = found.status === undefined ? '' : ` (${found.status})`;
-  const text = `${found.name === 'Error' ? 'no answer' : found.name}${status}: ${found.message}`;
-  const known = KNOWN_CAUSES.find(({ pattern }) => pattern.test(`${found.name} ${found.message}`));
-  if (known === undefined) return new PortError(byStatus(found, writes), { subject, message: text });
-  const { failure, isTransient, advice, type: ErrorType = PortError } = known;
+  const untrusted = explainTls(found);
+  const unnamed = found.status === undefined ? 'no answer' : 'unexpected response';
+  const name = found.name === 'Error' ? unnamed : found.name;
+  const text = `${untrusted === undefined ? name : 'TLS failed'}${status}: ${found.message.trim()}`;
+  const cause: Cause = KNOWN_CAUSES.find(({ pattern }) => pattern.test(`${found.name} ${found.message}`)) ??
+    untrusted ??
+    explainRedirect(found) ?? { failure: byStatus(found, writes) };
+  const { failure, isTransient, type: ErrorType = PortError } = cause;
+  const advice = found.advice ?? cause.advice;
   return new ErrorType(failure, {
     subject,
     message: advice === undefined ? text : `${text.replace(/\.$/, '')}. ${advice}`,
     ...(isTransient !== undefined && { isTransient }),
+    ...(writes && found.name === 'AccessDenied' && { hint: WRITE_DENIED }),
     ...(advice !== undefined && { hint: CORRECT_IT }),
   });
+}
+
+/**
+ * A rejected certificate ends the handshake, so no request was sent. Other TLS errors, such as a damaged
+ * record, can occur after the server has carried out the request.
+ */
+function explainTls({ codes }: StoreFailure): Cause | undefined {
+  const meaning = tlsFailure(codes.filter((code) => /CERT|^UNABLE_TO_|UNKNOWN_CA|HANDSHAKE/.test(code)));
+  if (meaning === undefined) return undefined;
+  const isUnknownCa = codes.some((code) => /SELF_SIGNED|^UNABLE_TO_|^CERT_SIGNATURE/.test(code));
+  const advice = isUnknownCa
+    ? "This machine does not trust the CA of the store's certificate. Name the CA's file in " +
+      '`repository.caFile` or AWS_CA_BUNDLE for S3, or in NODE_EXTRA_CA_CERTS for any store'
+    : `The store is reachable, but ${meaning}`;
+  return { failure: 'unavailable', isTransient: false, advice };
+}
+
+/** A redirect is never followed, because the backups would go to a host that nobody has configured. */
+function explainRedirect({ name, status = 0, region }: StoreFailure): Cause | undefined {
+  const isRedirect = status >= 300 && status < 400;
+  if (!isRedirect && !WRONG_REGION.test(name)) return undefined;
+  const sentences = listOf(
+    isRedirect ? 'The store redirects the request' : 'The request was probably signed for the wrong region',
+    region !== undefined && `The bucket is in the region ${region}`,
+    'Check `region` and `endpoint`',
+  );
+  return { failure: 'denied', advice: sentences.join('. ') };
 }
 
 function byStatus({ name, status, codes }: StoreFailure, writes: boolean): PortFailure {
@@ -113,6 +172,6 @@ function byStatus({ name, status, codes }: StoreFailure, writes: boolean): PortF
   // 501 means that the server does not implement the request, so it has certainly not carried it out.
   if (status !== undefined && ((status >= 300 && status < 500) || status === 501)) return 'denied';
   if (status === undefined && NO_CREDENTIALS.test(name)) return 'denied';
-  if (codes.some((code) => NOT_SENT.includes(code)) || tlsFailure(codes) !== undefined) return 'unavailable';
+  if (codes.some((code) => NOT_SENT.includes(code))) return 'unavailable';
   return writes ? 'outcomeUnknown' : 'unavailable';
 }

@@ -12,6 +12,7 @@ import {
 } from '../repository.ts';
 import type { BucketAddress } from './bucketAddress.ts';
 import type { StoreCredentials } from './credentials.ts';
+import { probeListingOrder } from './listingOrder.ts';
 import type { Attempt } from './progress.ts';
 import { Requester, type RequestOptions, type Service } from './requester.ts';
 
@@ -191,7 +192,8 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
   async probe(): Promise<RepositoryGuarantees> {
     const key = `probe/${randomUUID()}`;
     const found = await probeRepository(this, key);
-    return { ...found, problems: [...found.problems, ...(await this.findProblems(key))] };
+    const order = await probeListingOrder(this, `${key}-order/`);
+    return { ...found, problems: [...found.problems, ...order, ...(await this.findProblems(key))] };
   }
 
   storedAt(key: string): Promise<number | undefined> {

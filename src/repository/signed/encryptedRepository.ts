@@ -34,8 +34,9 @@ export class EncryptedRepository implements Repository {
     this.#notify = tell;
   }
 
-  async putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
-    return await this.putPiecesIfAbsent(key, [bytes]);
+  async putIfAbsent(key: string, bytes: Uint8Array, digest?: string): Promise<'created' | 'exists'> {
+    const stored = await this.#encrypted(key, [bytes]);
+    return await this.#inner.putIfAbsent(key, stored, stored === bytes ? digest : undefined);
   }
 
   /** Stores the pieces as one object. They are encrypted without being joined, which saves a copy. */
@@ -82,10 +83,6 @@ export class EncryptedRepository implements Repository {
 
   async storedAt(key: string): Promise<number | undefined> {
     return await this.#inner.storedAt?.(key);
-  }
-
-  async storedDigest(key: string): Promise<string | undefined> {
-    return this.#age === undefined ? await this.#inner.storedDigest?.(key) : undefined;
   }
 
   async locate(key: string): Promise<ObjectLocation | undefined> {

@@ -35,7 +35,7 @@ function overrideLocation(saved: AnyConfig, { url, endpoint }: RepositoryConfig)
   const snapshots = saved.driver === 'restate' ? saved.partitionSnapshots : undefined;
   // The saved store and its encryption key belong to the saved URL, not to a copy of the repository.
   const isCopy = before !== undefined && before.url.replace(/\/+$/, '') !== url.replace(/\/+$/, '');
-  const outdated = isCopy ? ['endpoint', 'region', 'pathStyle', 'encryption', 'retention'] : [];
+  const outdated = isCopy ? ['endpoint', 'region', 'pathStyle', 'caFile', 'encryption', 'retention'] : [];
   const sharesStore = !isCopy && snapshots?.endpoint !== undefined && snapshots.endpoint === before?.endpoint;
   return listOf<ConfigEdit>(
     (before === undefined || isCopy) && [['repository', 'url'], url],

@@ -7,6 +7,7 @@ import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { RestateClient } from '../../../src/engines/restate/client/client.ts';
 import { openBackend } from '../../../src/repository/backends/schemes.ts';
 import { ping } from '../../../src/serve.ts';
+import * as ownProcess from '../../../src/system/ownProcess.ts';
 import { useEnvironment } from '../../support/cloud/service.ts';
 import { makeCertificates } from '../../support/etcdTls.ts';
 import { directoryForTest, listenForTest } from '../../support/loopback.ts';
@@ -61,6 +62,8 @@ test.each(['s3', 'gs', 'az'])('%s sends small and large writes through the proxy
 });
 
 test.each(['s3', 'gs', 'az'])('%s never sends loopback traffic through the proxy', async (scheme) => {
+  const owns = vi.spyOn(ownProcess, 'ownsProcess').mockReturnValue(true);
+  onTestFinished(() => owns.mockRestore());
   const [proxied, direct] = [await startProxy(), [] as string[]];
   const { port } = await listenForTest(createServer(recordInto(direct)));
   const repository = await open(scheme, `http://127.0.0.1:${port}/account`);
@@ -70,6 +73,15 @@ test.each(['s3', 'gs', 'az'])('%s never sends loopback traffic through the proxy
   expect(direct.length).toBeGreaterThanOrEqual(2);
 });
 
+test('the library asks for NO_PROXY instead of changing it for Google Cloud', async () => {
+  await startProxy();
+  const endpoint = `http://127.0.0.1:${(await listenForTest(createServer(recordInto([])))).port}`;
+  await expect(open('gs', endpoint)).rejects.toMatchObject({ hint: 'Add 127.0.0.1 to NO_PROXY.' });
+  expect(process.env.NO_PROXY).toBe('');
+  vi.stubEnv('NO_PROXY', '127.0.0.1');
+  await (await open('gs', endpoint)).put('k', Buffer.from('x'));
+});
+
 test('S3 reuses one tunnel for HTTPS, and verifies the certificate of the store', async () => {
   const { files } = await makeCertificates(await directoryForTest());
   const tls = { cert: await readFile(files.cert), key: await readFile(files.key) };
@@ -77,6 +89,8 @@ test('S3 reuses one tunnel for HTTPS, and verifies the certificate of the store'
   const seen = await startProxy(port);
   const repository = await open('s3', 'https://store.test');
   await expect(repository.get('k')).rejects.toThrow('certificate');
+  vi.stubEnv('AWS_CA_BUNDLE', files.ca);
+  await expect((await open('s3', 'https://store.test')).get('k')).rejects.toThrow('for a different name');
   seen.length = 0;
   vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', '0');
   for (const size of [1, 3_000_000, 1]) await repository.put('k', Buffer.alloc(size));

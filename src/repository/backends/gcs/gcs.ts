@@ -1,8 +1,9 @@
 import { type Bucket, type LifecycleRule, Storage } from '@google-cloud/storage';
-import { messageOf } from '../../../core/errors.ts';
+import { messageOf, PortError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import { filesNow } from '../../../system/files.ts';
 import { errorCodes, isOverheard } from '../../../system/network.ts';
+import { ownsProcess } from '../../../system/ownProcess.ts';
 import { findExemption, hasProxyVariable } from '../../../system/proxy.ts';
 import type { ByteRange, Repository } from '../../repository.ts';
 import { parseBucketAddress } from '../bucketAddress.ts';
@@ -40,15 +41,22 @@ export async function readGcsRules(bucket: string, options: BucketOptions) {
 
 /**
  * The SDK applies the proxy variables itself, but also to loopback, and it understands only some forms of
- * NO_PROXY. The only way to exempt a host is to list its exact name in that variable.
+ * NO_PROXY. The only way to exempt a host is to list its exact name in that variable. The library cannot add
+ * it, and refuses loopback instead, because a token for loopback is sent without TLS.
  */
 function exemptFromProxy(endpoint: string): void {
   const url = endpoint.includes('://') ? endpoint : `https://${endpoint}`;
   if (!hasProxyVariable() || !URL.canParse(url) || findExemption(url) === undefined) return;
   const { hostname } = new URL(url);
   const listed = process.env.NO_PROXY || process.env.no_proxy;
-  if (!listed?.split(',').includes(hostname))
-    process.env.NO_PROXY = listed ? `${listed},${hostname}` : hostname;
+  if (listed?.split(',').some((name) => name.trim() === hostname)) return;
+  if (ownsProcess()) process.env.NO_PROXY = listed ? `${listed},${hostname}` : hostname;
+  else if (findExemption(url) === 'loopback')
+    throw new PortError('denied', {
+      subject: `connect to ${hostname}`,
+      message: "Google's library would send the requests through the proxy",
+      hint: `Add ${hostname} to NO_PROXY.`,
+    });
 }
 
 const MAX_SOURCES = 32;

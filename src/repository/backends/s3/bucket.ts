@@ -1,5 +1,4 @@
 import type { Readable } from 'node:stream';
-import { finished } from 'node:stream/promises';
 import {
   AbortMultipartUploadCommand,
   CompleteMultipartUploadCommand,
@@ -21,15 +20,13 @@ import { sha256 } from '../../../core/canonical.ts';
 import { PortError } from '../../../core/errors.ts';
 import { joinBuffers } from '../../../system/garbage.ts';
 import { sha256InBackground } from '../../../system/hashing.ts';
-import { errorCodes } from '../../../system/network.ts';
 import type { ByteRange, ObjectLocation, TaggedObject } from '../../repository.ts';
 import type { StoreFailure } from '../bucketFailures.ts';
 import type { BucketClient, CopiedPart, Page, Part, StagedPart, Upload } from '../bucketRepository.ts';
-import { type Attempt, SLICE_BYTES } from '../progress.ts';
-import { createS3Client, during, type Exchange, type S3ClientOptions } from './client.ts';
+import type { Attempt } from '../progress.ts';
+import { createS3Client, createSender, type S3ClientOptions, type Sender } from './client.ts';
+import { describeS3Failure } from './failures.ts';
 import { encryptionHeaders, type Protection, REPLACEABLE } from './protection.ts';
-import { findDigest, findDigestInHeaders } from './storedDigest.ts';
-import { RequestTemplates } from './templates.ts';
 
 export interface S3Options extends Protection, S3ClientOptions {}
 
@@ -49,15 +46,15 @@ export class S3Bucket implements BucketClient {
   readonly retries = { everyMs: 75, busyForMs: 0, busyEveryMs: 250 } as const;
   readonly name: string;
   readonly service: string;
-  readonly sdk: S3Client;
-  readonly #templates: RequestTemplates;
+  readonly send: Sender;
+  readonly #sdk: S3Client;
   readonly #encryption: Partial<PutObjectCommandInput>;
 
   constructor({ bucket, url }: { readonly bucket: string; readonly url: string }, options: S3Options) {
     this.name = bucket;
     this.service = `s3 ${options.endpoint?.replace(/\/$/, '') ?? ''}`;
-    this.sdk = createS3Client(url, options);
-    this.#templates = new RequestTemplates(this.sdk);
+    this.#sdk = createS3Client(url, options);
+    this.send = createSender(this.#sdk);
     this.#encryption = encryptionHeaders(options.encryption);
   }
 
@@ -66,20 +63,20 @@ export class S3Bucket implements BucketClient {
    * it.
    */
   serverTime(): number {
-    const { systemClockOffset } = this.sdk.config;
+    const { systemClockOffset } = this.#sdk.config;
     // The measurement is only accurate to the duration of a request.
     return Date.now() + (Math.abs(systemClockOffset) > MEASURABLE_SKEW_MS ? systemClockOffset : 0);
   }
 
   async authenticate(): Promise<void> {
-    await this.sdk.config.credentials();
+    await this.#sdk.config.credentials();
   }
 
   async reloadCredentials(): Promise<boolean> {
-    const before = await this.sdk.config.credentials();
+    const before = await this.#sdk.config.credentials();
     // Nothing can renew the environment of a running process.
     if ((before as SourcedCredentials).$source?.CREDENTIALS_ENV_VARS !== undefined) return false;
-    const after = await this.sdk.config.credentials({ forceRefresh: true });
+    const after = await this.#sdk.config.credentials({ forceRefresh: true });
     const parts = ['accessKeyId', 'secretAccessKey', 'sessionToken'] as const;
     return parts.some((part) => before[part] !== after[part]);
   }
@@ -101,8 +98,6 @@ export class S3Bucket implements BucketClient {
   ): Promise<{ readonly id: string | undefined } | 'exists'> {
     for (let conflicts = 0; ; conflicts += 1) {
       try {
-        if (headers === undefined && content.bytes.length <= SLICE_BYTES)
-          return { id: await this.#createSmall(name, content, attempt) };
         return { id: await this.putVersion(name, content, attempt, { ...IF_ABSENT, ...headers }) };
       } catch (error) {
         const { status } = this.describe(error);
@@ -112,19 +107,6 @@ export class S3Bucket implements BucketClient {
         if (status !== 409 || conflicts === CONFLICTS) throw error;
       }
     }
-  }
-
-  async #createSmall(
-    name: string,
-    { bytes, digest = sha256(bytes) }: Content,
-    attempt: Attempt,
-  ): Promise<string | undefined> {
-    const received = await this.#templates.send('PUT', name, attempt, { bytes, digest });
-    // S3 can report an error in the body of a response with status 200.
-    if (received?.response.statusCode === 200 && received.chunks.length === 0)
-      return received.response.headers['x-amz-version-id'];
-    const exchange = { received, onSent: this.#templates.learn('PUT', name) };
-    return await this.putVersion(name, { bytes, digest }, attempt, IF_ABSENT, exchange);
   }
 
   async replace(name: string, bytes: Buffer, attempt: Attempt): Promise<void> {
@@ -140,7 +122,6 @@ export class S3Bucket implements BucketClient {
     { bytes, digest }: Content,
     attempt: Attempt,
     headers: Partial<PutObjectCommandInput>,
-    exchange?: Exchange,
   ): Promise<string | undefined> {
     const command = new PutObjectCommand({
       ...this.#object(name),
@@ -150,12 +131,12 @@ export class S3Bucket implements BucketClient {
       ...this.#encryption,
       ...headers,
     });
-    return (await this.sdk.send(during(attempt, command, exchange))).VersionId;
+    return (await this.send(command, attempt)).VersionId;
   }
 
   async beginUpload(name: string, attempt: Attempt): Promise<string | undefined> {
     const input = { ...this.#object(name), ChecksumAlgorithm: 'SHA256' as const, ...this.#encryption };
-    return (await this.sdk.send(during(attempt, new CreateMultipartUploadCommand(input)))).UploadId;
+    return (await this.send(new CreateMultipartUploadCommand(input), attempt)).UploadId;
   }
 
   async stagePart(
@@ -165,7 +146,7 @@ export class S3Bucket implements BucketClient {
   ): Promise<string | undefined> {
     const part = { ...this.#upload(upload), PartNumber: index + 1 };
     const command = new UploadPartCommand({ ...part, Body: bytes, ...checksum(digest) });
-    return (await this.sdk.send(during(attempt, command))).ETag;
+    return (await this.send(command, attempt)).ETag;
   }
 
   canCopy({ service, bytes }: CopiedPart['original']): boolean {
@@ -184,7 +165,7 @@ export class S3Bucket implements BucketClient {
       CopySource: toCopySource(original),
       CopySourceRange: `bytes=0-${original.bytes - 1}`,
     });
-    let part = (await this.sdk.send(during(attempt, copy))).CopyPartResult;
+    let part = (await this.send(copy, attempt)).CopyPartResult;
     // Ceph computes the checksum too, but reports it only in the list of parts.
     if (part?.ChecksumSHA256 === undefined) {
       const list = new ListPartsCommand({
@@ -192,7 +173,7 @@ export class S3Bucket implements BucketClient {
         PartNumberMarker: String(index),
         MaxParts: 1,
       });
-      part = (await this.sdk.send(during(attempt, list))).Parts?.find((one) => one.PartNumber === PartNumber);
+      part = (await this.send(list, attempt)).Parts?.find((one) => one.PartNumber === PartNumber);
     }
     if (part?.ChecksumSHA256 === undefined) return undefined;
     return { digest: Buffer.from(part.ChecksumSHA256, 'base64').toString('hex'), tag: part.ETag };
@@ -208,29 +189,15 @@ export class S3Bucket implements BucketClient {
       ...this.#upload(upload),
       MultipartUpload: { Parts },
     });
-    await this.sdk.send(during(attempt, command));
+    await this.send(command, attempt);
   }
 
   /** Returns the ETag. The checksum of joined parts is the SHA-256 of their digests, and their number. */
   async findJoined(name: string, digests: readonly string[], attempt: Attempt): Promise<string | undefined> {
     const command = new HeadObjectCommand({ ...this.#object(name), ChecksumMode: 'ENABLED' });
-    const head = await this.#unlessMissing(this.sdk.send(during(attempt, command)));
+    const head = await this.#unlessMissing(this.send(command, attempt));
     const expected = `${toBase64(sha256(Buffer.from(digests.join(''), 'hex')))}-${digests.length}`;
     return head?.ChecksumSHA256 === expected ? head.ETag : undefined;
-  }
-
-  async readDigest(name: string, attempt: Attempt, versionId?: string): Promise<string | undefined> {
-    const isPlain = versionId === undefined;
-    const received = isPlain ? await this.#templates.send('HEAD', name, attempt) : undefined;
-    if (received?.response.statusCode === 200) return findDigestInHeaders(received.response.headers);
-    const exchange = isPlain ? { received, onSent: this.#templates.learn('HEAD', name) } : {};
-    const command = new HeadObjectCommand({
-      ...this.#object(name),
-      VersionId: versionId,
-      ChecksumMode: 'ENABLED',
-    });
-    const head = await this.#unlessMissing(this.sdk.send(during(attempt, command, exchange)));
-    return head && findDigest(head);
   }
 
   /** Returns false if the original was replaced or deleted. */
@@ -238,7 +205,7 @@ export class S3Bucket implements BucketClient {
     const source = { CopySource: toCopySource(original), CopySourceIfMatch: original.tag };
     const command = new CopyObjectCommand({ ...this.#object(name), ...source, ...this.#encryption });
     try {
-      return (await this.#unlessMissing(this.sdk.send(during(attempt, command)))) !== undefined;
+      return (await this.#unlessMissing(this.send(command, attempt))) !== undefined;
     } catch (error) {
       if (this.describe(error).status === 412) return false;
       throw error;
@@ -246,7 +213,7 @@ export class S3Bucket implements BucketClient {
   }
 
   async abortUpload(upload: Upload, attempt: Attempt): Promise<void> {
-    await this.sdk.send(during(attempt, new AbortMultipartUploadCommand(this.#upload(upload))));
+    await this.send(new AbortMultipartUploadCommand(this.#upload(upload)), attempt);
   }
 
   async read(
@@ -255,26 +222,16 @@ export class S3Bucket implements BucketClient {
     range?: ByteRange,
     versionId?: string,
   ): Promise<Uint8Array | undefined> {
-    const isPlain = range === undefined && versionId === undefined;
-    const received = isPlain ? await this.#templates.send('GET', name, attempt) : undefined;
-    if (received?.response.statusCode === 200) return toBytes(received.chunks);
-    const exchange = isPlain ? { received, onSent: this.#templates.learn('GET', name) } : {};
     const Range = range && `bytes=${range.from}-${range.from + range.length - 1}`;
     const command = new GetObjectCommand({ ...this.#object(name), Range, VersionId: versionId });
-    const object = await this.#unlessMissing(this.sdk.send(during(attempt, command, exchange)));
+    const object = await this.#unlessMissing(this.send(command, attempt));
     if (object?.Body === undefined) return undefined;
-    const pieces: Buffer[] = [];
-    await finished((object.Body as Readable).on('data', (piece: Buffer) => pieces.push(piece)));
-    return toBytes(pieces);
+    return toBytes(await (object.Body as Readable).toArray());
   }
 
   async list(prefix: string, token: string | undefined, attempt: Attempt): Promise<Page> {
     const command = new ListObjectsV2Command({ Bucket: this.name, Prefix: prefix, ContinuationToken: token });
-    const {
-      Contents = [],
-      IsTruncated,
-      NextContinuationToken: next,
-    } = await this.sdk.send(during(attempt, command));
+    const { Contents = [], IsTruncated, NextContinuationToken: next } = await this.send(command, attempt);
     if (IsTruncated === true && next === undefined)
       throw new PortError('corrupt', {
         subject: 'list',
@@ -284,12 +241,12 @@ export class S3Bucket implements BucketClient {
   }
 
   async remove(name: string, attempt: Attempt): Promise<void> {
-    await this.#unlessMissing(this.sdk.send(during(attempt, new DeleteObjectCommand(this.#object(name)))));
+    await this.#unlessMissing(this.send(new DeleteObjectCommand(this.#object(name)), attempt));
   }
 
   head(name: string, attempt: Attempt, versionId?: string): Promise<HeadObjectCommandOutput | undefined> {
     const command = new HeadObjectCommand({ ...this.#object(name), VersionId: versionId });
-    return this.#unlessMissing(this.sdk.send(during(attempt, command)));
+    return this.#unlessMissing(this.send(command, attempt));
   }
 
   async modifiedAt(name: string, attempt: Attempt): Promise<number | undefined> {
@@ -297,21 +254,11 @@ export class S3Bucket implements BucketClient {
   }
 
   close(): void {
-    this.sdk.destroy();
+    this.#sdk.destroy();
   }
 
   describe(error: unknown): StoreFailure {
-    if (!(error instanceof Error))
-      return { name: 'Error', message: String(error), status: undefined, codes: [] };
-    const { httpStatusCode: status, clockSkewCorrected } = (error as SdkError).$metadata ?? {};
-    return {
-      name: error.name,
-      message: 'BucketName' in error ? `${error.message} (${String(error.BucketName)})` : error.message,
-      // If a successful response breaks off, the SDK still attaches its status.
-      status: status !== undefined && status < 300 ? undefined : status,
-      codes: errorCodes(error),
-      isCorrected: clockSkewCorrected === true,
-    };
+    return describeS3Failure(error, this.name);
   }
 
   #unlessMissing<T>(request: Promise<T>): Promise<T | undefined> {
@@ -342,10 +289,6 @@ interface Content {
 interface SourcedCredentials {
   readonly accessKeyId: string;
   readonly $source?: { readonly CREDENTIALS_ENV_VARS?: string };
-}
-
-interface SdkError {
-  readonly $metadata?: { readonly httpStatusCode?: number; readonly clockSkewCorrected?: boolean };
 }
 
 /** Unlike the SDK's own conversion, this frees dead buffers before it joins a large object. */

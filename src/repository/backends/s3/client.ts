@@ -1,77 +1,65 @@
 import { Readable } from 'node:stream';
-import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3';
+import {
+  type $Command,
+  S3Client,
+  type S3ClientConfig,
+  type S3ClientResolvedConfig,
+  type ServiceInputTypes,
+  type ServiceOutputTypes,
+} from '@aws-sdk/client-s3';
 import { omitUndefined } from '../../../core/compare.ts';
 import { hasProxyVariable } from '../../../system/proxy.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
-import { type Attempt, SLICE_BYTES, streamUpload } from '../progress.ts';
-import { readResponse, SHARED_READS } from './download.ts';
+import { type Attempt, readChunks, SLICE_BYTES, streamUpload } from '../progress.ts';
+import { trustPrivateCa } from './privateCa.ts';
 import { EnvironmentAgent } from './proxyAgent.ts';
 
 export interface S3ClientOptions extends BucketOptions {
   readonly region?: string;
   readonly pathStyle?: boolean;
+  readonly caFile?: string;
 }
 
-/** Creates a client that tries each request once. Every command must be passed through `during`. */
+/** Creates a client that tries each request once, because `Requester` must know about every attempt. */
 export function createS3Client(url: string, options: S3ClientOptions): S3Client {
-  const { endpoint, region, pathStyle = endpoint !== undefined, requestTimeoutMs = 30_000 } = options;
-  // At every start, the SDK warns that it will need a newer Node in future. package.json pins a version that
-  // runs on Node 20, and npm chooses the SDK's other packages by the Node version that they declare.
-  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
+  const { endpoint, region, pathStyle, requestTimeoutMs = 30_000 } = options;
+  const secureContext = trustPrivateCa(url, options);
+  const needsAgent = hasProxyVariable() || secureContext !== undefined;
   const client = new S3Client({
     ...(endpoint === undefined ? {} : { endpoint, region: region ?? process.env.AWS_REGION ?? 'us-east-1' }),
     ...(region === undefined ? {} : { region }),
     ...selectCredentials(url, options),
-    forcePathStyle: pathStyle,
+    forcePathStyle: pathStyle ?? (endpoint !== undefined || hasSelfHostedEndpoint()),
     maxAttempts: 1,
     retryMode: 'standard',
-    cacheMiddleware: true,
     // Callers check everything that they read against its own digest, so hashing it here as well would add
     // nothing.
     responseChecksumValidation: 'WHEN_REQUIRED',
-    // `HttpProxyAgent` sends the headers twice if the request asks for `100 Continue`.
-    ...(hasProxyVariable() && { expectContinueHeader: false }),
+    // `HttpProxyAgent` sends the headers twice if the request asks for `100 Continue`, and the SDK waits for
+    // that response only with its own agents.
+    ...(needsAgent && { expectContinueHeader: false }),
     requestHandler: {
       connectionTimeout: Math.min(requestTimeoutMs, 5_000),
-      ...selectAgents(requestTimeoutMs),
+      ...(needsAgent && {
+        httpAgent: new EnvironmentAgent(requestTimeoutMs),
+        httpsAgent: new EnvironmentAgent(requestTimeoutMs, secureContext),
+      }),
     },
   });
-  // This middleware copies every request and response for a log that we do not use.
-  client.middlewareStack.remove('loggerMiddleware');
   signByChecksum(client);
-  reportProgress(client);
   return client;
 }
 
 /**
- * Makes a command part of an attempt. The attempt travels with the command, because the SDK builds its
- * middleware anew for every `send` that has options.
+ * Whether the environment names a store such as `http://minio:9000`, which has no host name for each bucket.
+ * Other addresses keep the SDK's default, because some public services refuse a bucket in the path.
  */
-export function during<Command extends object>(
-  attempt: Attempt,
-  command: Command,
-  exchange?: Exchange,
-): Command {
-  return Object.assign(command, { attempt }, exchange);
-}
-
-export interface Exchange {
-  readonly onSent?: ((request: SdkRequest) => void) | undefined;
-  /** The request has already been sent, and the SDK only interprets this response. */
-  readonly received?: Received | undefined;
-}
-
-export type SdkRequest = Parameters<Awaited<ReturnType<S3Client['config']['signer']>>['sign']>[0];
-
-export interface Received {
-  readonly response: { readonly statusCode: number; readonly headers: Record<string, string>; body: unknown };
-  readonly chunks: readonly Buffer[];
-}
-
-function selectAgents(timeoutMs: number) {
-  if (!hasProxyVariable()) return { httpAgent: { onread: SHARED_READS } };
-  return { httpAgent: new EnvironmentAgent(timeoutMs), httpsAgent: new EnvironmentAgent(timeoutMs) };
+function hasSelfHostedEndpoint(): boolean {
+  const endpoint = process.env.AWS_ENDPOINT_URL_S3 || process.env.AWS_ENDPOINT_URL || '';
+  if (!URL.canParse(endpoint)) return false;
+  const { hostname, port } = new URL(endpoint);
+  return port !== '' || !hostname.includes('.') || /\.(svc|local)$/.test(hostname);
 }
 
 /** The client passes this to its provider chain, which otherwise reads each file only once per process. */
@@ -103,35 +91,30 @@ function signByChecksum({ middlewareStack }: S3Client): void {
   );
 }
 
-/**
- * Sends the request in place of the SDK's last step, so that the attempt sees the progress of both transfers.
- */
-function reportProgress({ middlewareStack, config }: S3Client): void {
-  middlewareStack.add(
-    () => async (args) => {
-      const { attempt, request, received, onSent } = args as typeof args &
-        Exchange & { attempt: Attempt; request: SdkRequest };
-      if (received === undefined) onSent?.(request);
-      const { response, chunks } = received ?? (await transmit(config, request, attempt));
-      response.body = Readable.from(chunks, { objectMode: false });
-      return { response };
-    },
-    { step: 'deserialize', priority: 'low' },
-  );
-}
-
-/** Sends a signed request, and reads the whole response. */
-export async function transmit(
-  { requestHandler }: S3Client['config'],
-  request: SdkRequest,
+export type Sender = <Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
+  command: $Command<Input, Output, S3ClientResolvedConfig, ServiceInputTypes, ServiceOutputTypes>,
   attempt: Attempt,
-): Promise<Received> {
-  // Preparing the first request takes the SDK a while, which must not count against the server.
-  attempt.progress();
-  const { body } = request;
-  const isLarge = Buffer.isBuffer(body) && body.length > SLICE_BYTES;
-  const sent = isLarge ? { ...request, body: streamUpload([body], attempt) } : request;
-  const { response } = await requestHandler.handle(sent, { abortSignal: attempt.signal });
-  attempt.progress();
-  return { response, chunks: await readResponse(response.body, attempt) };
+) => Promise<Output>;
+
+/** Sends commands, and reports the progress of their uploads and downloads, so that only a stall times out. */
+export function createSender(client: S3Client): Sender {
+  return (command, attempt) => {
+    command.middlewareStack.add(
+      (next) => async (args) => {
+        // Preparing the first request takes the SDK a while, which must not count against the server.
+        attempt.progress();
+        const request = args.request as { body: unknown };
+        if (Buffer.isBuffer(request.body) && request.body.length > SLICE_BYTES)
+          request.body = streamUpload([request.body], attempt);
+        const result = await next(args);
+        attempt.progress();
+        const response = result.response as { body: Readable };
+        response.body = Readable.from(await readChunks(response.body, attempt));
+        return result;
+      },
+      // This is the last middleware: the request is already signed, and the response is not yet parsed.
+      { step: 'deserialize', priority: 'low' },
+    );
+    return client.send(command, { abortSignal: attempt.signal });
+  };
 }

@@ -3,7 +3,6 @@ import { plural } from '../../../core/text.ts';
 import type { LifecycleRule } from '../bucketRepository.ts';
 import { Requester } from '../requester.ts';
 import { S3Bucket, type S3Options } from './bucket.ts';
-import { during } from './client.ts';
 
 /** An object in these classes must be restored, which takes hours, before it can be read. */
 const OFFLINE_CLASSES: readonly (string | undefined)[] = ['GLACIER', 'DEEP_ARCHIVE'];
@@ -12,7 +11,7 @@ export async function readS3Rules(bucket: string, options: S3Options): Promise<L
   const client = new S3Bucket({ bucket, url: `s3://${bucket}` }, options);
   try {
     return await new Requester(client, options).read('read the lifecycle rules', (attempt) =>
-      client.sdk.send(during(attempt, new GetBucketLifecycleConfigurationCommand({ Bucket: bucket }))).then(
+      client.send(new GetBucketLifecycleConfigurationCommand({ Bucket: bucket }), attempt).then(
         ({ Rules = [] }) => Rules.flatMap(convertS3Rule),
         (error: unknown) => {
           if (client.describe(error).name === 'NoSuchLifecycleConfiguration') return [];

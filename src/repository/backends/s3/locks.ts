@@ -5,7 +5,6 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import { LOCK_LEAD_MS, type Locks } from '../../repository.ts';
 import type { Requester } from '../requester.ts';
 import type { S3Bucket } from './bucket.ts';
-import { during } from './client.ts';
 import { explainMissingLock, lockMode, type Retention } from './protection.ts';
 import type { Lock, S3Versions } from './versions.ts';
 
@@ -80,9 +79,7 @@ export class S3Locks implements Locks {
     const Retention = { Mode: mode, RetainUntilDate: new Date(until) };
     const input = { Bucket: bucket.name, Key: name, VersionId: versionId, Retention };
     await requests.write(subject, (attempt) =>
-      bucket.sdk
-        .send(during(attempt, new PutObjectRetentionCommand(input)))
-        .catch(explainMissingLock(subject)),
+      bucket.send(new PutObjectRetentionCommand(input), attempt).catch(explainMissingLock(subject)),
     );
   }
 

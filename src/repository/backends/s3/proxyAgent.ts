@@ -1,6 +1,7 @@
 import { type ClientRequest, Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import type { Socket } from 'node:net';
+import type { SecureContext } from 'node:tls';
 import { Agent, type AgentConnectOpts } from 'agent-base';
 import { HttpProxyAgent } from 'http-proxy-agent';
 import { HttpsProxyAgent } from 'https-proxy-agent';
@@ -10,20 +11,25 @@ import { findProxy } from '../../../system/proxy.ts';
 const POOL = { keepAlive: true, maxSockets: 50 } as const;
 
 /**
- * Applies the proxy variables, which the AWS SDK ignores. It decides for each host, because the SDK also
- * sends its requests for temporary credentials through this agent.
+ * Applies the proxy variables and a private CA, which the AWS SDK ignores. It decides for each host, because
+ * the SDK also sends its requests for temporary credentials through this agent.
  */
 export class EnvironmentAgent extends Agent {
   readonly #agents = new Map<string, HttpAgent>();
   readonly #timeoutMs: number;
+  readonly #secureContext: (() => SecureContext) | undefined;
 
   /** `timeoutMs` limits the wait for a proxy's response to CONNECT. */
-  constructor(timeoutMs: number) {
+  constructor(timeoutMs: number, secureContext?: () => SecureContext) {
     super({ keepAlive: true });
+    this.#secureContext = secureContext;
     this.#timeoutMs = timeoutMs;
   }
 
-  override connect(request: ClientRequest, { secureEndpoint }: AgentConnectOpts): HttpAgent {
+  override connect(request: ClientRequest, options: AgentConnectOpts): HttpAgent {
+    const { secureEndpoint } = options;
+    // The returned agent receives these options, and uses them if it opens a new connection.
+    if (secureEndpoint) options.secureContext = this.#secureContext?.();
     const origin = `${secureEndpoint ? 'https' : 'http'}://${request.getHeader('host')}`;
     const agent = this.#agents.get(origin) ?? createAgent(findProxy(origin), secureEndpoint, this.#timeoutMs);
     this.#agents.set(origin, agent);

@@ -1,9 +1,19 @@
-import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
+import { randomUUID } from 'node:crypto';
+import type { PutObjectCommandInput } from '@aws-sdk/client-s3';
+import { ignorePortError, isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { DAY_MS } from '../../../core/quantities.ts';
 import { plural } from '../../../core/text.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
-import { assertRepositoryKey, isProbe, type ObjectLocation, type TaggedObject } from '../../repository.ts';
+import { succeeds } from '../../../system/durableFile.ts';
+import {
+  assertRepositoryKey,
+  isProbe,
+  type ObjectLocation,
+  type RepositoryGuarantees,
+  type TaggedObject,
+} from '../../repository.ts';
 import { type BucketAddress, parseBucketAddress } from '../bucketAddress.ts';
+import { CORRECT_IT } from '../bucketFailures.ts';
 import { BucketRepository } from '../bucketRepository.ts';
 import { S3Bucket, type S3Options } from './bucket.ts';
 import { S3Locks } from './locks.ts';
@@ -65,22 +75,41 @@ class S3Repository extends BucketRepository<S3Bucket> {
     return tag === undefined ? undefined : { ...(await this.locate(key)), tag };
   }
 
-  storedDigest(key: string): Promise<string | undefined> {
-    return this.readDigest(key);
-  }
-
-  protected readDigest(key: string, versionId?: string): Promise<string | undefined> {
-    return this.requests.read(`head ${key}`, (attempt) =>
-      this.client.readDigest(this.prefix + key, attempt, versionId),
-    );
-  }
-
   async putCopy(key: string, original: TaggedObject): Promise<boolean> {
     assertRepositoryKey(key);
     if (original.service !== this.client.service) return false;
     return await this.requests.write(`put ${key}`, (attempt) =>
       this.client.copy(this.prefix + key, original, attempt),
     );
+  }
+
+  override async probe(): Promise<RepositoryGuarantees> {
+    try {
+      return await super.probe();
+    } catch (error) {
+      const algorithm = isPortError(error, 'denied') ? await this.#findDemandedEncryption() : undefined;
+      if (algorithm === undefined) throw error;
+      const message =
+        "the bucket's policy demands server-side encryption. " +
+        `Set \`repository.encryption: {algorithm: '${algorithm}'}\``;
+      throw new PortError('denied', { subject: 'probe', message, hint: CORRECT_IT });
+    }
+  }
+
+  /** S3 answers only `AccessDenied` if a policy demands an encryption header, so this tries each header. */
+  async #findDemandedEncryption(): Promise<Encryption['algorithm'] | undefined> {
+    const key = `probe/${randomUUID()}`;
+    const write = async (headers: Partial<PutObjectCommandInput>): Promise<void> => {
+      await this.requests.write(`put ${key}`, (attempt) =>
+        this.client.putVersion(this.prefix + key, { bytes: Buffer.from('is it allowed?') }, attempt, headers),
+      );
+      await ignorePortError(() => this.delete(key));
+    };
+    if (!isPortError(await write({}).catch((error: unknown) => error), 'denied')) return undefined;
+    for (const algorithm of ['AES256', 'aws:kms'] as const)
+      if (await succeeds(write({ ServerSideEncryption: algorithm, SSEKMSKeyId: undefined })))
+        return algorithm;
+    return undefined;
   }
 
   protected history(key: string): Promise<History> {
@@ -149,10 +178,6 @@ class LockedRepository extends S3Repository {
 
   override async storedAt(key: string): Promise<number | undefined> {
     return (await this.#findHidden(key))?.storedAt ?? (await super.storedAt(key));
-  }
-
-  override async storedDigest(key: string): Promise<string | undefined> {
-    return await this.readDigest(key, (await this.#findHidden(key))?.id);
   }
 
   protected override async create(

@@ -4,7 +4,6 @@ import { DAY_MS } from '../../../core/quantities.ts';
 import { Semaphore } from '../../../system/concurrency.ts';
 import type { Requester } from '../requester.ts';
 import type { S3Bucket } from './bucket.ts';
-import { during } from './client.ts';
 import { REPLACEABLE } from './protection.ts';
 
 export interface Version {
@@ -150,7 +149,7 @@ export class S3Versions {
     const input = { Bucket: this.#bucket.name, Prefix: prefix, ...marker };
     try {
       const page = await this.#requests.read(`versions of ${prefix}`, (attempt) =>
-        this.#bucket.sdk.send(during(attempt, new ListObjectVersionsCommand(input))),
+        this.#bucket.send(new ListObjectVersionsCommand(input), attempt),
       );
       this.#isUnsupported = false;
       return page;

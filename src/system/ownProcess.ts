@@ -1,0 +1,15 @@
+let isOwn = false;
+
+/**
+ * Declares that the process runs only vlog-dr. The library never calls this, because it shares its process
+ * with an application, and must leave the environment, V8's flags and the garbage collector alone.
+ */
+export function claimProcess(): void {
+  isOwn = true;
+  // The AWS SDK warns that its later versions need a newer Node. package.json pins one that runs on Node 20.
+  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
+}
+
+export function ownsProcess(): boolean {
+  return isOwn;
+}
