@@ -18,8 +18,6 @@ export interface MetaStoreTraits {
   readonly promotionAdvice?: string;
   /** How to accept larger registers. */
   readonly limitAdvice: string;
-  /** What to do about an unreachable member while the others have a majority. It follows "Start it,". */
-  readonly replacementAdvice: string;
   /** How a recovery keeps the old members out of the new cluster. */
   readonly isolation: string;
   /** What a recovery assumes about the old members. */
@@ -43,7 +41,6 @@ const ETCD: MetaStoreTraits = {
   limitAdvice:
     'restart each etcd member with a higher `--max-request-bytes` and set ' +
     '`metaStore.maxRequestBytes` to the same value',
-  replacementAdvice: 'or replace it after `etcdctl member remove`',
   isolation:
     'restored under a new token. With --force-new-cluster the cluster id would stay the same, ' +
     'old members could join, and revision numbers would be reused for different values',
@@ -71,7 +68,6 @@ const ZOOKEEPER: MetaStoreTraits = {
   limitAdvice:
     'restart each ZooKeeper server with a higher `-Djute.maxbuffer` and set ' +
     '`metaStore.maxBufferBytes` to the same value',
-  replacementAdvice: 'even if it has lost its data',
   isolation: 'restored under a much higher epoch, so that no old member can win an election against it',
   assumption:
     'No majority of members is started with its old data. A single old member receives the new data when ' +

@@ -6,6 +6,17 @@ import type { RegisterSet } from '../../core/registerSet.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
 
+/** An entry of a cluster's own member list. */
+export const listingSchema = z.strictObject({
+  id: z.string(),
+  /** Empty for a member that was added, and has never started. */
+  name: z.string(),
+  peerUrls: z.array(z.string()),
+  isLearner: z.boolean(),
+  hasStarted: z.boolean(),
+});
+export type Listing = Frozen<z.infer<typeof listingSchema>>;
+
 /** The status that one configured member reports. It is read from that member alone, so it may be stale. */
 export interface MemberStatus extends MemberConfig {
   /**
@@ -23,8 +34,14 @@ export interface MemberStatus extends MemberConfig {
    * `false` for a learner, which has the data but no vote. Its state is `alone`, even while the others serve.
    */
   readonly isVoter?: false;
-  /** The peer addresses of voting members that have never started. They count as voters, but have no data. */
-  readonly unstarted?: readonly string[];
+  /** etcd only: the member's version, its member list, and the number of keys that it serves. */
+  readonly version?: string;
+  readonly listed?: readonly Listing[];
+  readonly keyCount?: number;
+  /** Set if the configuration has a user, but the member has authentication disabled. */
+  readonly lacksLogin?: true;
+  /** Set for a ZooKeeper server that runs without the other configured members. */
+  readonly isStandalone?: true;
   /** Present if the member runs on this machine and its process is known to have exited. */
   readonly ended?: true;
   readonly detail?: string;
@@ -52,8 +69,30 @@ export const memberHostSchema = z.strictObject({
   hasData: z.boolean().exactOptional(),
   /** Whether the service starts at boot. */
   isEnabled: z.boolean().exactOptional(),
+  /** etcd only: the version of the service's program, and the size limit of its database. */
+  version: z.string().exactOptional(),
+  quotaBytes: z.number().exactOptional(),
 });
-export type MemberHost = Frozen<z.infer<typeof memberHostSchema>>;
+export type MemberHost = Frozen<z.infer<typeof memberHostSchema>> & {
+  /** The free space in the data directory. Plans omit it, because it keeps changing. */
+  readonly freeBytes?: number;
+};
+
+/**
+ * The data that a member may have when it is replaced. `copied` data was read through the member's address, so
+ * it must be in the expected directory. `expendable` data may be set aside without a check. If data is
+ * `unexpected`, it is set aside only if the operator has passed a copy of it.
+ */
+export const oldDataSchema = z.enum(['copied', 'expendable', 'unexpected']);
+
+export interface Expectation {
+  readonly oldData: z.infer<typeof oldDataSchema>;
+  /** The digests of the copies that the operator has passed. */
+  readonly digests: readonly string[];
+}
+
+/** What the plan expects on each member's host, by name. The plans of earlier releases have no expectations. */
+export type Expectations = ReadonlyMap<string, Expectation>;
 
 export function describeObstacles(hosts: readonly MemberHost[]): string {
   return hosts.map(({ name, obstacle }) => `${name} (${obstacle})`).join(', ');
@@ -99,6 +138,7 @@ export interface NewCluster {
   readonly cofounders: readonly MemberConfig[];
   /** A survivor of which this run has saved a copy. If absent, the cluster starts empty. */
   readonly from?: SurvivorSource;
+  readonly expected?: Expectations;
 }
 
 /** The result of working on a new cluster in isolation, and the file to which the cluster was saved. */
@@ -109,6 +149,7 @@ export interface Joined {
   readonly runId: string;
   readonly clusterId: string;
   readonly through: readonly MemberConfig[];
+  readonly expected?: Expectations;
 }
 
 /** A member that was started, and where its previous data directory was moved to. */
@@ -171,6 +212,9 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
    * cannot cost the quorum. Resolves once a linearizable read through the member succeeds.
    */
   add(member: MemberConfig, to: Joined): Promise<StartedMember>;
+
+  /** Removes an entry from the serving cluster's member list. Absent if the membership is fixed. */
+  remove?(listing: Listing, through: readonly MemberConfig[]): Promise<void>;
 
   /** Returns a client for the registers that these members serve. The caller must close it. */
   registers(members: readonly MemberConfig[]): Registers;

@@ -34,6 +34,9 @@ interface PrivateProcess<Ready> {
   spawnFailed?(error: unknown): Error;
 }
 
+/** The server exited when it was started on a copy. */
+export class RejectedCopy extends PortError {}
+
 /** The suffix of the file that records a private process. `sweep` looks for these files. */
 const MARK = '.running.json';
 /** Earlier releases wrote these files too, so the server's key is `etcd` for every product. */
@@ -75,7 +78,7 @@ export async function withPrivateProcess<Ready, T>(
       (one) => one !== undefined || hasExited,
     );
     if (ready !== undefined) return await use(ready);
-    throw new PortError('unavailable', {
+    throw new (hasExited ? RejectedCopy : PortError)('unavailable', {
       subject: `${server.product} on a copy`,
       message: `failed to start. ${server.explain(output) ?? output.trim().split('\n').at(-1)}`.trim(),
       isTransient: false,

@@ -3,12 +3,14 @@ import { dirname, join } from 'node:path';
 import { exists, syncDirectory } from '../../system/durableFile.ts';
 import { replaceFileAt } from '../../system/files.ts';
 import type { Clock } from '../../system/ports.ts';
+import type { Expectations } from './admin.ts';
 import { sweep } from './privateProcess.ts';
 
 /** One recovery, and the directory of its copies and markers. */
 export interface Run {
   readonly runId: string;
   readonly dir: string;
+  readonly expected?: Expectations | undefined;
 }
 
 /**

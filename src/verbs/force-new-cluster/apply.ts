@@ -4,6 +4,7 @@ import { DrError, refusal } from '../../core/errors.ts';
 import type { ChainEvidence } from '../../core/evidence.ts';
 import type { LogResult } from '../../core/reconstruct/rebuild.ts';
 import type { MetaStoreAdmin } from '../../engines/metastore/admin.ts';
+import { leavesWork } from '../../engines/metastore/newCluster/plan.ts';
 import {
   copyStep,
   membersThatServe,
@@ -161,7 +162,7 @@ export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
       results: { results, health, moved, durationMs },
       text: forcedText(plan, forced),
       next: '`vlog-dr verify`, and `vlog-dr fence` when unreachable LogServers return.',
-      exit: isWhole ? EXIT.done : EXIT.attention,
+      exit: isWhole && !leavesWork(plan) ? EXIT.done : EXIT.attention,
     };
   },
 };

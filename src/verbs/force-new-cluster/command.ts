@@ -8,7 +8,9 @@ import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import { inflect, listOf, plural } from '../../core/text.ts';
 import type { MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
-import { type EtcdRemains, observeEtcd } from '../../engines/metastore/survivors.ts';
+import { listMembership } from '../../engines/metastore/newCluster/clusters.ts';
+import type { MembersRequest } from '../../engines/metastore/newCluster/plan.ts';
+import { type EtcdRemains, observeEtcd } from '../../engines/metastore/restateRemains.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
@@ -28,18 +30,18 @@ export const forceNewClusterCommand: Command<App, 'force-new-cluster'> = async (
     openEvidence(app, connection, evidence),
     app.openMetaStoreAdmin(config),
   ]);
-  const growTo = wantedMembers(options, admin);
+  const request = parseRequest(options, admin);
   const stage = app.reporter.stage('inspecting copies of the surviving data');
   const given = survivorsIn(app, options);
   const checked = { ...extra, ...parseCheckTime(options) };
-  const remains = await observeRemains({ cluster, admin, given, extra: checked });
+  const remains = await observeRemains({ cluster, admin, given, replace: request.replace, extra: checked });
   stage.done(foundText(remains));
   requireEvidence(remains);
-  refuseEmptyMajority(remains);
+  assertKnownMembers(request, remains);
   const plan = planForceNewCluster({
     cluster: { id: cluster.clusterId, name: cluster.name },
     remains,
-    growTo,
+    ...request,
     ...(config.tolerate && { tolerance: config.tolerate }),
     recoveryId: recoveryId(app.random.ulid()),
     consent: consentFrom(rebuild, logsIn(remains.observation)),
@@ -62,15 +64,16 @@ async function forceRestate(
   const admin = await app.openRegisterStoreAdmin(connection.config);
   if (admin === undefined) {
     const problem = 'applies only to etcd. This cluster keeps its metadata in its own nodes';
-    options.refuse(['dataDir', 'snapshot', 'growTo'], problem);
+    options.refuse(['dataDir', 'snapshot', 'growTo', 'replace', 'setAside'], problem);
     return await rebuildRegisters(app, connection, rebuild, { command });
   }
-  const growTo = wantedMembers(options, admin);
+  const request = parseRequest(options, admin);
   const stage = app.reporter.stage('inspecting copies of the surviving etcd data');
-  const remains = await observeEtcd(admin, survivorsIn(app, options));
+  const remains = await observeEtcd(admin, { given: survivorsIn(app, options), replace: request.replace });
   stage.done(foundText(remains));
+  assertKnownMembers(request, remains);
   const token = `${connection.config.cluster.name}-${app.random.ulid()}`;
-  const newEtcd = planNewEtcd(remains, { growTo, token });
+  const newEtcd = planNewEtcd(remains, { ...request, token });
   return await rebuildRegisters(app, connection, rebuild, { command, remains, newEtcd });
 }
 
@@ -78,6 +81,19 @@ function survivorsIn(app: App, options: Options<'force-new-cluster'>): SurvivorS
   const named = (origin: SurvivorSource['origin'], option: 'dataDir' | 'snapshot') =>
     options.texts(option).map((path): SurvivorSource => ({ origin, name: app.absolute(path) }));
   return [...named('data directory', 'dataDir'), ...named('snapshot', 'snapshot')];
+}
+
+function parseRequest(
+  options: Options<'force-new-cluster'>,
+  admin: Pick<MetaStoreAdmin, 'kind' | 'members'>,
+): Required<MembersRequest> {
+  if (admin.kind === 'file')
+    options.refuse(['replace', 'setAside'], 'names a member, but a file MetaStore has none');
+  return {
+    growTo: wantedMembers(options, admin),
+    replace: options.list('replace'),
+    setAside: options.list('setAside'),
+  };
 }
 
 /**
@@ -111,32 +127,27 @@ function foundText({ members, survivors, serving }: Remains | EtcdRemains): stri
   const total = plural(members.length, 'member');
   if (serving.length > 0) return `${serving.length} of ${total} serving`;
   const answering = members.filter(({ state }) => state !== 'silent').length;
+  const isStray = members.some(({ state }) => state === 'serves');
   const readable = survivors.filter(({ contents }) => contents !== undefined).length;
   return listOf(
     // A file MetaStore has no members.
-    members.length > 0 && `${answering} of ${total} reachable${answering > 0 ? ', none serving' : ''}`,
+    members.length > 0 &&
+      `${answering} of ${total} reachable${answering > 0 ? `, none serving${isStray ? ' the MetaStore' : ''}` : ''}`,
     readable === 0 ? 'no readable copy' : plural(readable, 'readable copy'),
   ).join('; ');
 }
 
-/**
- * Replacements that start while the survivor is down form a cluster of their own. Filling that cluster would
- * abandon the survivor, which holds the only copy of other applications' keys and cannot safely join it.
- */
-function refuseEmptyMajority({ serving, hosts, observation }: Remains): void {
-  if (serving.length === 0 || observation.registers.length > 0 || logsIn(observation).length === 0) return;
-  const isServing = (name: string) => serving.some((member) => member.name === name);
-  const survivors = hosts.filter(({ name, hasData }) => hasData && !isServing(name));
-  if (survivors.length === 0) return;
-  const [empty, holding] = [serving, survivors].map((some) => some.map(({ name }) => name).join(', '));
-  throw refusal('E_CONTRADICTION', {
-    message:
-      `The serving members (${empty}) hold no register, so they have probably started empty. ` +
-      `The old data is still on ${holding}.`,
-    hint:
-      `Stop ${empty} and repeat the command, which then restores that data. Do not start ${holding}. ` +
-      'To give up the keys of other applications instead, run `vlog-dr rebuild-metastore --from-loglets`.',
-  });
+function assertKnownMembers(
+  { replace, setAside }: Required<MembersRequest>,
+  { members, serving }: Remains | EtcdRemains,
+): void {
+  const known = new Set([...members, ...listMembership(serving)].map(({ name }) => name));
+  const unknown = [...replace, ...setAside].find((name) => !known.has(name));
+  if (unknown === undefined) return;
+  throw usageError(
+    `The MetaStore has no member ${unknown}. The configuration has ${members.map(({ name }) => name).join(', ')}. ` +
+      'If an earlier run has removed that member, omit its name.',
+  );
 }
 
 function requireEvidence({ observation, engine, survivors }: Remains): void {

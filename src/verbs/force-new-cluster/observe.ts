@@ -7,42 +7,51 @@ import {
   greatestGeneration,
 } from '../../core/generation.ts';
 import { recoveryId } from '../../core/ids.ts';
-import type { MemberStatus, MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
+import type { MetaStoreAdmin, SurvivorContents } from '../../engines/metastore/admin.ts';
+import type { ServingCluster } from '../../engines/metastore/newCluster/clusters.ts';
 import {
-  compareRevisions,
-  type EtcdRemains,
-  type FoundSurvivor,
   inspectRemains,
-} from '../../engines/metastore/survivors.ts';
+  type MetaStoreRemains,
+  type RegisterRules,
+  type RemainsRequest,
+} from '../../engines/metastore/remains.ts';
+import type { FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../engines/native/observe/observe.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 
 /** Everything that survives of the MetaStore, and all other evidence about the chains. */
-export interface Remains extends Pick<EtcdRemains, 'members' | 'serving' | 'hosts'> {
+export interface Remains extends MetaStoreRemains<SurvivorContents> {
   readonly engine: MetaStoreAdmin['kind'];
   readonly controlledBy: 'tool' | 'operator';
-  readonly survivors: readonly FoundSurvivor[];
-  readonly chosen: FoundSurvivor | undefined;
   readonly observation: Observation;
 }
 
-interface ObserveRequest {
+interface ObserveRequest extends RemainsRequest {
   readonly cluster: Cluster;
   readonly admin: MetaStoreAdmin;
-  /** The survivors that the operator named. */
-  readonly given: readonly SurvivorSource[];
   readonly extra: ExtraEvidence;
 }
 
 /** Changes nothing: the survivors are copied, and only the copies are opened. */
-export async function observeRemains({ cluster, admin, given, extra }: ObserveRequest): Promise<Remains> {
+export async function observeRemains({
+  cluster,
+  admin,
+  given,
+  replace,
+  extra,
+}: ObserveRequest): Promise<Remains> {
   const members = await admin.observe();
   // The LogServers are asked last. Connecting now lets their handshakes and timeouts overlap with the rest.
   void Promise.allSettled([...cluster.logServers.values()].map((server) => server.status()));
-  const serving = await servingCluster(cluster, admin, members);
-  const { hosts, survivors } = await inspectRemains(admin, { members, serving }, given);
-  const chosen = serving.length > 0 || admin.kind === 'file' ? undefined : chooseSurvivor(survivors);
+  const rules: RegisterRules<MetaStore, SurvivorContents> = {
+    isFilled: async (registers) => (await registers.list()).length > 0,
+    chooseCluster: (clusters) => chooseCluster(cluster, admin, clusters),
+    count: ({ chains }) => chains.length,
+    compare: (a, b) => byNewestChains(a.chains, b.chains),
+  };
+  const remains = await inspectRemains({ admin, rules, members, given, replace });
+  const { serving, survivors, chosen } = remains;
   // Observe the registers as the plan will find them when it writes.
   const opened = admin.kind !== 'file' && serving.length > 0 ? admin.registers(serving) : undefined;
   const into = admin.kind === 'file' ? cluster.metaStore : (opened ?? asRegisters(chosen?.contents?.chains));
@@ -50,7 +59,7 @@ export async function observeRemains({ cluster, admin, given, extra }: ObserveRe
     const evidence = { ...extra, caches: [...(extra.caches ?? []), ...chainsOf(survivors)] };
     const observation = await observe(cluster, evidence, into);
     const { kind: engine, controlledBy } = admin;
-    return { engine, controlledBy, members, serving, hosts, survivors, chosen, observation };
+    return { ...remains, engine, controlledBy, observation };
   } finally {
     await opened?.close();
   }
@@ -68,17 +77,13 @@ function chainsOf(survivors: readonly FoundSurvivor[]): ChainEvidence[] {
  * itself. The one with the highest generation is chosen, then the one with the newer chains, then the one
  * with more members.
  */
-async function servingCluster(
+async function chooseCluster(
   { reporter }: Cluster,
   admin: MetaStoreAdmin,
-  members: readonly MemberStatus[],
-): Promise<readonly MemberStatus[]> {
-  const serving = members.filter(({ state }) => state === 'serves');
-  const ids = [...new Set(serving.map(({ clusterId }) => clusterId))];
-  if (ids.length <= 1) return serving;
+  clusters: readonly ServingCluster[],
+): Promise<ServingCluster> {
   const groups = await Promise.all(
-    ids.map(async (id) => {
-      const group = serving.filter(({ clusterId }) => clusterId === id);
+    clusters.map(async (group) => {
       const registers = admin.registers(group);
       const chains = await readRegisters(registers).finally(() => registers.close());
       return { group, chains, generation: greatestGeneration(chains.map(({ generation }) => generation)) };
@@ -92,7 +97,7 @@ async function servingCluster(
   );
   const [newest] = groups;
   reporter.warn(
-    `${ids.length} clusters answer at the configured addresses. This plan uses the most recent one.`,
+    `${clusters.length} clusters answer at the configured addresses. This plan uses the most recent one.`,
   );
   return newest?.group ?? [];
 }
@@ -104,24 +109,6 @@ function asRegisters(chains: readonly Chain[] = []): Pick<MetaStore, 'list' | 'g
     list: async () => chains.map(({ logId }) => logId),
     get: async (logId) => chains.find((chain) => chain.logId === logId),
   };
-}
-
-/**
- * Chooses the survivor from which to create the new cluster: the one with the newest chains, then the one
- * with the highest revision. Anything missing from its chains comes from the other survivors and the loglets,
- * so the choice affects only the keys of other etcd users. Returns `undefined` if no survivor can be
- * restored.
- */
-function chooseSurvivor(survivors: readonly FoundSurvivor[]): FoundSurvivor | undefined {
-  const usable = survivors.filter(({ contents }) => contents?.sound && contents.engine !== 'file');
-  const chains = ({ contents }: FoundSurvivor) => contents?.chains ?? [];
-  return usable.sort(
-    (a, b) =>
-      byNewestChains(chains(a), chains(b)) ||
-      compareRevisions(b, a) ||
-      // Break ties by name, so that the same evidence always gives the same choice.
-      (a.name < b.name ? -1 : 1),
-  )[0];
 }
 
 /** Compares two sets of chains. The set that has the newer chain for more logs sorts first. */

@@ -7,10 +7,12 @@ export const forceNewCluster = [
     description:
       'Creates a new MetaStore from a copy of the best surviving member, ' +
       'completes it from the servers, and grows it to its full size. Old members cannot take it over. ' +
+      'If a majority serves, it only adds the missing members. ' +
       'Without --apply, it only prints the plan.',
     examples: [
       'vlog-dr force-new-cluster --data-dir m2-copy --snapshot m1.db',
       'vlog-dr force-new-cluster --grow-to 3 --old-metastore-destroyed --apply',
+      'vlog-dr force-new-cluster --replace m3 --apply',
     ],
     options: [
       ['--data-dir <DIR>', 'the data directory of a dead member, or a copy of it; may be repeated', 'repeat'],
@@ -20,6 +22,11 @@ export const forceNewCluster = [
         'repeat',
       ],
       ['--grow-to <N>', 'etcd: 1, 3, 5 or 7 members (default: all members in the configuration)'],
+      [
+        '--replace <MEMBER>',
+        'replace a member of etcd or ZooKeeper whose data is lost or damaged; may be repeated',
+        'repeat',
+      ],
       ['--no-backup', 'do not read the repository'],
       ['--from-caches <FILE...>', 'chains cached by clients on other machines: files or directories'],
       ['--from-data-dir <DIR...>', 'data directories of dead LogServers; they are only read'],
@@ -37,6 +44,11 @@ export const forceNewCluster = [
       ['--accept-loss <LOG...>', 'give up entries of these logs that only unreachable servers may have'],
       ['--accept-unproven <LOG...>', 'apply an unproven plan for these logs'],
       ['--old-metastore-destroyed', 'confirm that the old MetaStore can no longer accept writes'],
+      [
+        '--set-aside <MEMBER>',
+        "consent to moving this member's data aside without using it; may be repeated",
+        'repeat',
+      ],
       ['--repository-destroyed', 'confirm that the repository that a log requires is permanently lost'],
       ...PLAN_OPTIONS,
     ],

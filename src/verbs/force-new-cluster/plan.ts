@@ -1,5 +1,5 @@
 import { type Chain, identityOf } from '../../core/chain.ts';
-import { encodeConsent, hasConsent, listGiven } from '../../core/consent.ts';
+import { encodeConsent, hasConsent, listGiven, missingFlags, planConsents } from '../../core/consent.ts';
 import type { RecoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
@@ -7,15 +7,19 @@ import { assessPlacement } from '../../core/placement/members.ts';
 import { type Tolerance, toleratedQuorumLoss } from '../../core/placement/tolerance.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import { listOf } from '../../core/text.ts';
+import { placedMember } from '../../engines/metastore/newCluster/converge.ts';
 import {
+  changesMembers,
   describeMember,
   describeSurvivor,
+  listHostRisks,
   listPlaced,
+  type MembersRequest,
   mayServeElsewhere,
-  placedMember,
   placeMembers,
   problemsOfMaking,
 } from '../../engines/metastore/newCluster/plan.ts';
+import { listHostAssumptions } from '../../engines/metastore/newCluster/problems.ts';
 import type { Placement } from '../../engines/metastore/newCluster/schema.ts';
 import type { FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import type { Draft } from '../../plans/plan.ts';
@@ -24,14 +28,12 @@ import type { RebuildPlan } from '../rebuild-metastore/native/schema.ts';
 import type { Remains } from './observe.ts';
 import type { ForceNewClusterPlan, PlannedSurvivor } from './schema.ts';
 
-export interface ForceNewClusterInput {
+export interface ForceNewClusterInput extends MembersRequest {
   readonly cluster: { readonly id: ForceNewClusterPlan['cluster']['id']; readonly name: string };
   readonly remains: Remains;
   readonly consent: Consent;
   /** Generated at random for this run. */
   readonly recoveryId: RecoveryId;
-  /** The target number of members. */
-  readonly growTo: number;
   /** The failures that the configuration requires the cluster to survive. */
   readonly tolerance?: Tolerance;
 }
@@ -55,20 +57,24 @@ export function draftForceNewCluster(
     // The lost majority may come back later, so the new generation must be higher than the old cluster's.
     renew: start !== 'running',
   });
-  const placement = placeMembers({ ...remains, growTo: input.growTo }, start);
+  const placement = placeMembers({ ...input, ...remains }, start);
   const placed = placedMembers(input, placement);
   const members = remains.members.map((member) => describeMember(member, serving));
   const mayServe = mayServeElsewhere({ members, start }).length > 0;
   const ofMembers = listOf(mayServe && encodeConsent({ kind: 'old-metastore-destroyed' }));
-  const needs = [...new Set([...rebuild.logs.flatMap((log) => log.needs), ...ofMembers])];
-  const given = listGiven(consent);
-  const isConsented =
-    !hasConsent(needs, 'old-metastore-destroyed') || hasConsent(given, 'old-metastore-destroyed');
+  const ofHosts = planConsents(
+    listHostRisks(placement),
+    ({ subject }) => input.setAside?.includes(subject) === true,
+  );
+  const needs = [...new Set([...rebuild.logs.flatMap((log) => log.needs), ...ofMembers, ...ofHosts.needs])];
+  const given = [...listGiven(consent), ...ofHosts.given];
+  const missing = missingFlags({ needs, given });
+  const isConsented = !hasConsent(missing, 'old-metastore-destroyed') && !hasConsent(missing, 'set-aside');
   const body: Body = {
     schemaVersion: 1 as const,
     kind: 'force-new-cluster' as const,
     cluster,
-    decision: isConsented ? decide(rebuild, start, placement) : 'refuse',
+    decision: isConsented ? decide(rebuild, placement) : 'refuse',
     engine,
     start,
     hands: controlledBy,
@@ -94,7 +100,7 @@ export function draftForceNewCluster(
         'With its members in these locations, the MetaStore may lose its majority after the loss ' +
           `of ${describeLosses(losses)}, which the configuration requires it to survive.`,
     ),
-    assumptions: listAssumptions(body),
+    assumptions: listOf(...listAssumptions(body), describeRefill(remains, body)),
   };
 }
 
@@ -104,22 +110,18 @@ export function draftForceNewCluster(
  */
 function placedMembers({ remains }: ForceNewClusterInput, placement: Placement) {
   const peers = new Set(remains.serving.flatMap((one) => one.peers));
-  const placed = listPlaced(placement);
+  const changed = [...listPlaced(placement), ...(placement.removals ?? [])];
   const silent = remains.members.filter(
-    (one) => peers.has(one.peerUrl) && !placed.some(({ name }) => name === one.name),
+    (one) => peers.has(one.peerUrl) && !changed.some(({ name }) => name === one.name),
   );
   const present = listPlaced({ ...placement, additions: [] });
   return [...present, ...silent, ...placement.additions].map(placedMember);
 }
 
-function decide(
-  rebuild: RebuildPlan,
-  start: ForceNewClusterPlan['start'],
-  { additions }: Placement,
-): ForceNewClusterPlan['decision'] {
+function decide(rebuild: RebuildPlan, placement: Placement): ForceNewClusterPlan['decision'] {
   if (rebuild.logs.some((log) => log.decision === 'refuse')) return 'refuse';
   const isIdle = rebuild.logs.every((log) => log.decision === 'nothing to do');
-  return start === 'running' && isIdle && additions.length === 0 ? 'nothing to do' : 'apply';
+  return isIdle && !changesMembers(placement) ? 'nothing to do' : 'apply';
 }
 
 export function identifyRegisters(chains: readonly Chain[] = []): PlannedSurvivor['registers'] {
@@ -140,14 +142,8 @@ type Body = Omit<ForceNewClusterPlan, 'planId' | 'actions' | 'problems' | 'assum
 
 /** Returns the problems that the operator should know about before confirming. */
 function findProblems(plan: Body): string[] {
-  const { start, members, serving, additions, survivors } = plan;
-  const { describeOldMember, describeAbandoned, replacementAdvice } = metaStoreTraits(plan.engine);
-  const placed = new Set([...serving, ...additions].map(({ name }) => name));
-  // These are only reported. If the cluster still has its majority, replacing one is routine etcd
-  // maintenance.
-  const missing = members.filter(
-    (one) => start === 'running' && one.state === 'silent' && !placed.has(one.name),
-  );
+  const { start, survivors, additions } = plan;
+  const { describeOldMember, describeAbandoned } = metaStoreTraits(plan.engine);
   const abandoned = survivors.filter(({ otherKeys }) => start === 'empty' && otherKeys > 0);
   return [
     ...plan.rebuild.logs.flatMap((log) =>
@@ -157,25 +153,31 @@ function findProblems(plan: Body): string[] {
     ),
     ...problemsOfMaking(plan, plan.given),
     ...plan.members
-      .filter(({ old }) => old)
+      .filter(({ old, name }) => old && (survivors.length > 0 || !additions.some((one) => one.name === name)))
       .map(({ name, clientUrl, clusterId = '?' }) => describeOldMember(`${name} at ${clientUrl}`, clusterId)),
-    ...missing.map(
-      ({ name, clientUrl }) =>
-        `${name} at ${clientUrl} is unreachable. The other members have a majority. ` +
-        `Start it, ${replacementAdvice}.`,
-    ),
     ...abandoned.flatMap(({ name, otherKeys }) => describeAbandoned?.(name, otherKeys) ?? []),
   ];
 }
 
-function listAssumptions({ engine, rebuild, start, members }: Body): readonly string[] {
-  if (start === 'running') return rebuild.assumptions;
+function listAssumptions(plan: Body): readonly string[] {
+  const { engine, rebuild, start, members } = plan;
+  const common = [...rebuild.assumptions, ...listHostAssumptions(plan)];
+  if (start === 'running') return common;
   const silent = members.filter(({ state, ended }) => state === 'silent' && ended !== true);
   return listOf(
-    ...rebuild.assumptions,
+    ...common,
     silent.length > 0 &&
       `The unreachable members (${silent.map(({ name }) => name).join(', ')}) are really down, and not ` +
         'merely unreachable from this machine. If a majority is still running, no recovery is needed.',
     metaStoreTraits(engine).assumption,
+  );
+}
+
+/** A cluster that has started empty keeps its own revisions, so they cannot be raised. */
+function describeRefill({ observation, serving }: Remains, { rebuild, engine }: Body): string | undefined {
+  if (serving.length === 0 || observation.registers.length > 0 || rebuild.logs.length === 0) return undefined;
+  return (
+    `No copy of the old ${metaStoreTraits(engine).noun} exists; pass one with --snapshot or --data-dir if it does. ` +
+    'Other applications start without their data, and their clients must restart.'
   );
 }

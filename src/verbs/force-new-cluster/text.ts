@@ -7,9 +7,11 @@ import type { LogResult } from '../../core/reconstruct/rebuild.ts';
 import { inflect, listOf, logsText, names, plural } from '../../core/text.ts';
 import type { StartedMember } from '../../engines/metastore/admin.ts';
 import { listPlaced } from '../../engines/metastore/newCluster/plan.ts';
+import { describePostponed } from '../../engines/metastore/newCluster/problems.ts';
 import type { PlannedMember } from '../../engines/metastore/newCluster/schema.ts';
 import {
   describeState,
+  summarizeHosts,
   summarizeMembers,
   summarizeSurvivors,
 } from '../../engines/metastore/newCluster/text.ts';
@@ -23,13 +25,14 @@ export function forceNewClusterText(plan: ForceNewClusterPlan, isVerbose: boolea
     titleOf(plan, titleText(plan, isVerbose)),
     ...(isVerbose ? evidenceText(plan) : summarizeEvidence(plan)),
     ...reconcileText(plan, isVerbose),
-    ...endingText(plan),
+    ...endingText(plan, { hasUnresolved: plan.problems.length > 0, remedy: 'Resolve the problems above' }),
   ].join('\n');
 }
 
 function evidenceText(plan: ForceNewClusterPlan): string[] {
   return [
     ...plan.members.map(memberText),
+    ...summarizeHosts(plan),
     ...plan.survivors.flatMap(survivorText),
     ...choiceText(plan),
     ...placementText(plan),
@@ -46,6 +49,7 @@ function summarizeEvidence(plan: ForceNewClusterPlan): string[] {
   const { members, survivors, stale, start } = plan;
   return listOf(
     ...summarizeMembers(members),
+    ...summarizeHosts(plan),
     ...summarizeSurvivors(survivors),
     start === 'empty' && 'No survivor can be restored, so the chains come from the LogServers.',
     stale.length > 0 &&
@@ -139,5 +143,6 @@ export function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): st
       ({ name, movedTo }) =>
         `The old data of ${name} is kept in ${movedTo}; never start ${product} on it again.`,
     ),
+    ...listOf(plan.postponed && describePostponed(plan.postponed)),
   ].join('\n');
 }

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import type { MemberConfig } from '../../../config/members.ts';
 import { messageOf, PortError } from '../../../core/errors.ts';
-import { isFromLearner } from '../../../log/metastore/etcd/failures.ts';
+import { isFromLearner, isLoginDisabled } from '../../../log/metastore/etcd/failures.ts';
 import {
   type Call,
   encodeText,
@@ -9,7 +9,7 @@ import {
   MEMBERS,
   STATUS,
 } from '../../../log/metastore/etcd/gateway.ts';
-import type { MemberStatus } from '../admin.ts';
+import type { Listing, MemberStatus } from '../admin.ts';
 import type { Gateway } from './options.ts';
 
 /** Calls to etcd's management API, each sent to a single member. */
@@ -33,6 +33,8 @@ const COUNT = {
 export class EtcdCalls {
   readonly #open: (endpoint: string) => Gateway;
   readonly #gateways = new Map<string, Gateway>();
+  /** The endpoints whose last answer was that they have authentication disabled. */
+  readonly #unprotected = new Set<string>();
 
   constructor(open: (endpoint: string) => Gateway) {
     this.#open = open;
@@ -52,16 +54,23 @@ export class EtcdCalls {
       const { cluster_id: clusterId, member_id: memberId } = header;
       const revision = String(header.revision);
       // A learner refuses to list the members, and refuses linearizable reads.
-      if (isLearner) return { ...asLearner(member), clusterId, memberId, revision };
-      const members = (await this.list(member)).filter(({ isLearner }) => !isLearner);
-      const peers = members.flatMap(({ peerURLs }) => peerURLs);
-      const unstarted = members.flatMap(({ clientURLs, peerURLs }) =>
-        clientURLs.length === 0 ? peerURLs : [],
-      );
-      const problem = await this.#problemWith(member, leader);
-      const state = problem === undefined ? 'serves' : 'alone';
-      const detail = `etcd ${version}${problem === undefined ? '' : `, ${problem}`}`;
-      return { ...member, state, clusterId, memberId, revision, peers, unstarted, detail };
+      if (isLearner) return { ...asLearner(member), clusterId, memberId, revision, version };
+      const { keyCount, problem } = await this.#probe(member, leader);
+      // A member reads its list locally. After a linearizable read, the list is current.
+      const listed = (await this.list(member)).map(toListing);
+      return {
+        ...member,
+        state: problem === undefined ? 'serves' : 'alone',
+        clusterId,
+        memberId,
+        revision,
+        version,
+        listed,
+        peers: listed.flatMap(({ isLearner, peerUrls }) => (isLearner ? [] : peerUrls)),
+        detail: `etcd ${version}${problem === undefined ? '' : `, ${problem}`}`,
+        ...(keyCount !== undefined && { keyCount }),
+        ...(this.#unprotected.has(member.clientUrl) && { lacksLogin: true }),
+      };
     } catch (error) {
       throwIfDenied(error, member.clientUrl);
       if (isFromLearner(error)) return asLearner(member);
@@ -72,12 +81,15 @@ export class EtcdCalls {
   /**
    * The leader that a member reports may be gone. Only a linearizable read proves that there is a majority.
    */
-  async #problemWith(member: MemberConfig, leader: string): Promise<string | undefined> {
-    if (leader === '0') return 'without a leader';
-    return await this.countAll(member).then(
-      () => undefined,
-      (error: unknown) => `linearizable reads fail: ${messageOf(error)}`,
-    );
+  async #probe(member: MemberConfig, leader: string): Promise<{ keyCount?: number; problem?: string }> {
+    if (leader === '0') return { problem: 'without a leader' };
+    try {
+      return { keyCount: await this.countAll(member) };
+    } catch (error) {
+      // A user who may not read all keys must not take a healthy cluster for a lost one.
+      if (isDenied(error)) throw error;
+      return { problem: `linearizable reads fail: ${messageOf(error)}` };
+    }
   }
 
   /**
@@ -101,6 +113,11 @@ export class EtcdCalls {
 
   async list(member: MemberConfig): Promise<readonly ListedMember[]> {
     return (await this.#ask(member, MEMBERS, {})).members;
+  }
+
+  async isLeader(member: MemberConfig): Promise<boolean> {
+    const { leader, header } = await this.#ask(member, STATUS, {});
+    return leader === header.member_id;
   }
 
   async addLearner(through: MemberConfig, peerUrl: string): Promise<void> {
@@ -134,15 +151,28 @@ export class EtcdCalls {
     return { clusterId: header.cluster_id, memberId: header.member_id, revision: String(header.revision) };
   }
 
-  #ask<Request, Reply>(
+  /** A replacement that has started empty has no users, and refuses the login instead of ignoring it. */
+  async #ask<Request, Reply>(
     { clientUrl }: Pick<MemberConfig, 'clientUrl'>,
     call: Call<Request, Reply>,
     request: NoInfer<Request>,
   ): Promise<Reply> {
     const gateway = this.#gateways.get(clientUrl) ?? this.#open(clientUrl);
     this.#gateways.set(clientUrl, gateway);
-    return gateway.ask(clientUrl, call, request);
+    try {
+      const reply = await gateway.ask(clientUrl, call, request);
+      this.#unprotected.delete(clientUrl);
+      return reply;
+    } catch (error) {
+      if (!isLoginDisabled(error)) throw error;
+      this.#unprotected.add(clientUrl);
+      return await gateway.ask(clientUrl, call, request, { isAnonymous: true });
+    }
   }
+}
+
+function toListing({ ID, name, peerURLs, clientURLs, isLearner }: ListedMember): Listing {
+  return { id: ID, name, peerUrls: peerURLs, isLearner, hasStarted: clientURLs.length > 0 };
 }
 
 function asLearner(member: MemberConfig): MemberStatus {
@@ -151,7 +181,7 @@ function asLearner(member: MemberConfig): MemberStatus {
 
 /** Whether the members that answer form a majority that has no leader yet. */
 export function isElecting(observed: readonly MemberStatus[]): boolean {
-  if (observed.some(({ state }) => state === 'serves')) return false;
+  if (observed.some(({ state, keyCount }) => state === 'serves' && keyCount !== 0)) return false;
   const alone = observed.filter(({ state, isVoter }) => state === 'alone' && isVoter !== false);
   return alone.some(({ clusterId, peers }) => {
     const together = alone.filter((one) => one.clusterId === clusterId);
@@ -161,6 +191,10 @@ export function isElecting(observed: readonly MemberStatus[]): boolean {
 
 /** Rethrows an access denial as a `PortError` of kind `denied`. */
 export function throwIfDenied(error: unknown, endpoint: string): void {
-  if (!(error instanceof Error) || !('reason' in error) || error.reason !== 'denied') return;
+  if (!isDenied(error)) return;
   throw new PortError('denied', { subject: `etcd at ${endpoint}`, message: error.message, cause: error });
+}
+
+function isDenied(error: unknown): error is Error {
+  return error instanceof Error && 'reason' in error && error.reason === 'denied';
 }

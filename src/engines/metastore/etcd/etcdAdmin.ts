@@ -7,6 +7,7 @@ import { pollUntil } from '../../../system/retry.ts';
 import type {
   Isolated,
   Joined,
+  Listing,
   MemberHost,
   MemberStatus,
   MetaStoreAdmin,
@@ -168,7 +169,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
 
   async open(cluster: NewCluster & { readonly clusterId: string }): Promise<OpenedCluster> {
     const { first, cofounders, clusterId, token } = cluster;
-    const run = this.#work.run(cluster.runId);
+    const run = { ...this.#work.run(cluster.runId), expected: cluster.expected };
     const saved = { file: join(run.dir, SAVED), token, founders: [first, ...cofounders] };
     const [opened = { name: first.name }, ...others] = await this.#membership.found(saved, run, clusterId);
     await markOpened(run);
@@ -176,7 +177,11 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   }
 
   add(member: MemberConfig, to: Joined): Promise<StartedMember> {
-    return this.#membership.add(member, this.#work.run(to.runId), to);
+    return this.#membership.add(member, { ...this.#work.run(to.runId), expected: to.expected }, to);
+  }
+
+  remove(listing: Listing, through: readonly MemberConfig[]): Promise<void> {
+    return this.#membership.remove(listing, through);
   }
 
   registers(members: readonly MemberConfig[]): Registers {

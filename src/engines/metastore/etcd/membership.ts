@@ -3,12 +3,13 @@ import { join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
+import { isFromLearner } from '../../../log/metastore/etcd/failures.ts';
 import type { ListedMember } from '../../../log/metastore/etcd/gateway.ts';
 import { makeDirectory } from '../../../system/durableFile.ts';
 import { replaceFileAt } from '../../../system/files.ts';
 import type { Runtime } from '../../../system/ports.ts';
 import { type Wait, waitFor } from '../../hosts/wait.ts';
-import type { Joined, StartedMember } from '../admin.ts';
+import type { Joined, Listing, StartedMember } from '../admin.ts';
 import type { Run } from '../workDir.ts';
 import type { EtcdCalls } from './cluster.ts';
 import type { MemberControl, SavedCluster } from './options.ts';
@@ -49,15 +50,18 @@ export class Membership {
   async add(member: MemberConfig, run: Run, { clusterId, through: serving }: Joined): Promise<StartedMember> {
     const { name } = member;
     const status = await this.#calls.observe(member);
-    // An earlier attempt may have added the member. The operator must not be asked again to start it empty.
-    if (status.state === 'serves' && status.clusterId === clusterId) return { name };
     const [through] = serving;
     if (through === undefined) throw new Error('no running member is available to add a new member');
-    // A learner that must check a password does not report its cluster id.
-    const answers = status.state !== 'silent' && (status.clusterId ?? clusterId) === clusterId;
     const listed = await this.#find(through, member);
+    // An earlier attempt may have added the member. The operator must not be asked again to start it empty.
+    // A learner that must check a password does not report its ids.
+    const hasJoined =
+      listed !== undefined &&
+      status.state !== 'silent' &&
+      (status.memberId === undefined ? listed.clientURLs.length > 0 : status.memberId === listed.ID);
+    if (hasJoined && status.state === 'serves') return { name };
     let movedTo: string | undefined;
-    if (listed === undefined || !answers) {
+    if (!hasJoined) {
       // A member is cleared before it is added, so a listed member's data already belongs to the new cluster.
       const cleared = listed === undefined ? await this.#control.clear?.(member, run) : undefined;
       const memberId = await this.#enrol(through, member, run);
@@ -65,14 +69,34 @@ export class Membership {
       movedTo = (await this.#control.startJoining(member, run, joining)) ?? cleared;
     }
     const patience = this.#control.patience(member);
-    await this.#until(`${name} to start`, patience, () => this.#assertJoined(member, clusterId));
+    await this.#until(`${name} to start`, patience, async () => {
+      // A learner refuses logins. The promotion proves that it is ours, because it must have caught up.
+      await this.#assertJoined(member, clusterId).catch((error: unknown) => {
+        if (!isFromLearner(error)) throw error;
+      });
+    });
     // etcd refuses the promotion until the learner has caught up with the leader.
     await this.#until(`${name} to catch up`, patience, async () => {
       const now = await this.#find(through, member);
-      if (now?.isLearner === true) await this.#calls.promote(through, now.ID);
+      if (now?.isLearner === true)
+        await this.#calls.promote((await this.#findLeader(serving)) ?? through, now.ID);
     });
     await this.#untilServing(member, clusterId);
     return { name, ...omitUndefined({ movedTo }) };
+  }
+
+  async remove({ id, peerUrls }: Listing, [through]: readonly MemberConfig[]): Promise<void> {
+    if (through === undefined) throw new Error('no running member is available to remove a member');
+    await this.#until(`etcd to remove the member at ${peerUrls.join(', ')}`, CHANGING, async () => {
+      if ((await this.#calls.list(through)).some(({ ID }) => ID === id))
+        await this.#calls.remove(through, id);
+    });
+  }
+
+  /** A follower forwards a promotion without the user's token, so the leader would refuse it. */
+  async #findLeader(serving: readonly MemberConfig[]): Promise<MemberConfig | undefined> {
+    for (const member of serving) if (await this.#calls.isLeader(member)) return member;
+    return undefined;
   }
 
   /**

@@ -1,6 +1,7 @@
 import { posix } from 'node:path';
 import { parse } from 'yaml';
 import type { EtcdMemberConfig } from '../../../config/config.ts';
+import { shellText } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import type { Invocation, Service } from '../../hosts/driver.ts';
 import { obstacle } from '../hosts/inspect.ts';
@@ -9,6 +10,7 @@ import type { DataFile, MemberLayout, MemberProduct, ReadFile } from '../hosts/p
 
 /** The default of the Debian package. */
 const USUAL_DATA_DIR = '/var/lib/etcd/default';
+const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3;
 const CONTAINER_RUNTIME = /(^|\/)(docker|podman|nerdctl|ctr)$/;
 const WAL_FILE = /^[\da-f]{16}-[\da-f]{16}\.wal$/;
 const SNAP_FILE = /^[\da-f]{16}(-[\da-f]{16}\.snap|\.snap\.db)$/;
@@ -22,6 +24,9 @@ export const ETCD_ON_HOST: MemberProduct<EtcdMemberConfig> = {
   toolChecks: [
     '{ command -v etcdutl || command -v etcdctl; } >/dev/null || fail "neither etcdutl nor etcdctl is installed"',
   ],
+  versionProgram: 'etcd',
+  findData,
+  checkSettings,
   locate: ({ name, clientUrl, dataDir, host, unit, pod }) => ({
     name,
     address: clientUrl,
@@ -32,6 +37,42 @@ export const ETCD_ON_HOST: MemberProduct<EtcdMemberConfig> = {
   readLayout,
   chooseFiles,
 };
+
+/**
+ * A member that has started, but was never written to, has a small database at revision 0. The status is read
+ * from a copy, because a running member locks its database.
+ */
+function findData({ programDir = '/usr/local/bin' }: Partial<MemberLayout>): string[] {
+  const status = 'ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot status "$copy" 2>/dev/null';
+  return [
+    `PATH=$PATH:${shellText([programDir])}`,
+    'file=$data/member/snap/db',
+    `if [ ! -s "$file" ]; then file=$(find "\${logs:-$data/member/wal}" -name "*.wal" -size +1 2>/dev/null | head -n 1)`,
+    'elif [ "$(stat -c %s "$file")" -le 65536 ] && copy=$(mktemp); then cp "$file" "$copy"',
+    `! ${status} | grep -q "^[0-9a-f]*, 0," || file=`,
+    'rm "$copy"',
+    'fi',
+  ];
+}
+
+/**
+ * Collects the unit's variables, files and flags in their order of precedence. A unit that starts a script or a
+ * container shows no reliable settings, and neither does a value that is relative or contains a variable.
+ */
+function checkSettings(): string[] {
+  const files = 'cat /dev/null $(show EnvironmentFiles | cut -d" " -f1) 2>/dev/null || :';
+  return [
+    `text=$(show ExecStart | grep -q "path=[^ ]*/etcd " || exit 0; show Environment; ${files}; show ExecStart)`,
+    'setting() { echo "$text" | tr -d "\\042\\047" | grep -v "^ *#" | grep -oiE "$1[=: ]+[^ ]+" | tail -n 1 | ' +
+      'grep -v "[$]" | sed -n "s/^[^=: ]*[=: ]*\\//\\//p"; }',
+    'yaml=$(setting config.file)',
+    '[ -z "$yaml" ] || text=$(cat "$yaml")',
+    `same() { [ -z "$1" ] || [ "$(readlink -m "$1")" = "$(readlink -m "\${2%% *}")" ] || ` +
+      'fail "the unit uses $1; set the $3 of this member, and plan again"; }',
+    'same "$(setting data.dir)" "$data" dataDir',
+    `same "$(setting wal.dir)" "\${logs:-$data/member/wal}" walDir`,
+  ];
+}
 
 function assumeLayout({ dataDir = USUAL_DATA_DIR, walDir }: EtcdMemberConfig): MemberLayout {
   return walDir === undefined ? { dataDir, isLogDirUnknown: true } : toLayout(dataDir, walDir);
@@ -61,6 +102,8 @@ async function readLayout(
     if (invocation === undefined) continue;
     const settings = await readSettings(member, invocation, readFile);
     if (invocation === (next ?? running)) assertFits(member, settings);
+    // The package has started this process before the host got its settings, so it is not the member.
+    else if (layouts.length > 0 && hasDefaultAddress(member, settings)) continue;
     const layout = findLayout(member, invocation, settings);
     if (layout !== undefined) layouts.push(layout);
   }
@@ -125,11 +168,7 @@ function assertFits(member: EtcdMemberConfig, settings: Settings): void {
     );
   const advertised = settings('initial-advertise-peer-urls');
   if (advertised === undefined || isUnresolved(advertised)) {
-    const isUnconfigured =
-      advertised === undefined &&
-      settings('data-dir') !== undefined &&
-      settings('listen-peer-urls') === undefined;
-    if (!isUnconfigured || /\/\/(localhost|127\.0\.0\.1):2380$/.test(member.peerUrl)) return;
+    if (!hasDefaultAddress(member, settings)) return;
     throw obstacle(member, `its settings have no peer URL, so it would not listen at ${member.peerUrl}`);
   }
   if (advertised.split(',').some((url) => url.trim().replace(/\/$/, '') === member.peerUrl)) return;
@@ -137,6 +176,12 @@ function assertFits(member: EtcdMemberConfig, settings: Settings): void {
     member,
     `its settings have the peer URL ${advertised}, but the configuration says ${member.peerUrl}`,
   );
+}
+
+/** Whether etcd listens for peers only on localhost, although the member has another address. */
+function hasDefaultAddress({ peerUrl }: EtcdMemberConfig, settings: Settings): boolean {
+  if (/\/\/(localhost|127\.0\.0\.1):2380$/.test(peerUrl) || settings('data-dir') === undefined) return false;
+  return settings('initial-advertise-peer-urls') === undefined && settings('listen-peer-urls') === undefined;
 }
 
 function findLayout(
@@ -154,7 +199,9 @@ function findLayout(
   const logDir =
     walDir === undefined || isUnresolved(walDir) ? walDir && member.walDir : posix.resolve(cwd, walDir);
   const program = args.find((word) => word.endsWith('/etcd') && posix.isAbsolute(word));
+  const quota = Number(settings('quota-backend-bytes') ?? 0);
   return {
+    ...(quota >= 0 && { quotaBytes: quota || DEFAULT_QUOTA_BYTES }),
     ...toLayout(posix.resolve(cwd, dataDir), logDir),
     ...omitUndefined({ user, programDir: program && posix.dirname(program) }),
   };

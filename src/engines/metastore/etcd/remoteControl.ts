@@ -8,7 +8,7 @@ import { initialCluster, type Joining, type MemberControl, type SavedCluster } f
 
 /** A member that keeps its old log elsewhere would start from that log. */
 const REQUIRE_OWN_LOG =
-  '[ ! -d member/snap ] || [ -d member/wal ] || fail "member/wal is missing; set the walDir of each member"';
+  '[ -z "$file" ] || [ -d "$data/member/wal" ] || fail "member/wal is missing; set the walDir of each member"';
 
 /** Gives members on other machines their new data. */
 export class RemoteControl implements MemberControl {
@@ -40,8 +40,8 @@ export class RemoteControl implements MemberControl {
     const instruction = `copy ${file} from this machine to the current directory on that host`;
     return this.#replace(member, run, {
       input: { path: file, instruction, copiedTo: 'recovered.db' },
-      prepare: ({ programDir = '/usr/local/bin', isLogDirUnknown }) => [
-        ...(isLogDirUnknown ? [REQUIRE_OWN_LOG] : []),
+      check: ({ isLogDirUnknown }) => (isLogDirUnknown ? [REQUIRE_OWN_LOG] : []),
+      prepare: ({ programDir = '/usr/local/bin' }) => [
         `PATH=$PATH:${shellText([programDir])}`,
         'ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot restore $input --data-dir $new/restored ' +
           shellText(flags),
@@ -67,7 +67,7 @@ export class RemoteControl implements MemberControl {
   #replace(
     { name }: MemberConfig,
     run: Run,
-    data: Pick<NewData, 'input' | 'prepare'>,
+    data: Pick<NewData, 'input' | 'check' | 'prepare'>,
   ): Promise<string | undefined> {
     const complete: NewData = {
       ...data,
@@ -79,6 +79,6 @@ export class RemoteControl implements MemberControl {
       finish: () => ['[ -z "$logs" ] || { mv $new/member/wal/*.wal "$logs"; rm -r $new/member/wal; }'],
       remarks: [],
     };
-    return this.#hosts.replace(name, complete, run.runId);
+    return this.#hosts.replace(name, complete, run);
   }
 }

@@ -6,9 +6,16 @@ import { serverHost } from '../../hosts/runner.ts';
 import { waitFor } from '../../hosts/wait.ts';
 import type { MemberHost } from '../admin.ts';
 import { fetchData } from './fetch.ts';
+import { guardScript } from './guardScript.ts';
 import { type Inspection, inspectHost, obstacle } from './inspect.ts';
 import { assignDirectories, installScript } from './installScript.ts';
-import { findMember, type MemberHosts, type MemberHostsOptions } from './memberHosts.ts';
+import {
+  findExpectation,
+  findMember,
+  type HostRun,
+  type MemberHosts,
+  type MemberHostsOptions,
+} from './memberHosts.ts';
 import type { MemberProduct, NewData } from './product.ts';
 
 const STOPPING = { forMs: 5 * GRACE_SECONDS * 1_000, everyMs: 250 };
@@ -55,17 +62,24 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
     const found = await this.#inspect(name);
     // The failure is wrapped, because a refused login to a host says nothing about the MetaStore's password.
     if (isPortError(found)) throw obstacle({ name: `the host of ${name}` }, found.message);
-    if (found.files.length === 0) throw obstacle({ name }, `it has no data in ${found.layout.dataDir}`);
+    const { dataDir } = found.layout;
+    if (!found.hasData) throw obstacle({ name }, `it has no data in ${dataDir}`);
+    if (found.files.length === 0)
+      throw obstacle(
+        { name },
+        `its data in ${dataDir} lacks the database or the log. If it has a database or a snapshot, ` +
+          'copy that file to this machine and pass it with --snapshot',
+      );
     await fetchData(this.#driver, found, to);
   }
 
-  async replace(name: string, data: NewData, runId: string): Promise<string | undefined> {
+  async replace(name: string, data: NewData, run: HostRun): Promise<string | undefined> {
     try {
       // A host that failed earlier may have been repaired, or have come up, in the meantime.
       if (isPortError(await this.#inspect(name))) this.#forget(name);
       const found = await this.#inspect(name);
       if (isPortError(found)) throw found;
-      return await this.#replace(found, data, runId);
+      return await this.#replace(found, data, run);
     } catch (cause) {
       if (!isPortError(cause)) throw cause;
       throw new DrError('E_NODE_CONTROL', {
@@ -86,24 +100,22 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
     return { forMs: STARTING_MS, diagnose };
   }
 
-  async #replace(found: Inspection, data: NewData, runId: string): Promise<string | undefined> {
+  async #replace(found: Inspection, data: NewData, run: HostRun): Promise<string | undefined> {
     const [driver, product] = [this.#driver, this.#product];
-    const { server, layout, owner, files } = found;
+    const { server, layout, owner, hasData } = found;
     const { name } = server;
+    const { runId } = run;
     const directories = assignDirectories(layout);
-    const script = await installScript({
-      product,
-      name,
-      runId,
-      data,
-      layout,
-      directories,
-      owner: owner?.uid ?? '',
-    });
+    const installation = { product, name, runId, data, layout, directories, owner: owner?.uid ?? '' };
+    const script = await installScript(installation);
+    const expected = findExpectation(run, name);
+    const isAsPlanned = expected.oldData === 'expendable' || hasData === (expected.oldData === 'copied');
+    if (!isAsPlanned || layout.isLogDirUnknown)
+      await driver.runScript(server, `set -e; ${guardScript({ ...installation, expected })}`);
     await this.#stop(server);
     await driver.transfer(server, `set -e; ${script}`, omitUndefined({ inputFile: data.input?.path }));
     await driver.enable(server);
-    return files.length === 0 ? undefined : posix.join(layout.dataDir, `${product.stateDir}.${runId}.old`);
+    return hasData ? posix.join(layout.dataDir, `${product.stateDir}.${runId}.old`) : undefined;
   }
 
   async #stop(server: HostedServer): Promise<void> {
@@ -149,14 +161,21 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
       const state = isPortError(found, 'unavailable') ? 'down' : 'blocked';
       return { ...head, state, obstacle: found.message.replace(/\.$/, '') };
     }
-    const { service, layout, owner, files } = found;
+    const { service, layout, owner, hasData, version, freeBytes } = found;
     return {
       ...head,
       state: 'ready',
       service: service.label,
       dataDir: layout.dataDir,
-      hasData: files.length > 0,
-      ...omitUndefined({ logDir: layout.logDir, owner: owner?.name, isEnabled: service.isEnabled }),
+      hasData,
+      ...omitUndefined({
+        logDir: layout.logDir,
+        owner: owner?.name,
+        isEnabled: service.isEnabled,
+        version,
+        freeBytes,
+        quotaBytes: layout.quotaBytes,
+      }),
     };
   }
 }

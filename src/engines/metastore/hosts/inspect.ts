@@ -14,8 +14,11 @@ export interface Inspection {
   readonly layout: MemberLayout;
   /** Absent if the files may belong to root. */
   readonly owner?: { readonly uid: string; readonly name: string };
-  /** Empty if the member has no data. */
+  readonly hasData: boolean;
+  /** Empty if the member has no data, or only a part from which it cannot start. */
   readonly files: readonly DataFile[];
+  readonly version: string | undefined;
+  readonly freeBytes: number | undefined;
 }
 
 const DONE = 'vlog-dr done';
@@ -54,13 +57,20 @@ export async function inspectHost<Member>(
   ];
   if (uid !== '' && ownUid !== '0' && ownUid !== uid)
     throw obstacle(server, `its files must belong to ${name || uid}, so vlog-dr needs that account or root`);
+  const files = product.chooseFiles(read('file'));
+  const isPartial = files.length === 0 && read('file').length > 0;
+  const findData = [...assignDirectories(layout), ...product.findData(layout), 'echo "data $file"'];
+  const [freeKiB] = read('free').filter((text) => /^\d+$/.test(text));
   return {
     server,
     service,
     isStopped: (service.state ?? (await driver.state(server))) === 'stopped',
     layout,
     ...(uid !== '' && { owner: { uid, name: name || uid } }),
-    files: product.chooseFiles(read('file')),
+    hasData: isPartial ? /^data \S/m.test(await run(findData.join('\n'))) : files.length > 0,
+    files,
+    version: /\d+\.\d+\.\d+/.exec(read('version').join(''))?.[0],
+    freeBytes: freeKiB === undefined ? undefined : Number(freeKiB) * 1024,
   };
 }
 
@@ -69,6 +79,7 @@ function probeScript<Member>(product: MemberProduct<Member>, layout: MemberLayou
   const guessed = guessOwner('""', product.account);
   const stated =
     user !== undefined && /^\d+$/.test(user) ? user : `$(id -u ${shellText([user ?? ''])} 2>/dev/null)`;
+  const program = programDir && product.versionProgram && posix.join(programDir, product.versionProgram);
   return `fail() { echo "$*" >&2; exit 1; }
 ${assignDirectories(layout).join('; ')}
 PATH=$PATH:${shellText([programDir ?? '/usr/local/bin'])}
@@ -80,6 +91,8 @@ for dir in \${logs:+"$logs"} "$data"; do
   [ -w "$dir" ] && cd "$dir" || fail "$dir is not writable"
   echo "dir $(pwd -P)$rest"
 done
+echo "free $(df -Pk . 2>/dev/null | tail -n 1 | tr -s ' ' | cut -d' ' -f4)"
+${program ? `echo "version $(${shellText([program])} --version 2>/dev/null | head -n 1)"` : ''}
 owner=${stated}
 [ -n "$owner" ] || owner=${guessed}
 echo "owner $owner"; echo "name $(id -nu "$owner" 2>/dev/null)"; echo "uid $(id -u)"

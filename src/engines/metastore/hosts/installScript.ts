@@ -1,6 +1,6 @@
-import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
 import { shellText } from '../../../core/commandLine.ts';
+import { digestFile } from './digests.ts';
 import type { MemberLayout, MemberProduct, NewData } from './product.ts';
 
 /** The separate log directory as one word, or no word. */
@@ -32,7 +32,7 @@ export async function installScript(installation: Installation): Promise<string>
   const { stateDir: state, logPattern } = product;
   const [member, marker] = [shellText([name]), `${state}/recovered-$run`];
   return [
-    guardScript(installation),
+    startScript(installation),
     'umask 022',
     `mkdir -p -m 700 "$data" ${LOGS}`,
     'cd "$data"',
@@ -40,7 +40,7 @@ export async function installScript(installation: Installation): Promise<string>
     'exec 9<.',
     '! command -v flock >/dev/null || flock 9',
     `[ ! -e ${marker} ] || exit 0`,
-    `! grep -F " $(pwd -P)/${state}" /proc/mounts | grep -E "/${state}[ /]" || fail "this mount would hide the new data"`,
+    checkMounts(state),
     'aside() { old=$1.$run.old; while [ -e "$old" ]; do old=$old.old; done; [ ! -e "$1" ] || mv "$1" "$old"; }',
     'new=$run.new',
     'rm -rf $new',
@@ -60,8 +60,8 @@ export async function installScript(installation: Installation): Promise<string>
   ].join('; ');
 }
 
-/** Returns the start of `installScript`, which fails on the host of another member that this run has replaced. */
-export function guardScript({ product, name, runId, directories }: Installation): string {
+/** Returns the start of every script, which fails on the host of another member that this run has replaced. */
+export function startScript({ product, name, runId, directories }: Installation): string {
   return [
     `run=${runId}`,
     'fail() { echo "$*" >&2; exit 1; }',
@@ -71,19 +71,19 @@ export function guardScript({ product, name, runId, directories }: Installation)
   ].join('; ');
 }
 
-/** The digest catches a broken transfer, and a file that an earlier recovery left under the same name. */
 async function receiveInput(path: string): Promise<string[]> {
-  const hash = createHash('sha256');
-  let size = 0;
-  for await (const chunk of createReadStream(path)) {
-    hash.update(chunk);
-    size += chunk.length;
-  }
-  return [
-    'input=$new/input',
-    `head -c ${size} >$input`,
-    `sha256sum <$input | grep -q ^${hash.digest('hex').slice(0, 16)} || fail "this is not the file of run $run"`,
-  ];
+  const { size } = await stat(path);
+  return ['input=$new/input', `head -c ${size} >$input`, await checkInput(path, '$input')];
+}
+
+/** The digest catches a broken transfer, and a file that an earlier recovery left under the same name. */
+export async function checkInput(original: string, copy: string): Promise<string> {
+  return `sha256sum <${copy} | grep -q ^${await digestFile(original)} || fail "this is not the file of run $run"`;
+}
+
+export function checkMounts(stateDir: string): string {
+  const mounts = `grep -F " $(readlink -f "$data")/${stateDir}" /proc/mounts`;
+  return `! ${mounts} | grep -E "/${stateDir}[ /]" || fail "this mount would hide the new data"`;
 }
 
 export function assignDirectories({

@@ -1,7 +1,7 @@
 import { DrError } from '../../../core/errors.ts';
 import type { Runtime } from '../../../system/ports.ts';
 import type { Wait } from '../../hosts/wait.ts';
-import type { MemberHost, SurvivorSource } from '../admin.ts';
+import type { Expectation, Expectations, MemberHost, SurvivorSource } from '../admin.ts';
 import type { NewData } from './product.ts';
 
 /**
@@ -22,9 +22,19 @@ export interface MemberHosts {
    * Returns the new location of the old data, if there was any and vlog-dr moved it. It is idempotent within a
    * run, and does not wait for the member to serve.
    */
-  replace(name: string, data: NewData, runId: string): Promise<string | undefined>;
+  replace(name: string, data: NewData, run: HostRun): Promise<string | undefined>;
   /** How to wait for a member after `replace`. */
   patience(name: string): Pick<Wait, 'forMs' | 'diagnose' | 'advice'>;
+}
+
+export interface HostRun {
+  readonly runId: string;
+  readonly expected?: Expectations | undefined;
+}
+
+/** The plan of an earlier release said that it sets aside any old data, and the operator has agreed to that. */
+export function findExpectation({ expected }: HostRun, name: string): Expectation {
+  return expected?.get(name) ?? { oldData: 'expendable', digests: [] };
 }
 
 export interface MemberHostsOptions extends Runtime {

@@ -7,8 +7,9 @@ import { commandsFor } from '../../hosts/printedCommands.ts';
 import { serverHost } from '../../hosts/runner.ts';
 import { unitCommand } from '../../hosts/systemd.ts';
 import type { MemberHost } from '../admin.ts';
-import { guardScript, guessOwner, type Installation, installScript } from './installScript.ts';
-import { findMember, type MemberHosts } from './memberHosts.ts';
+import { type Guard, guardScript } from './guardScript.ts';
+import { checkInput, checkMounts, guessOwner, installScript } from './installScript.ts';
+import { findExpectation, findMember, type HostRun, type MemberHosts } from './memberHosts.ts';
 import type { MemberProduct, NewData } from './product.ts';
 
 /** The operator needs time to read the instructions, reach the hosts and copy files. */
@@ -50,7 +51,8 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
     });
   }
 
-  async replace(name: string, data: NewData, runId: string): Promise<undefined> {
+  async replace(name: string, data: NewData, run: HostRun): Promise<undefined> {
+    const { runId } = run;
     const [control, product] = [this.#control, this.#product];
     const member = findMember(this.#members, name);
     const server = product.locate(member);
@@ -58,7 +60,7 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
       control.kind === 'systemd'
         ? `"$(${unitCommand(control, server)('show', '-p', 'User', '--value')})"`
         : '""';
-    const installation: Installation = {
+    const installation: Guard = {
       product,
       name,
       runId,
@@ -66,6 +68,7 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
       layout: product.assumeLayout(member),
       directories: product.findDirectories(member),
       owner: guessOwner(user, product.account),
+      expected: findExpectation(run, name),
     };
     const script = await installScript(installation);
     const remarks = [
@@ -75,14 +78,31 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
     ].map((remark) => `# ${remark}`);
     const lines =
       control.kind === 'systemd'
-        ? withSystemd(control, server, script, installation)
-        : withKubernetes(control, server, script, data);
+        ? withSystemd(control, server, script, {
+            ...installation,
+            checks: await this.#listChecks(control, member, data),
+            isPasted: true,
+          })
+        : withKubernetes(control, server, `(${guardScript(installation)}); ${script}`, data);
     const where = control.kind === 'systemd' && !control.userUnit ? ', as root' : '';
     this.#reporter.note(
       [`${commandsFor(control, server).where} (${server.address})${where}:`, ...remarks, ...lines].join(
         '\n    ',
       ),
     );
+  }
+
+  async #listChecks(control: SystemdControl, member: Member, { input }: NewData): Promise<string[]> {
+    const product = this.#product;
+    const unit = unitCommand(control, product.locate(member));
+    const needsInput = input && [...product.toolChecks, await checkInput(input.path, input.copiedTo)];
+    return [
+      `show() { ${unit('show')} 2>/dev/null | sed -n "s/^$1=//p"; }`,
+      'PATH=$PATH:/usr/local/bin',
+      ...product.checkSettings(member),
+      checkMounts(product.stateDir),
+      ...(needsInput ?? []),
+    ];
   }
 
   patience(name: string): ReturnType<MemberHosts['patience']> {
@@ -99,14 +119,13 @@ function withSystemd(
   control: SystemdControl,
   server: HostedServer,
   script: string,
-  installation: Installation,
+  installation: Guard,
 ): string[] {
   const { input } = installation.data;
   const unit = unitCommand(control, server);
   const install = shellText(['sh', '-ec', script]) + (input === undefined ? '' : ` <${input.copiedTo}`);
   // A service that has failed repeatedly cannot be started until it is reset.
   const start = `{ ${unit('start', '--no-block')} || { ${unit('reset-failed')} && ${unit('start', '--no-block')}; }; }`;
-  // Commands that are pasted on the wrong host must not stop a member of the new cluster.
   const guard = shellText(['sh', '-ec', guardScript(installation)]);
   const commands = [guard, unit('stop'), install, unit('enable'), start].join(' && ');
   return input === undefined ? [commands] : [`# First, ${input.instruction}.`, commands];

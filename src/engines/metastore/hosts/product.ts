@@ -13,6 +13,8 @@ export interface MemberLayout {
   readonly programDir?: string;
   /** ZooKeeper's id of the member. */
   readonly myid?: number;
+  /** The size limit of etcd's database, if its settings are known and set one. */
+  readonly quotaBytes?: number;
 }
 
 /** A file on a member's host, and its path in a copy of the member's data directory. */
@@ -38,6 +40,18 @@ export interface MemberProduct<Member> {
   readonly logPattern: string;
   /** Shell lines that fail if the host lacks one of the product's tools. */
   readonly toolChecks: readonly string[];
+  /** The program in `programDir` that prints the product's version for `--version`. */
+  readonly versionProgram?: string;
+  /**
+   * Shell lines that set `file` to the file that changes with every write to the member, or to nothing if the
+   * member has never stored a key.
+   */
+  findData(layout: Partial<MemberLayout>): readonly string[];
+  /**
+   * Shell lines that fail if the member's settings contradict `data` and `logs`. They are for hosts that vlog-dr
+   * cannot inspect. The function `show` prints a property of the member's systemd unit.
+   */
+  checkSettings(member: Member): readonly string[];
   locate(member: Member): HostedServer;
   /** The layout that vlog-dr's configuration states. It is used for hosts that vlog-dr cannot inspect. */
   assumeLayout(member: Member): Partial<MemberLayout>;
@@ -61,6 +75,8 @@ export interface NewData {
     readonly instruction: string;
     readonly copiedTo: string;
   };
+  /** Shell lines that fail if the host cannot take this data. They run after `findData`, and change nothing. */
+  check?(layout: Partial<MemberLayout>): readonly string[];
   /** Shell lines that create the product's `stateDir` in the directory `$new`. They change nothing else. */
   prepare(layout: Partial<MemberLayout>): readonly string[];
   /** Shell lines that run when the old data has been moved aside, just before the new data takes its place. */

@@ -2,7 +2,8 @@ import { canonicalJson } from '../../../core/canonical.ts';
 import { refusal } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import type { Step } from '../../../runs/step.ts';
-import { describeObstacles, type MemberHost, type MetaStoreAdmin } from '../admin.ts';
+import { describeObstacles, type Expectations, type MemberHost, type MetaStoreAdmin } from '../admin.ts';
+import { listClusters } from './clusters.ts';
 import { listPlaced } from './plan.ts';
 import type { NewMetaStore } from './schema.ts';
 
@@ -61,4 +62,41 @@ export function checkHostsStep(
       });
     },
   };
+}
+
+/** Refuses to replace a member that has rejoined, or whose empty cluster has been written to, since the plan. */
+export function checkMembersStep(
+  made: NewMetaStore,
+): Step<{ readonly admin: Pick<MetaStoreAdmin, 'observe'> }> | undefined {
+  const { hostStates = [], removals = [], serving, replace = [] } = made;
+  const affected = hostStates.filter(
+    ({ name, state, oldData }) =>
+      state !== 'voter' &&
+      (removals.some((one) => one.name === name) ||
+        (oldData !== undefined && (state === 'own cluster' || replace.includes(name)))),
+  );
+  if (affected.length === 0) return undefined;
+  return {
+    name: 'check members',
+    isReadOnly: true,
+    summary: false,
+    describe: 'Check that no member to be replaced has rejoined or gained data since the plan was made.',
+    run: async ({ admin }) => {
+      for (const cluster of listClusters(await admin.observe())) {
+        const isKept = cluster.some(({ name }) => serving.some((member) => member.name === name));
+        const changed = cluster.find(({ name, keyCount = 0 }) =>
+          affected.some((host) => host.name === name && (isKept || keyCount > (host.keyCount ?? keyCount))),
+        );
+        if (changed === undefined) continue;
+        throw refusal('E_PLAN_OUT_OF_DATE', {
+          message: `${changed.name} serves data that it did not serve when the plan was made.`,
+          context: { member: changed.name },
+        });
+      }
+    },
+  };
+}
+
+export function listExpectations({ hostStates = [], digests = [] }: NewMetaStore): Expectations {
+  return new Map(hostStates.flatMap(({ name, oldData }) => (oldData ? [[name, { oldData, digests }]] : [])));
 }

@@ -1,115 +1,155 @@
 import { type MemberConfig, memberConfigSchema } from '../../../config/members.ts';
 import { omitUndefined } from '../../../core/compare.ts';
-import { type ConsentFlag, hasConsent } from '../../../core/consent.ts';
+import { type ConsentFlag, hasConsent, type Risk } from '../../../core/consent.ts';
 import { refusal } from '../../../core/errors.ts';
 import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
-import type { PlacedMember } from '../../../core/placement/members.ts';
-import { chooseMembers, isMajority } from '../../../core/placement/tolerance.ts';
+import { isMajority } from '../../../core/placement/tolerance.ts';
 import { inflect, listOf, plural } from '../../../core/text.ts';
-import { describeObstacles, type MemberHost, type MemberStatus, type SurvivorSource } from '../admin.ts';
-import type { FoundSet, FoundSurvivor } from '../survivors.ts';
-import type { NewMetaStore, Placement, PlannedMember, PlannedRemains } from './schema.ts';
+import { describeObstacles, type MemberHost, type MemberStatus, type SurvivorCopy } from '../admin.ts';
+import type { MetaStoreRemains } from '../remains.ts';
+import type { FoundSurvivor } from '../survivors.ts';
+import { findDefect, findListing, listMembership } from './clusters.ts';
+import { type Changes, converge, type Host } from './converge.ts';
+import { classifyHost, findRisk, type HostObservation } from './hostStates.ts';
+import { describeHostProblems } from './problems.ts';
+import type { NewMetaStore, Placement, PlannedHost, PlannedMember, PlannedRemains } from './schema.ts';
 
-/**
- * The existing members, the survivor from which the new cluster is created, and the target number of members.
- */
-interface Standing {
-  readonly engine: 'etcd' | 'zookeeper' | 'file';
-  readonly members: readonly MemberStatus[];
-  readonly serving: readonly MemberStatus[];
-  readonly hosts: readonly MemberHost[];
-  readonly chosen: SurvivorSource | undefined;
+/** What the operator has asked for. */
+export interface MembersRequest {
   readonly growTo: number;
+  /** The members whose data the operator has declared lost. */
+  readonly replace?: readonly string[];
+  /** The members whose data may be set aside, if the plan replaces them. */
+  readonly setAside?: readonly string[];
 }
 
-/**
- * The new cluster starts on the chosen survivor's own member, if it has one. `additionsTo` chooses the other
- * members.
- *
- * etcd members whose hosts are known to be ready start together, which takes a single election. Every other
- * member is added afterwards, so that a missing host or a wrong address cannot cost the majority.
- */
-export function placeMembers(standing: Standing, start: NewMetaStore['start']): Placement {
-  const { members, serving, chosen, engine, growTo, hosts } = standing;
+type PlacementInput = MetaStoreRemains<SurvivorCopy> &
+  MembersRequest & { readonly engine: 'etcd' | 'zookeeper' | 'file' };
+
+const ACCESS = { ready: 'ready', unchecked: 'unchecked', down: 'none', blocked: 'none' } as const;
+
+/** Gives each host its state, and turns the changes that follow from these states into the fields of a plan. */
+export function placeMembers(input: PlacementInput, start: NewMetaStore['start']): Placement {
+  const { members, serving, chosen, engine, growTo, digests, replace = [], setAside = [] } = input;
   if (engine === 'file') return { serving: [], additions: [] };
-  const hasState =
-    (...states: MemberHost['state'][]) =>
-    (member: MemberConfig) =>
-      hosts.some(({ name, state }) => name === member.name && states.includes(state));
-  const isUsable = (member: MemberConfig) => !hasState('down', 'blocked')(member);
-  const configs = members.map(toMemberConfig);
-  const extend = (present: readonly MemberConfig[], count: number) => {
-    const others = configs.filter((one) => !present.includes(one));
-    const usable = additionsTo(present, others.filter(isUsable), count);
-    const unusable = others.filter((one) => !isUsable(one));
-    return [...usable, ...additionsTo([...present, ...usable], unusable, count - usable.length)];
-  };
-  const inspected = hosts.length > 0 && { hosts };
-  if (start === 'running') {
-    const unstarted = listUnstarted(standing);
-    const peers = new Set(serving.flatMap((one) => one.peers).filter((url) => !unstarted.includes(url)));
-    return {
-      serving: serving.map(toMemberConfig),
-      ...omitUndefined({ servingClusterId: serving[0]?.clusterId }),
-      additions: extend(
-        configs.filter(({ peerUrl }) => peers.has(peerUrl)),
-        Math.max(0, growTo - peers.size),
-      ),
-      ...inspected,
-    };
-  }
-  const usable = configs.filter(isUsable);
-  const own = chosen?.origin === 'member' ? usable.find(({ name }) => name === chosen.name) : undefined;
-  const byData = usable.find(({ dataDir }) => dataDir !== undefined && dataDir === chosen?.name);
-  const first = own ?? byData ?? usable[0];
-  const { hasFixedSize, fullNoun } = metaStoreTraits(engine);
-  if (first === undefined || (hasFixedSize && !isMajority(usable.length, configs.length)))
-    throw refusal('E_NODE_CONTROL', {
-      message: `Too few hosts are ready for a new ${fullNoun}: ${describeObstacles(hosts.filter(({ obstacle }) => obstacle))}.`,
-      hint: 'Fix the cause and repeat the command, or set `metaStore.processControl.automatic: false` to run the commands yourself.',
-    });
-  const others = extend([first], growTo - 1);
-  const cofounders = engine === 'etcd' ? others.filter(hasState('ready')) : [];
+  const hosts = members.map((member) => observeHost(input, member));
+  const unconfigured = listMembership(serving).filter(
+    ({ id }) => !hosts.some(({ listing }) => listing?.id === id),
+  );
+  const source = members.find(({ name, dataDir }) => chosen && [name, dataDir].includes(chosen.name))?.name;
+  const changes = converge({ engine, hosts, unconfigured, growTo, replace, source });
+  if (changes === undefined) throw tooFewHosts(engine, input.hosts);
+  const toConfigs = (names: readonly string[]) =>
+    names.flatMap((name) => members.filter((member) => member.name === name)).map(toMemberConfig);
+  const [first, ...cofounders] = toConfigs(changes.founders);
   return {
-    first,
-    ...(cofounders.length > 0 && { cofounders }),
-    serving: [],
-    additions: others.filter((one) => !cofounders.includes(one)),
-    ...inspected,
+    serving: serving.map(toMemberConfig),
+    additions: toConfigs(changes.additions),
+    hostStates: hosts.map((host) => describeHost(host, input, changes, start)),
+    ...omitUndefined({
+      first,
+      servingClusterId: serving[0]?.clusterId,
+      cofounders: unlessEmpty(cofounders),
+      hosts: unlessEmpty(input.hosts.map(({ freeBytes: _, ...host }) => host)),
+      removals: unlessEmpty(changes.removals),
+      unconfigured: unlessEmpty(
+        unconfigured.filter((one) => one.hasStarted && !changes.removals.includes(one)),
+      ),
+      postponed: unlessEmpty(changes.postponed),
+      replace: unlessEmpty(replace),
+      setAside: unlessEmpty(setAside),
+      digests: unlessEmpty(digests),
+    }),
   };
 }
 
-/**
- * Returns the peer URLs of the voters that an interrupted run did not start. etcd lists them itself. In an
- * ensemble, they are the stopped members that have no data.
- */
-function listUnstarted({ engine, members, serving, hosts }: Standing): string[] {
-  if (engine === 'etcd') return serving.flatMap((one) => one.unstarted ?? []);
-  const empty = hosts.filter(({ hasData }) => hasData === false).map(({ name }) => name);
-  return members
-    .filter(({ name, state }) => state === 'silent' && empty.includes(name))
-    .map(({ peerUrl }) => peerUrl);
+function unlessEmpty<T>(items: readonly T[]): readonly T[] | undefined {
+  return items.length > 0 ? items : undefined;
+}
+
+function observeHost({ hosts, data, serving }: PlacementInput, member: MemberStatus): Host & HostObservation {
+  const { name, location } = member;
+  const host = hosts.find((one) => one.name === name);
+  const observation: HostObservation = { member, host, data: data.get(name) ?? { kind: 'unknown' } };
+  return {
+    ...observation,
+    name,
+    state: classifyHost(observation, serving),
+    access: ACCESS[host?.state ?? 'unchecked'],
+    answers: member.state !== 'silent',
+    ...omitUndefined({ location, listing: findListing(serving, member) }),
+  };
+}
+
+function describeHost(
+  host: Host & HostObservation,
+  { members, replace = [], setAside = [] }: PlacementInput,
+  { founders, additions, removals }: Changes,
+  start: NewMetaStore['start'],
+): PlannedHost {
+  const { name, state, member, data, listing } = host;
+  const isListed = listing !== undefined && !removals.some(({ id }) => id === listing.id);
+  const isChanged = founders.includes(name) || additions.includes(name);
+  const isGivenUp = replace.includes(name) || setAside.includes(name);
+  return {
+    name,
+    state,
+    ...(isListed && { isListed }),
+    ...(data.kind === 'read' && { otherKeys: data.otherKeys }),
+    ...(isChanged && { oldData: isGivenUp ? 'expendable' : expectOldData(host) }),
+    ...omitUndefined({
+      risk: isChanged && !replace.includes(name) ? findRisk(host, start) : undefined,
+      keyCount: state === 'own cluster' && data.kind === 'none' ? member.keyCount : undefined,
+      defect: state === 'own cluster' ? findDefect([member], members.length) : undefined,
+    }),
+  };
+}
+
+function expectOldData({
+  state,
+  data,
+  answers,
+  host,
+}: Host & HostObservation): NonNullable<PlannedHost['oldData']> {
+  if (state === 'old data' && data.kind === 'read' && answers) return 'copied';
+  if (state === 'learner' || data.kind === 'read' || data.kind === 'damaged') return 'expendable';
+  // A member that has started has files, even if they hold no key.
+  return data.kind === 'none' && (answers || host?.hasData) ? 'expendable' : 'unexpected';
+}
+
+function tooFewHosts(engine: string, hosts: readonly MemberHost[]): Error {
+  const obstacles = describeObstacles(hosts.filter(({ obstacle }) => obstacle));
+  return refusal('E_NODE_CONTROL', {
+    message: `Too few hosts are ready for a new ${metaStoreTraits(engine).fullNoun}: ${obstacles}.`,
+    hint: 'Fix the cause and repeat the command, or set `metaStore.processControl.automatic: false` to run the commands yourself.',
+  });
+}
+
+/** The consents that replacing the members needs. */
+export function listHostRisks({ hostStates = [] }: Placement): (Risk & { readonly subject: string })[] {
+  return hostStates.flatMap(({ name, risk }) =>
+    risk === undefined ? [] : { kind: 'set-aside', subject: name },
+  );
+}
+
+export function changesMembers({ first, additions, removals = [] }: Placement): boolean {
+  return first !== undefined || additions.length + removals.length > 0;
+}
+
+/** Whether the plan leaves out a wanted member or data that the operator passed, or leaves a second cluster. */
+export function leavesWork({ postponed = [], hostStates = [], survivors, start }: NewMetaStore): boolean {
+  const isUnused = ({ isNotRestored, origin, engine }: PlannedRemains) =>
+    isNotRestored || (start !== 'survivor' && origin === 'snapshot' && engine === undefined);
+  return (
+    postponed.length > 0 ||
+    survivors.some(isUnused) ||
+    hostStates.some(({ state, oldData }) => state === 'own cluster' && oldData === undefined)
+  );
 }
 
 /** All members of the MetaStore once the plan has been applied, apart from unreachable ones. */
 export function listPlaced({ first, cofounders = [], serving, additions }: Placement): MemberConfig[] {
   return [...(first === undefined ? [] : [first]), ...cofounders, ...serving, ...additions];
-}
-
-/** Spreads the new members over regions and zones. Ties are broken by the order in the configuration. */
-function additionsTo(
-  members: readonly MemberConfig[],
-  candidates: readonly MemberConfig[],
-  count: number,
-): MemberConfig[] {
-  const placed = new Map([...members, ...candidates].map((place) => [place.name, place]));
-  const byName = (configs: readonly MemberConfig[]) => configs.map(placedMember);
-  const chosen = chooseMembers(byName(candidates), members.length + count, byName(members));
-  return chosen.slice(members.length).flatMap(({ id }) => placed.get(id) ?? []);
-}
-
-export function placedMember({ name: id, location }: MemberConfig): PlacedMember {
-  return { id, exists: true, ...(location !== undefined && { location }) };
 }
 
 function toMemberConfig({ name, clientUrl, peerUrl, dataDir, location, tls }: MemberStatus): MemberConfig {
@@ -122,14 +162,16 @@ export function describeMember(member: MemberStatus, serving: readonly MemberSta
   return {
     ...toMemberConfig(member),
     state,
-    old: current !== undefined && clusterId !== undefined && clusterId !== current,
+    old:
+      current !== undefined &&
+      (state === 'serves' ? !serving.includes(member) : (clusterId ?? current) !== current),
     ...omitUndefined({ clusterId, memberId, revision, ended, isVoter, detail }),
     ...(peers.length > 0 && { peers }),
   };
 }
 
 export function describeSurvivor<Registers>(
-  { origin, name, contents, problem }: FoundSurvivor | FoundSet,
+  { origin, name, contents, problem, isNotRestored }: FoundSurvivor<SurvivorCopy>,
   registers: Registers,
   chosen: boolean,
 ): PlannedRemains & { readonly registers: Registers } {
@@ -137,7 +179,7 @@ export function describeSurvivor<Registers>(
   return {
     origin,
     name,
-    ...omitUndefined({ engine: contents?.engine, revision: contents?.revision }),
+    ...omitUndefined({ engine: contents?.engine, revision: contents?.revision, isNotRestored }),
     otherKeys: contents?.otherKeys ?? 0,
     registers,
     chosen,
@@ -154,26 +196,12 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag
     ...made.survivors.flatMap(({ name, engine, problems }) =>
       engine === undefined ? [`${name} survived, but is not used: ${problems.join(' ')}`] : [],
     ),
-    ...(made.hosts ?? []).flatMap((host) => describeUnusableHost(made, host) ?? []),
+    ...describeHostProblems(made),
     chosen &&
       `${plural(chosen.otherKeys, 'key')} of other applications in this ` +
         `${metaStoreTraits(made.engine).noun} ${inflect(chosen.otherKeys, 'is', 'are')} restored as ${chosen.name} had ${inflect(chosen.otherKeys, 'it', 'them')}. ` +
         'Later writes to these keys through the lost members cannot be recovered.',
   );
-}
-
-function describeUnusableHost(
-  made: NewMetaStore,
-  { name, through, obstacle }: MemberHost,
-): string | undefined {
-  const isAdded = made.additions.some((member) => member.name === name);
-  if (obstacle === undefined || (made.start === 'running' && !isAdded)) return undefined;
-  return listOf(
-    `Cannot control ${name} through ${through}: ${obstacle}.`,
-    made.start !== 'running' && 'Any data on its host is not used.',
-    isAdded &&
-      'It is added last. If that fails, the other members serve without it, and you can resume the run later.',
-  ).join(' ');
 }
 
 /**
@@ -196,7 +224,8 @@ type Voter = Pick<PlannedMember, 'name' | 'state' | 'ended'>;
  * used only if no member answers, or if its peer URLs are not the ones that etcd knows.
  */
 function listVoters(members: readonly PlannedMember[]): readonly Voter[] {
-  const answering = members.filter(({ peers }) => peers !== undefined);
+  // A member that serves while a new cluster is needed has the member list of another cluster.
+  const answering = members.filter(({ peers, state }) => peers !== undefined && state !== 'serves');
   const peerUrls = new Set(answering.flatMap(({ peers = [] }) => peers));
   if (answering.length === 0 || answering.some(({ peerUrl }) => !peerUrls.has(peerUrl))) return members;
   const unconfigured = [...peerUrls].filter((url) => !members.some(({ peerUrl }) => peerUrl === url));

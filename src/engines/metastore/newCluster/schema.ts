@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { memberConfigSchema } from '../../../config/members.ts';
 import type { Frozen } from '../../../core/codec/common.ts';
-import { memberHostSchema } from '../admin.ts';
+import { listingSchema, memberHostSchema, oldDataSchema } from '../admin.ts';
 
 export const plannedMemberSchema = z.strictObject({
   ...memberConfigSchema.shape,
@@ -36,8 +36,46 @@ export const survivorShape = {
    */
   otherKeys: z.number().int().min(0),
   chosen: z.boolean(),
+  /** Set if the operator passed it, and it has keys of other applications that the serving cluster lacks. */
+  isNotRestored: z.literal(true).exactOptional(),
   problems: z.array(z.string()),
 };
+
+/**
+ * - `gone`: neither the member nor its host answers.
+ * - `not inspected`: the member does not serve, and any data that it has was not read.
+ * - `empty`: the member does not serve, and has no keys.
+ * - `old data`: the member does not serve, and its data was copied.
+ * - `own cluster`: the member serves a cluster that the recovery does not keep.
+ * - `learner` and `voter`: the member belongs to the cluster that the recovery keeps.
+ */
+export const HOST_STATES = [
+  'gone',
+  'not inspected',
+  'empty',
+  'old data',
+  'own cluster',
+  'learner',
+  'voter',
+] as const;
+export type HostState = (typeof HOST_STATES)[number];
+
+const plannedHostSchema = z.strictObject({
+  name: z.string(),
+  state: z.enum(HOST_STATES),
+  /** Set if the serving cluster lists the member, and the plan does not remove it. */
+  isListed: z.literal(true).exactOptional(),
+  /** Present if the plan replaces or promotes the member. */
+  oldData: oldDataSchema.exactOptional(),
+  /** Why replacing the member needs `--set-aside`. */
+  risk: z.enum(['unread', 'unique keys', 'in use']).exactOptional(),
+  otherKeys: z.number().int().exactOptional(),
+  /** The number of keys in its own cluster, if they are all vlog-dr's and none is a register. */
+  keyCount: z.number().int().exactOptional(),
+  /** Why its own cluster could not be the MetaStore even if it had the registers. */
+  defect: z.string().exactOptional(),
+});
+export type PlannedHost = Frozen<z.infer<typeof plannedHostSchema>>;
 
 /** The members that a new MetaStore starts on and grows to. */
 export const placementShape = {
@@ -53,6 +91,19 @@ export const placementShape = {
   additions: z.array(memberConfigSchema),
   /** The members' hosts. Absent if the members run on this machine, or if all of them serve. */
   hosts: z.array(memberHostSchema).exactOptional(),
+  /** Absent in the plans of earlier releases. Each of the following lists is absent if it is empty. */
+  hostStates: z.array(plannedHostSchema).exactOptional(),
+  /** The entries that are removed from the serving cluster's member list, before any member is added. */
+  removals: z.array(listingSchema).exactOptional(),
+  /** The running members in that list that the configuration does not have. */
+  unconfigured: z.array(listingSchema).exactOptional(),
+  /** The members that are wanted, but that only a later run can add. */
+  postponed: z.array(z.string()).exactOptional(),
+  /** The members that `--replace` and `--set-aside` name. */
+  replace: z.array(z.string()).exactOptional(),
+  setAside: z.array(z.string()).exactOptional(),
+  /** The digests by which a host recognises that the operator has passed a copy of its data. */
+  digests: z.array(z.string()).exactOptional(),
 };
 export type Placement = Frozen<z.infer<z.ZodObject<typeof placementShape>>>;
 

@@ -15,7 +15,8 @@ import {
   startedMemberSchema,
 } from '../admin.ts';
 import type { Closable } from '../etcd/options.ts';
-import { checkHostsStep, describeHostChange } from './hosts.ts';
+import { listClusters } from './clusters.ts';
+import { checkHostsStep, checkMembersStep, describeHostChange, listExpectations } from './hosts.ts';
 import type { NewMetaStore } from './schema.ts';
 
 export interface NewClusterRun<Registers extends Closable> {
@@ -63,7 +64,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
   planned: NewMetaStore,
   filling: Filling<Context, Registers, T>,
 ): { readonly steps: Steps<Context>; result(context: Context): NewEtcdResult<T> } {
-  const { engine, start, cofounders = [], additions } = planned;
+  const { engine, start, cofounders = [], additions, removals = [] } = planned;
   const isolatedSchema = z.object({ value: filling.schema, clusterId: z.string(), savedAs: z.string() });
   const isolated = new StepResult(isolatedSchema as z.ZodType<{ value: T; clusterId: string }>);
   const { product, addedState } = metaStoreTraits(engine);
@@ -82,6 +83,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
   return {
     steps: [
       checkHostsStep(planned),
+      checkMembersStep(planned),
       start === 'running'
         ? { inner: filling.steps, run: fillInPlace }
         : isolated.from({
@@ -98,8 +100,19 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
           ...(replacing && { summary: replacing }),
           describe: describeOpening(planned),
           run: (context) =>
-            context.admin.open({ ...toNewCluster(context), clusterId: isolated.value.clusterId }),
+            context.admin.open({
+              ...toNewCluster(context),
+              clusterId: isolated.value.clusterId,
+              expected: listExpectations(context.made),
+            }),
         }),
+      ...removals.map((listing) => ({
+        name: `remove member ${listing.id}`,
+        describe:
+          `Remove the ${listing.isLearner ? 'learner' : 'voter'} ${listOf(listing.name !== '' && listing.name, 'at').join(' ')} ` +
+          `${listing.peerUrls.join(', ')} from etcd's member list.`,
+        run: async ({ admin, made }: Context) => await admin.remove?.(listing, made.serving),
+      })),
       ...added.map(({ member, started }, index) =>
         started.from<Context>({
           name: `add ${member.name}`,
@@ -111,6 +124,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
               runId: context.journal.runId,
               clusterId: isolated.value.clusterId,
               through: servingWith(context, index),
+              expected: listExpectations(context.made),
             };
             const result = await context.admin.add(member, to);
             stage.done(addedState);
@@ -156,6 +170,8 @@ function describeOpening(made: NewMetaStore): string {
 
 function describeAdding(made: NewMetaStore, { name, clientUrl }: MemberConfig): string {
   const { describeAddition, hasFixedSize } = metaStoreTraits(made.engine);
+  const { state, isListed } = made.hostStates?.find((host) => host.name === name) ?? {};
+  if (state === 'learner' && isListed) return `Give the learner ${name} a vote once it has caught up.`;
   const change = describeHostChange(made, name);
   if (change === undefined) return describeAddition(`${name} (${clientUrl})`);
   return hasFixedSize ? change : `Add ${name} as a non-voting member until it has caught up. ${change}`;
@@ -192,10 +208,11 @@ export async function membersThatServe(
   const names = new Set(expected.serving.map(({ name }) => name));
   const observed = await admin.observe();
   const members = observed.filter(({ name }) => names.has(name));
-  const ill = members.filter((one) => one.state !== 'serves' || one.clusterId !== expected.clusterId);
+  const cluster = listClusters(members).find(([one]) => one?.clusterId === expected.clusterId) ?? [];
+  const ill = members.filter((one) => !cluster.includes(one));
   if (ill.length > 0)
     throw new DrError('E_UNREACHABLE', {
-      message: `${ill.map(({ name, detail }) => `${name}: ${detail ?? 'belongs to another cluster'}`).join('; ')}. The new cluster holds the registers, but these members do not serve them.`,
+      message: `${ill.map(({ name, state, detail }) => `${name}: ${state === 'serves' ? 'it belongs to another cluster' : detail}`).join('; ')}. The new cluster holds the registers, but these members do not serve them.`,
       hint: 'Check the logs of these members, and resume the run. Completed steps are not repeated.',
     });
   const others = observed.filter((one) => one.state !== 'silent' && !names.has(one.name));

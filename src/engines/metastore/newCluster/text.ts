@@ -1,6 +1,6 @@
 import { grouped } from '../../../core/compare.ts';
 import { listOf, names } from '../../../core/text.ts';
-import type { PlannedMember } from './schema.ts';
+import type { HostState, Placement, PlannedMember } from './schema.ts';
 
 /** The parts of a plan's text that describe the remains of a MetaStore, on either engine. */
 
@@ -20,6 +20,24 @@ export function summarizeMembers(members: readonly PlannedMember[]): string[] {
     ([state, own]) => `${names(own.map(({ name }) => name))} ${state}`,
   );
   return listOf(groups.length > 0 && `Members: ${groups.join('; ')}`);
+}
+
+const HOST_STATES: Readonly<Record<HostState, string>> = {
+  gone: 'down',
+  'not inspected': 'not inspected',
+  empty: 'empty',
+  'old data': 'with old data',
+  'own cluster': 'in a separate cluster',
+  learner: 'without a vote',
+  voter: 'in the cluster',
+};
+
+/** `Hosts: m1 with old data; m2 empty; m3 down`. Members on this machine have no hosts to report. */
+export function summarizeHosts({ hosts, hostStates = [] }: Partial<Placement> = {}): string[] {
+  const groups = [...grouped(hostStates, ({ state }) => state)].map(
+    ([state, own]) => `${names(own.map(({ name }) => name))} ${HOST_STATES[state]}`,
+  );
+  return listOf(hosts !== undefined && groups.length > 0 && `Hosts: ${groups.join('; ')}`);
 }
 
 interface Survivor {

@@ -47,18 +47,23 @@ export class LocalControl implements MemberControl {
     return (await this.#processes.state(name)) === 'gone';
   }
 
-  async replace(member: ZooKeeperMemberConfig, run: Run): Promise<string | undefined> {
+  async replace(
+    member: ZooKeeperMemberConfig,
+    run: Run,
+    majorityServes: boolean,
+  ): Promise<string | undefined> {
     const { name, dataDir, myid } = member;
     if (dataDir === undefined) throw new Error(`no data directory is configured for ${name}`);
     const current = join(dataDir, VERSION_DIR);
     const seed = seedDir(run);
-    await makeDirectory(dataDir);
+    await Promise.all([makeDirectory(dataDir), makeDirectory(run.dir)]);
     const stop = () => this.#processes.stop(name);
     const old = await clearMember(run, { name, data: current, stop });
     const logDir = await findLocalLogDir(member);
     if (logDir !== undefined)
       await clearMember(run, { name: `${name}.log`, data: join(logDir, VERSION_DIR), stop });
-    if (!(await exists(current))) {
+    const startsEmpty = majorityServes && !(await exists(seed));
+    if (!startsEmpty && !(await exists(current))) {
       const names = await readdir(join(seed, VERSION_DIR));
       await createVersionDir(
         dataDir,
@@ -109,7 +114,7 @@ export class RemoteControl implements MemberControl {
     const [snapshot] = await listStateFiles(seedDir(run));
     if (snapshot === undefined && !majorityServes)
       throw new PortError('notFound', { subject: 'the new data', message: `not found in ${seedDir(run)}` });
-    const movedTo = await this.#hosts.replace(member.name, toNewData(member, snapshot), run.runId);
+    const movedTo = await this.#hosts.replace(member.name, toNewData(member, snapshot), run);
     this.#replaced.add(member.name);
     return movedTo;
   }

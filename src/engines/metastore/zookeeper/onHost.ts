@@ -20,6 +20,13 @@ export const ZOOKEEPER_ON_HOST: MemberProduct<ZooKeeperMemberConfig> = {
   filePatterns: `"$data"/${VERSION_DIR}/snapshot.* "\${logs:-$data}"/${VERSION_DIR}/log.*`,
   logPattern: `"$logs"/${VERSION_DIR}`,
   toolChecks: [],
+  // A zxid is hexadecimal, so a longer name is a later one. A new server writes only `snapshot.0`.
+  findData: () => [
+    `newest() { for f; do [ ! -f "$f" ] || printf "%04d%s\\n" \${#f} "$f"; done | LC_ALL=C sort | tail -n 1 | cut -c5-; }`,
+    `file=$(newest "\${logs:-$data}"/${VERSION_DIR}/log.*)`,
+    `[ -n "$file" ] || file=$(newest "$data"/${VERSION_DIR}/snapshot.[1-9a-f]*)`,
+  ],
+  checkSettings,
   locate: ({ name, address, dataDir, host, unit, pod }) => ({
     name,
     address,
@@ -37,6 +44,17 @@ export const ZOOKEEPER_ON_HOST: MemberProduct<ZooKeeperMemberConfig> = {
   readLayout,
   chooseFiles,
 };
+
+function checkSettings({ hasPeers }: ZooKeeperMemberConfig): string[] {
+  const advice = 'of this member, and plan again';
+  return listOf(
+    'used=$(show ExecStart | grep -oE " /[^ ]*[.]cfg " | tail -n 1 | tr -d " ")',
+    `[ ! -e "$used" ] || [ "$used" -ef "$config" ] || fail "the unit uses $used; set the configFile ${advice}"`,
+    `case $data in /*) ;; *) fail "$config has no absolute dataDir; set the dataDir ${advice}"; esac`,
+    hasPeers &&
+      '[ ! -r "$config" ] || grep -qE "^ *(server[.]|dynamicConfigFile)" "$config" || fail "$config has no server.N lines"',
+  );
+}
 
 function readHost(address: string): string {
   return address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
@@ -118,9 +136,9 @@ export function toNewData(member: ZooKeeperMemberConfig, snapshot: StateFile | u
   const state = `$new/${VERSION_DIR}`;
   const host = readHost(address).replaceAll('.', '\\.');
   const lookUp = `$(sed -n "s/^ *server\\.\\([0-9]*\\) *= *${host}:.*/\\1/p" "$config")`;
-  const requireId = (id: number | string) =>
-    `grep -qsx "[[:space:]]*[0-9][0-9]*[[:space:]]*" myid || { id=${id}; ` +
-    '[ "$id" -gt 0 ] 2>/dev/null || fail "set the myid of this member"; echo $id >$new/myid; }';
+  const unlessStored = (id: number | string, command: string) =>
+    `grep -qsx "[[:space:]]*[0-9][0-9]*[[:space:]]*" "$data/myid" || { id=${id}; ` +
+    `[ "$id" -gt 0 ] 2>/dev/null || fail "set the myid of this member"; ${command}; }`;
   return {
     ...(snapshot && {
       input: {
@@ -129,12 +147,13 @@ export function toNewData(member: ZooKeeperMemberConfig, snapshot: StateFile | u
         copiedTo: `recovered/${snapshot.name}`,
       },
     }),
+    check: ({ myid }) => listOf(hasPeers && unlessStored(myid ?? lookUp, ':')),
     prepare: ({ myid }) =>
       listOf(
         `mkdir ${state}`,
         snapshot && `mv $input ${state}/${snapshot.name}`,
         snapshot && `printf ${snapshot.zxid >> 32n} | tee ${state}/currentEpoch >${state}/acceptedEpoch`,
-        hasPeers && requireId(myid ?? lookUp),
+        hasPeers && unlessStored(myid ?? lookUp, 'echo $id >$new/myid'),
       ),
     finish: () => ['[ ! -e $new/myid ] || { aside myid; mv $new/myid .; }'],
     remarks:

@@ -231,7 +231,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
 
   /** No member serves until a majority has been replaced, so this waits only from then on. */
   async add(member: MemberConfig, to: Joined): Promise<StartedMember> {
-    const run = this.#work.run(to.runId);
+    const run = { ...this.#work.run(to.runId), expected: to.expected };
     const replaced = [...to.through, member];
     const observed = await Promise.all(replaced.map((one) => this.#observe(one)));
     const waiting = observed.filter(({ clusterId }) => clusterId !== to.clusterId);
@@ -298,7 +298,11 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
       if (status.state === 'undisclosed') return serving;
       const isDetached = status.mode === 'standalone' && this.members.length > 1;
       const revision = String(status.zxid);
-      return { ...serving, ...(isDetached && { clusterId: `standalone-${member.peerUrl}` }), revision };
+      return {
+        ...serving,
+        ...(isDetached && { clusterId: `standalone-${member.peerUrl}`, isStandalone: true }),
+        revision,
+      };
     } finally {
       await session.close();
     }

@@ -17,7 +17,7 @@ import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { errorCodes, tlsFailure } from '../../../system/network.ts';
-import type { EtcdRemains } from '../../metastore/survivors.ts';
+import type { EtcdRemains } from '../../metastore/restateRemains.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';

@@ -79,6 +79,11 @@ export function isFromLearner(error: unknown): boolean {
   return error instanceof EtcdError && error.reason === 'learner';
 }
 
+/** Whether etcd has refused a login because it has authentication disabled. */
+export function isLoginDisabled(error: unknown): boolean {
+  return error instanceof EtcdError && error.message.includes('authentication is not enabled');
+}
+
 /** Classifies a request that got no response. `certificate` is our client certificate, in PEM format. */
 export function noAnswer(endpoint: string, error: unknown, certificate?: string): EtcdError {
   const codes = errorCodes(error);

@@ -6,6 +6,7 @@ import { currentValue, type Renewable } from '../../../system/files.ts';
 import { systemClock } from '../../../system/machine.ts';
 import { retry } from '../../../system/retry.ts';
 import { type Credentials, createConnector } from '../../http/connection.ts';
+import { type Identity, nameClusters, toIdentity } from './clusterNames.ts';
 import { EtcdError, noAnswer, refusal } from './failures.ts';
 import { SplitGuard } from './split.ts';
 
@@ -58,11 +59,15 @@ export class EtcdGateway {
       bodyTimeout: requestTimeoutMs,
       maxResponseSize: REPLY_BYTES,
     });
+    const identities = new Map<string, Identity>();
     this.#splitGuard = new SplitGuard(options.endpoints, async (endpoint) => {
       this.#dbSizes.delete(endpoint);
+      identities.delete(endpoint);
       const status = await this.status(endpoint);
       if ('dbSize' in status) this.#dbSizes.set(endpoint, status.dbSize);
-      return status.header.cluster_id;
+      identities.set(endpoint, toIdentity(status));
+      const names = await nameClusters(new Map(identities), (other) => this.ask(other, MEMBERS, {}));
+      return names.get(endpoint) ?? status.header.cluster_id;
     });
   }
 
@@ -207,17 +212,18 @@ export class EtcdGateway {
     endpoint: string,
     call: Call<Request, Reply>,
     request: NoInfer<Request>,
+    { isAnonymous = false } = {},
   ): Promise<Reply> {
     const body = JSON.stringify(call.request.parse(request));
-    const token = await this.#currentToken(endpoint);
+    const token = isAnonymous ? undefined : await this.#currentToken(endpoint);
     try {
       return await this.#post(endpoint, call, body, token);
     } catch (error) {
-      // Renew an expired token once. etcd refused the request that carried it, so that request is safe to
-      // send again.
-      if (token === undefined || !(error instanceof EtcdError) || error.reason !== 'tokenExpired')
-        throw error;
-      this.#token = undefined;
+      if (token === undefined || !(error instanceof EtcdError)) throw error;
+      // A token contains a Raft index. A restored cluster does not refuse an old token, but waits for its index.
+      if (error.reason === 'tokenExpired' || error.effect === 'lost') this.#token = undefined;
+      // etcd refused the request that carried an expired token, so that request is safe to send again.
+      if (error.reason !== 'tokenExpired') throw error;
       return await this.#post(endpoint, call, body, await this.#currentToken(endpoint));
     }
   }

@@ -3,14 +3,16 @@ import type { Room } from '../../../core/logletState.ts';
 import { lacksVoters } from '../../../core/voters.ts';
 import { roomIn } from '../../../system/files.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
-import { isFromLearner } from './failures.ts';
-import { type EtcdGateway, type ListedMember, MEMBERS, type Status } from './gateway.ts';
+import { type Identity, nameClusters, toIdentity } from './clusterNames.ts';
+import { isFromLearner, isLoginDisabled } from './failures.ts';
+import { type EtcdGateway, type ListedMember, MEMBERS, STATUS, type Status } from './gateway.ts';
 
 type Member = MetaStoreHealth['members'][number];
 
 interface Answer extends Omit<Member, 'id'> {
   /** etcd's own id of the member; absent when it did not answer. */
   readonly memberId?: string;
+  readonly identity?: Identity;
   readonly detail: string;
 }
 
@@ -23,7 +25,7 @@ export async function checkHealth(
   read: () => Promise<unknown>,
 ): Promise<MetaStoreHealth> {
   const [configured, problem] = await Promise.all([
-    Promise.all(endpoints.map((endpoint) => ask(gateway, endpoint))),
+    askAll(gateway, endpoints),
     read().then(() => undefined, messageOf),
   ]);
   const listed = await listMembers(gateway, configured);
@@ -36,8 +38,10 @@ export async function checkHealth(
       }),
   );
   const members = [...configured, ...others].map((answer): Member => {
-    const { memberId: _, detail, ...rest } = answer;
-    const member = listed.find((one) => isAnswerOf(one, answer));
+    const { memberId: _, identity: __, detail, ...rest } = answer;
+    // Separate clusters may use the same member id.
+    const matches = listed.filter((one) => isAnswerOf(one, answer));
+    const member = matches.find(({ clientURLs }) => clientURLs.includes(answer.endpoint)) ?? matches[0];
     const isStray = listed.length > 0 && member === undefined;
     const learnerId = member?.isLearner ? BigInt(member.ID).toString(16) : undefined;
     return {
@@ -79,11 +83,30 @@ async function listMembers(gateway: EtcdGateway, answers: readonly Answer[]): Pr
   return (await Promise.all(lists)).flat();
 }
 
+async function askAll(gateway: EtcdGateway, endpoints: readonly string[]): Promise<Answer[]> {
+  const answers = await Promise.all(endpoints.map((endpoint) => ask(gateway, endpoint)));
+  const identities = new Map(
+    answers.flatMap(({ endpoint, identity }) => (identity ? [[endpoint, identity]] : [])),
+  );
+  const names = await nameClusters(identities, (endpoint) => gateway.ask(endpoint, MEMBERS, {}));
+  return answers.map((answer) => {
+    const clusterId = names.get(answer.endpoint);
+    return clusterId === undefined ? answer : { ...answer, clusterId };
+  });
+}
+
 async function ask(gateway: EtcdGateway, endpoint: string): Promise<Answer> {
   try {
     const status = await gateway.status(endpoint);
     const { member_id: memberId, cluster_id: clusterId, revision } = status.header;
-    const member = { endpoint, memberId, clusterId, revision: String(revision), state: 'ok' } as const;
+    const member = {
+      endpoint,
+      memberId,
+      clusterId,
+      identity: toIdentity(status),
+      revision: String(revision),
+      state: 'ok',
+    } as const;
     if (!('version' in status))
       return {
         ...member,
@@ -99,7 +122,11 @@ async function ask(gateway: EtcdGateway, endpoint: string): Promise<Answer> {
   } catch (error) {
     // If etcd requires a login, a learner refuses even that.
     if (isFromLearner(error)) return { endpoint, state: 'ok', isVoter: false, detail: 'it answers' };
-    return { endpoint, state: 'unreachable', detail: messageOf(error) };
+    const failed = { endpoint, state: 'unreachable', detail: messageOf(error) } as const;
+    if (!isLoginDisabled(error)) return failed;
+    // The revision shows whether the member has started empty, or whether the configured user is a mistake.
+    const status = await gateway.ask(endpoint, STATUS, {}, { isAnonymous: true }).catch(() => undefined);
+    return status === undefined ? failed : { ...failed, revision: String(status.header.revision) };
   }
 }
 

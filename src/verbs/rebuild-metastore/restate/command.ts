@@ -9,7 +9,8 @@ import { splitList } from '../../../core/quantities.ts';
 import { needsAttention } from '../../../core/restate/application/applicationText.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/rebuild/provisioning.ts';
 import { inflect, plural } from '../../../core/text.ts';
-import type { EtcdRemains } from '../../../engines/metastore/survivors.ts';
+import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
+import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
 import { observeForRebuild } from '../../../engines/restate/observe/backedUp.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
@@ -107,7 +108,8 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
     const isWhole =
       applied.results.every((log) => log.writable) &&
       applied.missing.length === 0 &&
-      !needsAttention(applied);
+      !needsAttention(applied) &&
+      (done.newEtcd === undefined || !leavesWork(done.newEtcd));
     return {
       // Report what was actually written and lost, rather than what the reviewed plan predicted.
       results: { registers: done.registers, logs: done.logs, ...applied },

@@ -8,7 +8,7 @@ import { nodeIdAt } from '../../../core/restate/rebuild/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, formatReplication, NODES, toServerId } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
-import { mayServeElsewhere } from '../../../engines/metastore/newCluster/plan.ts';
+import { listHostRisks, mayServeElsewhere } from '../../../engines/metastore/newCluster/plan.ts';
 import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { distinctSets } from '../native/consent.ts';
 import type { NewEtcd } from './schema.ts';
@@ -38,7 +38,7 @@ export function consentNeeded(
     needs.push({ kind: 'accept-unproven', subject: 'cluster' });
   const mayReturn = newEtcd !== undefined && mayServeElsewhere(newEtcd).length > 0;
   if (mayReturn || oldStoreCouldReturn(rebuilt, observation)) needs.push({ kind: 'old-metastore-destroyed' });
-  return needs;
+  return newEtcd === undefined ? needs : [...needs, ...listHostRisks(newEtcd)];
 }
 
 /**

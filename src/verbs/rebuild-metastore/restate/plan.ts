@@ -14,12 +14,16 @@ import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import { listOf, momentText } from '../../../core/text.ts';
 import {
+  changesMembers,
   describeMember,
   describeSurvivor,
+  leavesWork,
+  type MembersRequest,
   placeMembers,
   problemsOfMaking,
 } from '../../../engines/metastore/newCluster/plan.ts';
-import type { EtcdRemains } from '../../../engines/metastore/survivors.ts';
+import { listHostAssumptions } from '../../../engines/metastore/newCluster/problems.ts';
+import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
 import type { RebuildObservation } from '../../../engines/restate/observe/backedUp.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
@@ -64,8 +68,12 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const verdict = verdictOfSet(rebuilt);
   // No consent can override a contradiction.
   const risks = verdict === 'contradiction' ? [] : consentNeeded(rebuilt, observation, newEtcd);
-  const { needs, given } = planConsents(risks, (risk) => isGiven(risk, consent, rebuilt.nodes));
   const inputs = rebuilt.problems.flatMap(({ input }) => input ?? []);
+  const { needs, given } = planConsents(risks, (risk) =>
+    risk.kind === 'set-aside'
+      ? newEtcd?.setAside?.includes(risk.subject) === true
+      : isGiven(risk, consent, rebuilt.nodes),
+  );
   const guessed = guessedSequencers(rebuilt.logs);
   const { kind, state, detail } = observation.store;
   const body: Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions' | 'decision' | 'problems'> = {
@@ -159,7 +167,7 @@ function plannedRegister(
 
 function decide(plan: Omit<Body, 'decision' | 'problems'>): RegistersPlan['decision'] {
   if (plan.verdict === 'contradiction' || plan.needs.length > plan.given.length) return 'refuse';
-  if (plan.newEtcd !== undefined) return 'apply';
+  if (plan.newEtcd !== undefined && changesMembers(plan.newEtcd)) return 'apply';
   if (plan.store.kind !== 'builtin' && plan.store.state === 'lost') return 'refuse';
   return plan.registers.every(({ action }) => action === 'keep') ? 'nothing to do' : 'apply';
 }
@@ -249,6 +257,7 @@ function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservat
     completed &&
       replication !== undefined &&
       'The replication that you specified is the one that these loglets had.',
+    ...(plan.newEtcd === undefined ? [] : listHostAssumptions(plan.newEtcd)),
     plan.newEtcd !== undefined &&
       plan.newEtcd.start !== 'running' &&
       'You stop any member of the old etcd cluster that returns. ' +
@@ -266,13 +275,12 @@ function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservat
  */
 export function planNewEtcd(
   remains: EtcdRemains,
-  { growTo, token }: { readonly growTo: number; readonly token: string },
+  { growTo, token, replace = [], setAside = [] }: MembersRequest & { readonly token: string },
 ): NewEtcd | undefined {
-  const { members, serving, hosts, survivors, chosen } = remains;
+  const { members, serving, survivors, chosen } = remains;
   const start = serving.length > 0 ? 'running' : chosen === undefined ? 'empty' : 'survivor';
-  const placement = placeMembers({ engine: 'etcd', members, serving, hosts, chosen, growTo }, start);
-  if (start === 'running' && placement.additions.length === 0) return undefined;
-  return {
+  const placement = placeMembers({ ...remains, engine: 'etcd', growTo, replace, setAside }, start);
+  const planned: NewEtcd = {
     start,
     token,
     growTo,
@@ -282,4 +290,5 @@ export function planNewEtcd(
     ),
     ...placement,
   };
+  return changesMembers(planned) || leavesWork(planned) ? planned : undefined;
 }

@@ -5,7 +5,7 @@ import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
-import { observeEtcd } from '../../../engines/metastore/survivors.ts';
+import { observeEtcd } from '../../../engines/metastore/restateRemains.ts';
 import type { RegisterKeep } from '../../../engines/restate/cluster.ts';
 import { observeForRebuild } from '../../../engines/restate/observe/backedUp.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
@@ -32,7 +32,8 @@ export async function replanAndSave(
   const named = (planned?.survivors ?? []).flatMap(({ origin, name }) =>
     origin === 'member' ? [] : { origin, name },
   );
-  const remains = planned && admin && (await observeEtcd(admin, named));
+  const remains =
+    planned && admin && (await observeEtcd(admin, { given: named, replace: planned.replace ?? [] }));
   const observation = await observeForRebuild(input, extra, remains);
   const { command, stated } = plan;
   const newEtcd = remains && planned && planNewEtcd(remains, planned);
@@ -153,6 +154,8 @@ function etcdChanges(reviewed: NewEtcd | undefined, now: NewEtcd | undefined): s
       etcd?.first?.name,
       etcd?.cofounders?.map(({ name }) => name),
       etcd?.additions.map(({ name }) => name),
+      // The plans of earlier releases remove a member in the step that adds it again.
+      reviewed?.hostStates && etcd?.removals?.map(({ id }) => id),
       etcd?.survivors.filter(({ chosen }) => chosen).map(({ name }) => name),
     ]);
   return shape(reviewed) === shape(now) ? [] : ['the surviving etcd data or the usable hosts have changed'];

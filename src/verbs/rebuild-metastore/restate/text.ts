@@ -8,6 +8,7 @@ import { notJoined, versionsText } from '../../../core/restate/text.ts';
 import { anyOfText, intervals, listOf, names, plural } from '../../../core/text.ts';
 import {
   describeState,
+  summarizeHosts,
   summarizeMembers,
   summarizeSurvivors,
 } from '../../../engines/metastore/newCluster/text.ts';
@@ -44,6 +45,7 @@ function summarizeEvidence({ newEtcd, nodes, registers, logs }: RegistersPlan): 
   );
   return listOf(
     ...summarizeMembers(newEtcd?.members ?? []),
+    ...summarizeHosts(newEtcd),
     ...summarizeSurvivors(newEtcd?.survivors ?? []),
     states.length > 0 && `Nodes: ${states.join('; ')}`,
     ...summarizeRegisters(registers),

@@ -1,0 +1,51 @@
+import { shellText } from '../../../core/commandLine.ts';
+import { listOf } from '../../../core/text.ts';
+import type { Expectation } from '../admin.ts';
+import { type Installation, startScript } from './installScript.ts';
+import type { MemberProduct } from './product.ts';
+
+export interface Guard extends Installation {
+  readonly product: Pick<MemberProduct<never>, 'stateDir' | 'logPattern' | 'findData'>;
+  readonly expected: Expectation;
+  /** Shell lines for the checks that an inspection of the host would have made. */
+  readonly checks?: readonly string[];
+  /** Whether the script inherits the variables of the operator's shell. */
+  readonly isPasted?: boolean;
+}
+
+/**
+ * Returns a one-line POSIX shell script that fails unless the host is as the plan assumed. It changes nothing,
+ * and runs before the member is stopped. Once this run has begun to install its data, the old data is no
+ * longer checked, because part of it may have been renamed.
+ */
+export function guardScript(guard: Guard): string {
+  const { product, data, layout, checks = [] } = guard;
+  return [
+    startScript(guard),
+    '[ ! -e "$marker" ] || exit 0',
+    ...checks,
+    '[ ! -e "$data/$run.new" ] || exit 0',
+    ...product.findData(layout),
+    ...(data.check?.(layout) ?? []),
+    ...checkOldData(guard),
+  ].join('; ');
+}
+
+function checkOldData({ name, expected: { oldData, digests }, isPasted }: Guard): string[] {
+  const member = shellText([name]);
+  if (oldData === 'expendable') return [];
+  if (oldData === 'copied')
+    return [`[ -n "$file" ] || fail ${member} "keeps its data elsewhere than in $data; set its dataDir"`];
+  const consent = isPasted
+    ? `run export SET_ASIDE="${member}" and paste this line again`
+    : `add --set-aside "${member}"`;
+  return [
+    listOf(
+      '[ -z "$file" ]',
+      isPasted && `[ "$SET_ASIDE" = ${member} ]`,
+      digests.length > 0 && `sha256sum <"$file" | grep -qE "^(${digests.join('|')})"`,
+      'fail "$data holds data that the plan does not cover. To use it, stop the member, copy that directory, ' +
+        `and repeat force-new-cluster with --data-dir. To set it aside, ${consent}."`,
+    ).join(' || '),
+  ];
+}

@@ -1,0 +1,56 @@
+import type { MemberHost, MemberStatus } from '../admin.ts';
+import { findListing, isReplica, type ServingCluster } from './clusters.ts';
+import type { HostState } from './schema.ts';
+
+/** What is known about the data of a member that does not serve the MetaStore. */
+export type MemberData =
+  /** Nobody has looked at it. */
+  | { readonly kind: 'unknown' }
+  /** The member has no files, or files without a single key. */
+  | { readonly kind: 'none' }
+  /** The member has data, but it could not be copied. */
+  | { readonly kind: 'inaccessible' }
+  /** The data was copied, but the engine cannot open it. */
+  | { readonly kind: 'damaged' }
+  /** `isUnique` means that it has keys of other applications that the MetaStore will lack. */
+  | { readonly kind: 'read'; readonly otherKeys: number; readonly isUnique: boolean };
+
+export interface HostObservation {
+  readonly member: MemberStatus;
+  /** Absent if the member runs on this machine. */
+  readonly host: MemberHost | undefined;
+  readonly data: MemberData;
+}
+
+/** `serving` is the cluster that the recovery keeps. It has no members if a new one must be created. */
+export function classifyHost({ member, host, data }: HostObservation, serving: ServingCluster): HostState {
+  if (member.state === 'serves') return serving.includes(member) ? 'voter' : 'own cluster';
+  if (member.state === 'silent' && host?.state === 'down') return 'gone';
+  if (data.kind === 'none') return 'empty';
+  if (isReplica(serving, member) && findListing(serving, member)?.isLearner) return 'learner';
+  return data.kind === 'read' || data.kind === 'damaged' ? 'old data' : 'not inspected';
+}
+
+/**
+ * Says why replacing the member needs the operator's consent, or returns `undefined` if it does not.
+ *
+ * A host that vlog-dr cannot inspect needs none in advance. The commands for that host look for data
+ * themselves, and a consent would turn that check off just when the operator is mistaken about the host.
+ */
+export function findRisk(
+  { member, host, data }: HostObservation,
+  start: 'survivor' | 'empty' | 'running',
+): 'unread' | 'unique keys' | 'in use' | undefined {
+  switch (data.kind) {
+    case 'unknown':
+    case 'none':
+      return undefined;
+    case 'inaccessible':
+      return host?.state === 'unchecked' ? undefined : 'unread';
+    case 'damaged':
+      return start === 'empty' ? 'unread' : undefined;
+    case 'read':
+      if (data.isUnique) return 'unique keys';
+      return member.state === 'serves' && start !== 'running' ? 'in use' : undefined;
+  }
+}

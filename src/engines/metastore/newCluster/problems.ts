@@ -1,0 +1,124 @@
+import { shellText } from '../../../core/commandLine.ts';
+import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
+import { inflect, listOf, plural } from '../../../core/text.ts';
+import type { NewMetaStore, PlannedHost } from './schema.ts';
+
+/** The sentences with which a plan explains the states of the hosts. */
+
+export function describeHostProblems(made: NewMetaStore): string[] {
+  const { hostStates = [], postponed = [], survivors } = made;
+  return listOf(
+    askForData(made),
+    ...hostStates.map((host) => describeRisk(made, host)),
+    ...hostStates.map((host) => describeUnchanged(made, host)),
+    ...describeUnconfigured(made),
+    ...survivors.map(
+      ({ name, otherKeys, isNotRestored }) =>
+        isNotRestored &&
+        `${name} holds ${plural(otherKeys, 'key')} of other applications, but is not restored, because the ` +
+          `MetaStore has other data. To restore it instead, stop all members and add ` +
+          `\`${shellText(['--replace', made.members.map((member) => member.name).join(',')])}\`.`,
+    ),
+    postponed.length > 0 && describePostponed(postponed),
+  );
+}
+
+export function describePostponed(names: readonly string[]): string {
+  return (
+    `The MetaStore serves without ${names.join(', ')}, and so tolerates fewer failures. Run ` +
+    `\`vlog-dr force-new-cluster\` again when ${inflect(names.length, 'that member', 'those members')} can be added.`
+  );
+}
+
+/** The members that the plan replaces although vlog-dr has not seen their data. */
+export function listUninspected({ hostStates = [] }: NewMetaStore): string[] {
+  return hostStates.flatMap(({ name, state, oldData, risk }) =>
+    state === 'not inspected' && oldData === 'unexpected' && risk === undefined ? name : [],
+  );
+}
+
+function askForData(made: NewMetaStore): string | undefined {
+  const names = listUninspected(made);
+  if (made.start !== 'empty' || names.length === 0) return undefined;
+  return (
+    `The new ${metaStoreTraits(made.engine).noun} would start without the data of other applications, but ` +
+    `${names.join(', ')} may still have it: a member without a majority may answer no request. ` +
+    'If one of these hosts has data, stop its member, copy its data directory to this machine with its ' +
+    'log files, and pass the copy with --data-dir.'
+  );
+}
+
+function describeRisk(made: NewMetaStore, host: PlannedHost): string | undefined {
+  const { name, risk, otherKeys = 0, defect, state } = host;
+  const consent = `\`${shellText(['--set-aside', name])}\``;
+  switch (risk) {
+    case undefined:
+      return undefined;
+    case 'unread':
+      return (
+        `${name} holds data that could not be read, and that may exist nowhere else. ` +
+        `Fix the cause, or set that data aside with ${consent}.`
+      );
+    case 'unique keys':
+      return listOf(
+        `${name} holds ${plural(otherKeys, 'key')} of other applications that the MetaStore will not have in that form.`,
+        made.start === 'empty' && state === 'own cluster' && `To keep its data, stop ${name} and plan again.`,
+        `With ${consent}, its data is set aside.`,
+      ).join(' ');
+    case 'in use':
+      return (
+        `${name} serves a cluster that cannot be kept, because ${defect ?? 'it has no registers'}. ` +
+        `Whatever its clients write during the recovery is lost. Stop ${name} first, or accept that with ${consent}.`
+      );
+  }
+}
+
+function describeUnchanged(made: NewMetaStore, { name, state, oldData, isListed }: PlannedHost) {
+  const { start, replace = [], postponed = [], hosts = [], members } = made;
+  if (oldData !== undefined) return undefined;
+  if (state === 'voter')
+    return replace.includes(name) && `${name} is not replaced, because it serves the MetaStore.`;
+  const { through, obstacle } = hosts.find((host) => host.name === name) ?? {};
+  if (obstacle !== undefined && (start !== 'running' || postponed.includes(name)))
+    return listOf(
+      `Cannot control ${name} through ${through}: ${obstacle}.`,
+      start !== 'running' && state !== 'old data' && 'Any data on its host is not used.',
+    ).join(' ');
+  if (!isListed || state === 'learner' || postponed.includes(name)) return undefined;
+  const member = members.find((one) => one.name === name);
+  return listOf(
+    `${name} at ${member?.clientUrl} ${member?.state === 'silent' ? 'is unreachable' : 'does not serve the MetaStore'}.`,
+    'The other members have a majority.',
+    `Start it, or add \`${shellText(['--replace', name])}\` if its data is lost.`,
+    postponed.length > 0 && made.engine !== 'zookeeper' && 'Until then, etcd accepts no new member.',
+  ).join(' ');
+}
+
+function describeUnconfigured({ unconfigured = [], hostStates = [] }: NewMetaStore): string[] {
+  if (hostStates.every(({ state }) => state === 'voter')) return [];
+  return unconfigured.map(
+    ({ name, peerUrls }) =>
+      `etcd lists ${name} at ${peerUrls.join(', ')}, but the configuration does not. ` +
+      `If that member is lost, add \`${shellText(['--replace', name])}\` to make room for another.`,
+  );
+}
+
+export function listHostAssumptions(made: NewMetaStore): string[] {
+  const names = listUninspected(made);
+  const isGrowing = made.start !== 'running' && made.engine !== 'zookeeper' && made.additions.length > 0;
+  const unused = made.survivors.filter(
+    ({ otherKeys, isNotRestored }) => made.start === 'running' && otherKeys > 0 && !isNotRestored,
+  );
+  return listOf(
+    names.length > 0 &&
+      `The ${inflect(names.length, 'host', 'hosts')} of ${names.join(', ')} ${inflect(names.length, 'has', 'have')} ` +
+        'the directories named above, and no data that you have not passed to this command. ' +
+        'The printed commands check both, and change no data otherwise.',
+    names.length > 0 &&
+      isGrowing &&
+      'All hosts are installed. If they are not, use `--grow-to 1` now, and repeat the command without it later.',
+    unused.length > 0 &&
+      'The serving MetaStore has the current data of other applications. Their keys in ' +
+        `${unused.map(({ name }) => name).join(', ')} are not restored.`,
+  );
+}

@@ -1,0 +1,247 @@
+import { ascending } from '../../core/compare.ts';
+import { refusal } from '../../core/errors.ts';
+import {
+  describeObstacles,
+  type MemberHost,
+  type MemberStatus,
+  type MetaStoreAdmin,
+  type SurvivorCopy,
+  type SurvivorSource,
+} from './admin.ts';
+import type { Closable } from './etcd/options.ts';
+import { digestData } from './hosts/digests.ts';
+import { findDefect, isReplica, listClusters, type ServingCluster } from './newCluster/clusters.ts';
+import type { MemberData } from './newCluster/hostStates.ts';
+import { type FoundSurvivor, isOwnedBy, readSurvivor } from './survivors.ts';
+
+/** Everything that survives of a MetaStore. */
+export interface MetaStoreRemains<Contents> {
+  readonly members: readonly MemberStatus[];
+  /** The cluster that the recovery keeps. It has no members if a new one must be created. */
+  readonly serving: ServingCluster;
+  readonly hosts: readonly MemberHost[];
+  readonly survivors: readonly FoundSurvivor<Contents>[];
+  /** The survivor from which a new cluster is created. */
+  readonly chosen: FoundSurvivor<Contents> | undefined;
+  /** By the name of the member. */
+  readonly data: ReadonlyMap<string, MemberData>;
+  /** The digests by which a host recognises that the operator has passed a copy of its data. */
+  readonly digests: readonly string[];
+}
+
+/** How an engine judges its registers. */
+export interface RegisterRules<Registers, Contents> {
+  isFilled(registers: Registers): Promise<boolean>;
+  /** Chooses among several serving clusters, all of which have registers. */
+  chooseCluster(clusters: readonly ServingCluster[]): Promise<ServingCluster>;
+  count(contents: Contents): number;
+  /** Negative if `a` has the newer registers. */
+  compare(a: Contents, b: Contents): number;
+}
+
+export interface RemainsRequest {
+  /** The survivors that the operator named. */
+  readonly given: readonly SurvivorSource[];
+  /** The members whose data the operator has declared lost. It still counts as evidence. */
+  readonly replace: readonly string[];
+}
+
+interface Context<Registers, Contents> extends RemainsRequest {
+  readonly admin: MetaStoreAdmin<Registers, Contents>;
+  readonly rules: RegisterRules<Registers, Contents>;
+  readonly members: readonly MemberStatus[];
+}
+
+/** Finds the cluster to keep, inspects the hosts, and reads copies of all other data. It changes nothing. */
+export async function inspectRemains<Registers extends Closable, Contents extends SurvivorCopy>(
+  context: Context<Registers, Contents>,
+): Promise<MetaStoreRemains<Contents>> {
+  const { admin, rules, members, replace } = context;
+  const clusters = listClusters(members);
+  const eligible = clusters.filter((cluster) => findDefect(cluster, members.length) === undefined);
+  const filled = await findFilled(context, eligible);
+  const candidate = filled ?? eligible[0] ?? [];
+  const inventory = new Inventory(context);
+  const isWhole = candidate.length === members.length;
+  await Promise.all([
+    isWhole || inventory.inspectHosts(),
+    inventory.readIdleMembers(filled ?? (isWhole ? candidate : [])),
+  ]);
+  for (const cluster of clusters) if (cluster !== candidate) await inventory.readCluster(cluster);
+
+  // A cluster without registers has started empty. It may have the id of the lost cluster, so an old member
+  // that returned would join it and overwrite or crash it. It is kept only if no old data can exist.
+  const isHarmless = (member: MemberStatus) =>
+    candidate.includes(member) || replace.includes(member.name) || inventory.isEmpty(member);
+  const isKept = filled !== undefined || (members.every(isHarmless) && inventory.choose() === undefined);
+  if (!isKept) await Promise.all([inventory.inspectHosts(), inventory.readCluster(candidate)]);
+  const serving = isKept ? candidate : [];
+  const chosen = serving.length > 0 || admin.kind === 'file' ? undefined : inventory.choose();
+  const { hosts, survivors } = inventory;
+  const hasData = serving.length > 0 || chosen !== undefined;
+  if (!hasData) assertSearched(hosts.filter(({ name }) => !replace.includes(name)));
+
+  const future = chosen?.contents ?? (await inventory.readForComparison(serving));
+  const isUnique = ({ contents }: FoundSurvivor<Contents>): boolean => {
+    if (contents === undefined || contents === future || contents.otherKeys === 0) return false;
+    // Data without registers is not an earlier state of the MetaStore, but that of another cluster.
+    if (future === undefined || rules.count(contents) === 0) return true;
+    return (
+      serving.length > 0 && (contents.otherKeys > future.otherKeys || rules.compare(contents, future) < 0)
+    );
+  };
+  const isLeftOut = (one: FoundSurvivor<Contents>) =>
+    serving.length > 0 && context.given.some(({ name }) => name === one.name) && isUnique(one);
+  return {
+    members,
+    serving,
+    hosts,
+    survivors: survivors.map((one) => (isLeftOut(one) ? { ...one, isNotRestored: true } : one)),
+    chosen,
+    data: new Map(members.map((member) => [member.name, inventory.describe(member, isUnique)])),
+    digests: await inventory.digest((one) => (one.contents === undefined ? hasData : !isUnique(one))),
+  };
+}
+
+async function findFilled<Registers extends Closable, Contents>(
+  { admin, rules }: Context<Registers, Contents>,
+  clusters: readonly ServingCluster[],
+): Promise<ServingCluster | undefined> {
+  const filled: ServingCluster[] = [];
+  for (const cluster of clusters) {
+    const registers = admin.registers(cluster);
+    if (await rules.isFilled(registers).finally(() => registers.close())) filled.push(cluster);
+  }
+  return filled.length > 1 ? await rules.chooseCluster(filled) : filled[0];
+}
+
+/** A wrong key or a broken connection must fail the command, not lead to a recovery from nothing. */
+function assertSearched(hosts: readonly MemberHost[]): void {
+  const blocked = hosts.filter(({ state }) => state === 'blocked');
+  if (blocked.length === 0) return;
+  throw refusal('E_NODE_CONTROL', {
+    message: `No surviving data could be read, but some may be on ${describeObstacles(blocked)}.`,
+    hint: 'Fix the cause and repeat the command, or pass a copy of the data with --data-dir.',
+  });
+}
+
+/** Collects the surviving data, and remembers which member holds it. */
+class Inventory<Registers, Contents extends SurvivorCopy> {
+  hosts: readonly MemberHost[] = [];
+  readonly #context: Context<Registers, Contents>;
+  readonly #found: FoundSurvivor<Contents>[] = [];
+  readonly #byMember = new Map<MemberStatus, FoundSurvivor<Contents>>();
+  /** The data that the admin has found by itself, whether or not it was read. */
+  #unnamed: readonly SurvivorSource[] = [];
+
+  constructor(context: Context<Registers, Contents>) {
+    this.#context = context;
+  }
+
+  /** Leaves out the members that have started, but were never written to. */
+  get survivors(): FoundSurvivor<Contents>[] {
+    return this.#found.filter((one) => !this.#isBlank(one) || this.#listOwners(one).length === 0);
+  }
+
+  async inspectHosts(): Promise<void> {
+    if (this.hosts.length === 0) this.hosts = await this.#context.admin.inspectHosts();
+  }
+
+  /**
+   * Reads the given sources, and the members that serve nothing and are not replicas of `serving`. They are
+   * read one at a time, because each read runs an engine on a copy.
+   */
+  async readIdleMembers(serving: ServingCluster): Promise<void> {
+    const { admin, members, given } = this.#context;
+    const outside = members.filter((member) => !isReplica(serving, member));
+    for (const { name, state } of outside)
+      if (state === 'alone') await this.#read({ origin: 'member', name });
+    for (const source of given) await this.#read(source);
+    const silent = members.filter(({ state }) => state === 'silent');
+    if (serving.length > 0 && silent.length === 0) return;
+    this.#unnamed = await admin.findUnnamed(silent);
+    for (const source of this.#unnamed) {
+      const isNeeded = serving.length === 0 || outside.some((member) => isOwnedBy(source, member));
+      if (isNeeded && !given.some(({ name }) => name === source.name)) await this.#read(source, true);
+    }
+  }
+
+  async readCluster(cluster: ServingCluster): Promise<void> {
+    const [first] = cluster;
+    if (first === undefined || first.keyCount === 0) return;
+    const found = await this.#read({ origin: 'member', name: first.name });
+    for (const member of cluster) this.#byMember.set(member, found);
+  }
+
+  /** Reads the cluster that is kept, if other applications' keys in a survivor must be compared with it. */
+  async readForComparison([member]: ServingCluster): Promise<Contents | undefined> {
+    if (member === undefined || !this.#found.some(({ contents }) => contents?.otherKeys)) return undefined;
+    return (await readSurvivor(this.#context.admin, { origin: 'member', name: member.name })).contents;
+  }
+
+  /**
+   * Chooses the survivor with the newest registers, and then the one with the highest revision. Whatever its
+   * registers lack comes from other evidence, so the choice affects only the keys of other applications.
+   */
+  choose(): FoundSurvivor<Contents> | undefined {
+    const { admin, rules, replace } = this.#context;
+    // ZooKeeper has no snapshot request, and the files of a serving member keep changing.
+    const isExcluded = ({ name, state }: MemberStatus) =>
+      replace.includes(name) || (admin.kind === 'zookeeper' && state === 'serves');
+    const usable = this.survivors.flatMap((survivor) => {
+      const { contents } = survivor;
+      if (!contents?.sound || contents.engine === 'file') return [];
+      return this.#listOwners(survivor).some(isExcluded) ? [] : { survivor, contents };
+    });
+    return usable.sort(
+      (a, b) =>
+        rules.compare(a.contents, b.contents) ||
+        ascending(BigInt(b.contents.revision ?? 0), BigInt(a.contents.revision ?? 0)) ||
+        // Break ties by name, so that the same evidence always gives the same choice.
+        (a.survivor.name < b.survivor.name ? -1 : 1),
+    )[0]?.survivor;
+  }
+
+  isEmpty(member: MemberStatus): boolean {
+    const found = this.#byMember.get(member);
+    if (found?.contents !== undefined) return this.#isBlank(found);
+    if (member.state === 'serves') return member.keyCount === 0;
+    const host = this.hosts.find(({ name }) => name === member.name);
+    if (host !== undefined) return host.hasData === false;
+    return member.ended === true && !this.#unnamed.some((source) => isOwnedBy(source, member));
+  }
+
+  describe(member: MemberStatus, isUnique: (survivor: FoundSurvivor<Contents>) => boolean): MemberData {
+    if (this.isEmpty(member)) return { kind: 'none' };
+    const found = this.#byMember.get(member);
+    if (found === undefined) return { kind: 'unknown' };
+    if (found.contents === undefined) return { kind: found.isDamaged ? 'damaged' : 'inaccessible' };
+    return { kind: 'read', otherKeys: found.contents.otherKeys, isUnique: isUnique(found) };
+  }
+
+  async digest(isExpendable: (survivor: FoundSurvivor<Contents>) => boolean): Promise<string[]> {
+    if (!this.hosts.some(({ state }) => state === 'unchecked')) return [];
+    const copies = this.#found.filter((one) => one.origin !== 'member' && isExpendable(one));
+    return [...new Set((await Promise.all(copies.map(digestData))).flat())];
+  }
+
+  async #read(source: SurvivorSource, isUnnamed = false): Promise<FoundSurvivor<Contents>> {
+    const { admin, members } = this.#context;
+    const found = await readSurvivor(admin, source, isUnnamed);
+    this.#found.push(found);
+    // A path on this machine is a member's own directory only if the member runs here.
+    const owner = members.find(
+      (member) => isOwnedBy(source, member) && (source.origin === 'member' || isUnnamed || member.ended),
+    );
+    if (owner !== undefined) this.#byMember.set(owner, found);
+    return found;
+  }
+
+  #listOwners(survivor: FoundSurvivor<Contents>): MemberStatus[] {
+    return this.#context.members.filter((member) => this.#byMember.get(member) === survivor);
+  }
+
+  #isBlank({ contents }: FoundSurvivor<Contents>): boolean {
+    return contents?.sound === true && contents.otherKeys === 0 && this.#context.rules.count(contents) === 0;
+  }
+}
