@@ -9,7 +9,7 @@ drivers: [native]
 minutes: { least: 5, most: 30 }
 appliesWhen:
   {
-    finding: METASTORE_UNREACHABLE,
+    finding: [METASTORE_UNREACHABLE, METASTORE_STARTED_EMPTY],
     metaStoreKind: [etcd, zookeeper],
     not: { finding: [FORK, CONTRADICTION] },
   }
@@ -34,6 +34,7 @@ steps:
     id: members
     phase: activation
     title: Are the members really gone?
+    when: { not: { finding: METASTORE_STARTED_EMPTY } }
     why: >-
       If the members can be started with their data, the MetaStore works again and nothing needs to be rebuilt. Use this
       playbook if more than half of the data directories are permanently lost, or if you cannot wait for them.
@@ -61,14 +62,17 @@ steps:
     id: force
     phase: recovery
     title: Create a new cluster from the surviving data
-    when: { finding: METASTORE_UNREACHABLE, answer: { members: gone } }
+    when:
+      any:
+        - { finding: METASTORE_UNREACHABLE, answer: { members: gone } }
+        - { finding: METASTORE_STARTED_EMPTY }
     why: >-
       Every survivor is copied first. The best copy is restored as a new cluster that old members cannot take over, and is
       completed from the LogServers. Only then is the cluster opened at the old addresses, on all of its
       members. If vlog-dr cannot start the processes itself, it prints the commands for each host and waits until they take
       effect.
     command: force-new-cluster
-    needs: { finding: METASTORE_UNREACHABLE, metaStoreKind: [etcd, zookeeper] }
+    needs: { finding: [METASTORE_UNREACHABLE, METASTORE_STARTED_EMPTY], metaStoreKind: [etcd, zookeeper] }
     consents:
       accept-loss: >-
         The log continues with the entries on the reachable LogServers. Entries that exist only on unreachable LogServers
@@ -79,7 +83,7 @@ steps:
       old-metastore-destroyed: >-
         You confirm that every old member that this machine cannot reach is either stopped, or cut off from the LogServers
         and the clients. If that is not true, two control planes may extend the log in different ways.
-    verify: { not: { finding: [METASTORE_UNREACHABLE, METASTORE_LOST, METASTORE_STALE] } }
+    verify: { not: { finding: [METASTORE_UNREACHABLE, METASTORE_STARTED_EMPTY, METASTORE_LOST, METASTORE_STALE] } }
     ifItFails: >-
       Until the new cluster is opened, only copies are used and the old members are untouched. Old directories are moved
       aside and never deleted. It is safe to run the step again.

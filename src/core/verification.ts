@@ -86,6 +86,7 @@ const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = 
   METASTORE_STALE: 'risk',
   METASTORE_UNREACHABLE: 'risk',
   METASTORE_ACCESS_FAILED: 'risk',
+  METASTORE_STARTED_EMPTY: 'risk',
   METASTORE_SPLIT: 'risk',
   ENSEMBLE_SPLIT: 'risk',
   REGISTER_UNREADABLE: 'risk',

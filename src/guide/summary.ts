@@ -33,6 +33,10 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'This cluster is unused, and the repository holds the data of an earlier one with the same name.',
     'Do not start applications yet.',
   ],
+  METASTORE_STARTED_EMPTY: [
+    'Members of the MetaStore have started without its data.',
+    'Do not start an old member, and do not restart clients.',
+  ],
   METASTORE_ACCESS_FAILED: ['This machine has no access to the MetaStore.', 'Do not rebuild it.'],
   FORK: [
     'Two control planes have extended the same log in different ways.',

@@ -70,6 +70,11 @@ const CODES = {
   CLUSTER_LOST: { severity: 'critical', playbook: 'all-disks-lost', next: nextCommand('restore-point list') },
   ENTRIES_ONLY_IN_REPOSITORY: { severity: 'critical', playbook: 'restore-in-place' },
   NODES_NOT_EMPTY: { severity: 'critical' },
+  METASTORE_STARTED_EMPTY: {
+    severity: 'critical',
+    playbook: 'metastore-majority-lost',
+    next: nextCommand('force-new-cluster'),
+  },
   METASTORE_ACCESS_FAILED: { severity: 'critical', next: nextCommand('doctor') },
   FORK: {
     severity: 'critical',

@@ -29,6 +29,7 @@ import {
   planRebuild,
   rebuildSteps,
   refuseUnlessApplicable,
+  requirementsWithRebuild,
 } from '../rebuild-metastore/index.ts';
 import { draftForceNewCluster, type ForceNewClusterInput, identifyRegisters } from './plan.ts';
 import { type ForceNewClusterPlan, healthSchema, logResultsSchema, survivorChainsSchema } from './schema.ts';
@@ -147,6 +148,7 @@ export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
   steps: forceNewClusterSteps,
   text: (plan, { isVerbose }) => forceNewClusterText(plan, isVerbose),
   hidesEvidence: true,
+  requirements: requirementsWithRebuild,
   exitCode: chooseExit,
   refuseUnlessApplicable: (plan) => {
     refuseUnlessApplicable(plan.rebuild);

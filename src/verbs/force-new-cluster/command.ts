@@ -89,10 +89,14 @@ function parseRequest(
 ): Required<MembersRequest> {
   if (admin.kind === 'file')
     options.refuse(['replace', 'setAside'], 'names a member, but a file MetaStore has none');
+  // `assess` names a member by its address if the member has no name of its own.
+  const toName = (word: string) =>
+    admin.members.find(({ clientUrl }) => clientUrl === word || clientUrl.endsWith(`//${word}`))?.name ??
+    word;
   return {
     growTo: wantedMembers(options, admin),
-    replace: options.list('replace'),
-    setAside: options.list('setAside'),
+    replace: options.list('replace').map(toName),
+    setAside: options.list('setAside').map(toName),
   };
 }
 

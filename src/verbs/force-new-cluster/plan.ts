@@ -19,7 +19,7 @@ import {
   placeMembers,
   problemsOfMaking,
 } from '../../engines/metastore/newCluster/plan.ts';
-import { listHostAssumptions } from '../../engines/metastore/newCluster/problems.ts';
+import { listHostAssumptions, listMissingCopies } from '../../engines/metastore/newCluster/problems.ts';
 import type { Placement } from '../../engines/metastore/newCluster/schema.ts';
 import type { FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import type { Draft } from '../../plans/plan.ts';
@@ -92,8 +92,10 @@ export function draftForceNewCluster(
     given,
   };
   const losses = input.tolerance && placed.length > 0 && toleratedQuorumLoss(placed, input.tolerance);
+  const inputs = listMissingCopies(body);
   return {
     ...body,
+    ...(inputs.length > 0 && { inputs }),
     problems: listOf(
       ...findProblems(body),
       losses &&
@@ -142,7 +144,9 @@ type Body = Omit<ForceNewClusterPlan, 'planId' | 'actions' | 'problems' | 'assum
 
 /** Returns the problems that the operator should know about before confirming. */
 function findProblems(plan: Body): string[] {
-  const { start, survivors, additions } = plan;
+  const { start, survivors, hostStates = [] } = plan;
+  const isEmptyReplacement = (name: string) =>
+    hostStates.some((host) => host.name === name && host.oldData && host.otherKeys === undefined);
   const { describeOldMember, describeAbandoned } = metaStoreTraits(plan.engine);
   const abandoned = survivors.filter(({ otherKeys }) => start === 'empty' && otherKeys > 0);
   return [
@@ -153,7 +157,7 @@ function findProblems(plan: Body): string[] {
     ),
     ...problemsOfMaking(plan, plan.given),
     ...plan.members
-      .filter(({ old, name }) => old && (survivors.length > 0 || !additions.some((one) => one.name === name)))
+      .filter(({ old, name }) => old && !isEmptyReplacement(name))
       .map(({ name, clientUrl, clusterId = '?' }) => describeOldMember(`${name} at ${clientUrl}`, clusterId)),
     ...abandoned.flatMap(({ name, otherKeys }) => describeAbandoned?.(name, otherKeys) ?? []),
   ];

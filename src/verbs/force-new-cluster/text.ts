@@ -115,9 +115,11 @@ function placementText({ placement }: ForceNewClusterPlan): string[] {
 function reconcileText({ rebuild, start }: ForceNewClusterPlan, isVerbose: boolean): string[] {
   if (start === 'running' && rebuild.logs.every((log) => log.decision === 'nothing to do'))
     return ['Its registers are correct.'];
+  // The end of the plan lists all consents.
+  const logs = rebuild.logs.map((log) => (log.decision === 'left out' ? log : { ...log, needs: [] }));
   return listOf(
     isVerbose && 'Its registers, compared with the loglets:',
-    ...rebuildLines({ ...rebuild, actions: [], assumptions: [] }, isVerbose ? 'full' : 'summary'),
+    ...rebuildLines({ ...rebuild, logs, actions: [], assumptions: [] }, isVerbose ? 'full' : 'summary'),
   );
 }
 

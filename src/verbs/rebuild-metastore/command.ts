@@ -1,12 +1,16 @@
 import type { Command } from '../../cli/app.ts';
 import { evidenceFrom, parseCheckTime } from '../../cli/evidence.ts';
 import { acceptedLogs, type Options, parseLogId } from '../../cli/options.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
+import { describeAbsentMembers } from '../../core/findings/native/checks/startedEmpty.ts';
 import { type LogId, type LogletId, logletId, recoveryId } from '../../core/ids.ts';
+import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import { observe } from '../../engines/native/observe/observe.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
 import { openEvidence } from '../openEvidence.ts';
@@ -39,8 +43,18 @@ export const rebuildMetastoreCommand: Command<App, 'rebuild-metastore'> = async 
     setAsideDir: `${connection.config.stateDir}/set-aside`,
   });
   assertKnownSides(plan, consent);
-  return finishPlan(app, connection, { plan, evidence, kind: rebuildKind }, options);
+  const danger = await findAbsentMembers(into, observation);
+  if (danger !== undefined)
+    app.reporter.warn(`${danger} Prefer \`vlog-dr force-new-cluster\`, which keeps old members out.`);
+  const exit = await finishPlan(app, connection, { plan, evidence, kind: rebuildKind }, options);
+  return danger !== undefined && exit === EXIT.done ? EXIT.attention : exit;
 };
+
+async function findAbsentMembers(into: MetaStore, observation: Observation): Promise<string | undefined> {
+  const isEmpty = observation.registerReadable && observation.registers.length === 0;
+  if (!isEmpty || !metaStoreTraits(into.description.kind).isReplicated) return undefined;
+  return describeAbsentMembers(await into.health());
+}
 
 export function consentFrom(options: Options<'rebuild-metastore'>, logs: readonly LogId[]): Consent {
   return {

@@ -32,6 +32,9 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'such as a cluster that they provisioned themselves.',
   RESTORE_AVAILABLE:
     'The cluster is unused, and the repository holds the data of an earlier cluster with the same name.',
+  METASTORE_STARTED_EMPTY:
+    'Members of etcd or ZooKeeper have started empty. They cannot simply be filled, because another member ' +
+    'may return with the old data, or because they lack the users.',
   METASTORE_ACCESS_FAILED:
     "The MetaStore rejects this machine's credentials, or the TLS handshake with it fails. " +
     'Do not rebuild it.',

@@ -11,10 +11,12 @@ import { rollbackChecks } from './checks/rollback.ts';
 import { segmentChecks } from './checks/segments.ts';
 import { serverChecks } from './checks/servers.ts';
 import { shortCopyChecks } from './checks/shortCopies.ts';
+import { metaStoreStartedEmpty } from './checks/startedEmpty.ts';
 import type { ClusterState, LogState } from './clusterState.ts';
 
 const CHECKS = [
   ...metaStoreChecks,
+  metaStoreStartedEmpty,
   ...missingLogChecks,
   ...accessChecks,
   ...recoveryChecks,
@@ -30,7 +32,15 @@ const CHECKS = [
 /** Returns all findings, worst first. It is pure: the same state gives the same list. */
 export function runChecks(state: ClusterState): Finding[] {
   const findings = CHECKS.flatMap((check) => check(state)).sort(worstFirst);
+  if (findings.some(({ code }) => code === 'METASTORE_STARTED_EMPTY'))
+    return findings.flatMap(deferToNewCluster);
   return isSplit(state.metaStore) ? findings.filter(({ code }) => !DEPEND_ON_ENDPOINT.has(code)) : findings;
+}
+
+/** The usual remedies would fill the empty cluster, start an old member beside it, or blame the credentials. */
+function deferToNewCluster(finding: Finding): Finding[] {
+  if (finding.code === 'METASTORE_ACCESS_FAILED' || finding.code === 'METASTORE_DEGRADED') return [];
+  return [finding.code === 'METASTORE_LOST' ? { ...finding, next: null, playbook: null } : finding];
 }
 
 /**

@@ -30,9 +30,15 @@ const ACCESS = { ready: 'ready', unchecked: 'unchecked', down: 'none', blocked: 
 
 /** Gives each host its state, and turns the changes that follow from these states into the fields of a plan. */
 export function placeMembers(input: PlacementInput, start: NewMetaStore['start']): Placement {
-  const { members, serving, chosen, engine, growTo, digests, replace = [], setAside = [] } = input;
+  const { members, serving, chosen, engine, growTo, digests, setAside = [] } = input;
   if (engine === 'file') return { serving: [], additions: [] };
   const hosts = members.map((member) => observeHost(input, member));
+  // etcd may know a member by another name than the configuration does.
+  const replace = (input.replace ?? []).map(
+    (word) =>
+      (hosts.find(({ name }) => name === word) ?? hosts.find(({ listing }) => listing?.name === word))
+        ?.name ?? word,
+  );
   const unconfigured = listMembership(serving).filter(
     ({ id }) => !hosts.some(({ listing }) => listing?.id === id),
   );
@@ -45,7 +51,7 @@ export function placeMembers(input: PlacementInput, start: NewMetaStore['start']
   return {
     serving: serving.map(toMemberConfig),
     additions: toConfigs(changes.additions),
-    hostStates: hosts.map((host) => describeHost(host, input, changes, start)),
+    hostStates: hosts.map((host) => describeHost(host, { ...input, replace }, changes, start)),
     ...omitUndefined({
       first,
       servingClusterId: serving[0]?.clusterId,

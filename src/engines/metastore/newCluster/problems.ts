@@ -1,5 +1,6 @@
 import { shellText } from '../../../core/commandLine.ts';
 import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
+import type { MissingInput } from '../../../core/missingInput.ts';
 import { inflect, listOf, plural } from '../../../core/text.ts';
 import type { NewMetaStore, PlannedHost } from './schema.ts';
 
@@ -31,7 +32,7 @@ export function describePostponed(names: readonly string[]): string {
 }
 
 /** The members that the plan replaces although vlog-dr has not seen their data. */
-export function listUninspected({ hostStates = [] }: NewMetaStore): string[] {
+function listUninspected({ hostStates = [] }: NewMetaStore): string[] {
   return hostStates.flatMap(({ name, state, oldData, risk }) =>
     state === 'not inspected' && oldData === 'unexpected' && risk === undefined ? name : [],
   );
@@ -45,6 +46,20 @@ function askForData(made: NewMetaStore): string | undefined {
     `${names.join(', ')} may still have it: a member without a majority may answer no request. ` +
     'If one of these hosts has data, stop its member, copy its data directory to this machine with its ' +
     'log files, and pass the copy with --data-dir.'
+  );
+}
+
+/** The copies that the operator may have, if the plan has found no data on the members' hosts. */
+export function listMissingCopies(made: NewMetaStore): MissingInput[] {
+  if (made.start !== 'empty' || made.hosts === undefined) return [];
+  const ifOmitted = 'Without a copy, the data of other applications is lost.';
+  return listOf(
+    listUninspected(made).length > 0 && {
+      flag: '--data-dir',
+      question: "Where on this machine is a copy of a surviving member's data directory?",
+      ifOmitted,
+    },
+    { flag: '--snapshot', question: 'Where on this machine is a snapshot of the old MetaStore?', ifOmitted },
   );
 }
 

@@ -22,7 +22,7 @@ import {
   placeMembers,
   problemsOfMaking,
 } from '../../../engines/metastore/newCluster/plan.ts';
-import { listHostAssumptions } from '../../../engines/metastore/newCluster/problems.ts';
+import { listHostAssumptions, listMissingCopies } from '../../../engines/metastore/newCluster/problems.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
 import type { RebuildObservation } from '../../../engines/restate/observe/backedUp.ts';
@@ -68,7 +68,10 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const verdict = verdictOfSet(rebuilt);
   // No consent can override a contradiction.
   const risks = verdict === 'contradiction' ? [] : consentNeeded(rebuilt, observation, newEtcd);
-  const inputs = rebuilt.problems.flatMap(({ input }) => input ?? []);
+  const inputs = [
+    ...rebuilt.problems.flatMap(({ input }) => input ?? []),
+    ...(newEtcd === undefined ? [] : listMissingCopies(newEtcd)),
+  ];
   const { needs, given } = planConsents(risks, (risk) =>
     risk.kind === 'set-aside'
       ? newEtcd?.setAside?.includes(risk.subject) === true
