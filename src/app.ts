@@ -22,6 +22,7 @@ import { connect, openMetaStoreAt } from './engines/native/connect.ts';
 import { registerKeep } from './engines/restate/registers/keep.ts';
 import { playbooksDir, RunsDirectory } from './runs/directory.ts';
 import {
+  formatStore,
   openLogServerAt,
   ping,
   proveWritable,
@@ -198,6 +199,7 @@ export async function createApp(
     readText: (file, limit) => readGiven(resolve(io.cwd, file), limit),
     writeNewText: (file, text) => createNewFile(resolve(io.cwd, file), text),
     writeLines: (file, lines) => replaceFileAt(resolve(io.cwd, file), lines),
+    formatStore: (store) => formatStore(store, context.reporter),
     serveLogServer: (launch) => serveLogServer(launch, { ...context, version, log }),
     serveMetaStore: (launch) => serveMetaStore(launch, { ...context, log }),
     serveMetrics,

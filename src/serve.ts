@@ -1,4 +1,6 @@
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { unlink } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -14,6 +16,7 @@ import type {
   MetaStoreLaunch,
   RunningServer,
   ServingLaunch,
+  StoreIdentity,
 } from './engines/clusters/drivers.ts';
 import { credentialsNow } from './engines/common/credentials.ts';
 import type { LogServer } from './log/logServer.ts';
@@ -64,11 +67,40 @@ export async function serveLogServer(
     warn: context.reporter.warn,
     software: `vlog-dr ${context.version}`,
   });
+  notifyReady(context.reporter);
   const { url, serverId: id, storeId } = server;
   return outlivingHangUps({ url, info: { serverId: id, storeId } }, async () => {
     await server.stop();
     await peers?.disconnect();
   });
+}
+
+/** Tells systemd that a unit of `Type=notify` has started. Node cannot write to its datagram socket. */
+function notifyReady(reporter: Reporter): void {
+  if (!process.env.NOTIFY_SOCKET) return;
+  execFile('systemd-notify', ['--ready'], (error) => {
+    if (error) reporter.warn(`Cannot tell systemd that the server has started: ${causeOf(error)}`);
+  });
+}
+
+export async function formatStore(
+  identity: StoreIdentity,
+  { warn }: Reporter,
+): ReturnType<App['formatStore']> {
+  const { dataFile, openStore, ownership } = await import('./log/server/lmdb/open.ts');
+  const isNew = !existsSync(dataFile(identity.dataDir));
+  const store = await openStore({
+    ...identity,
+    serverId: serverId(identity.serverId),
+    clusterId: clusterId(identity.clusterId),
+    format: true,
+    random: systemRandom(),
+    owner: await ownership(),
+    warn,
+  });
+  const { storeId } = store.server();
+  await store.close();
+  return { storeId, isNew };
 }
 
 /** `serve metastore`: serves a directory of registers over the network. */

@@ -41,6 +41,8 @@ export interface LogVerb<P extends LogPlan, Result = unknown> extends NativePlan
   readonly steps: (plan: Draft<P>) => Procedure<Applying<P>, Result>;
   /** Whether the result for one log needs no attention. */
   isClean(result: Result): boolean;
+  /** Throws if the plans of all logs are refused for another reason than an unsealable loglet. */
+  refuseAll?(plans: readonly P[]): void;
 }
 
 const PLANNED_AT_ONCE = 16;
@@ -188,11 +190,13 @@ export function severalLogsKind<P extends LogPlan>(verb: LogVerb<P>): NativePlan
     text: (plan, out) => severalLogsText(plan, verb, out),
     exitCode: ({ logs, unplanned }) =>
       unplanned.length > 0 || logs.some((part) => part.decision === 'refuse') ? EXIT.attention : EXIT.done,
-    refuseUnlessApplicable: (plan) =>
+    refuseUnlessApplicable: (plan) => {
+      if (plan.decision === 'refuse') verb.refuseAll?.(plan.logs);
       refuseByDecision(
         { ...plan, needs: consentFlags(plan.needs), given: consentFlags(plan.given) },
         'E_UNSEALABLE',
-      ),
+      );
+    },
     apply: async (plan, { cluster, journal }) => {
       const results = await applySeveral(verb, { cluster, plan, journal });
       const isWhole =

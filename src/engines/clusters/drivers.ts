@@ -34,11 +34,14 @@ export interface ServingLaunch {
   readonly tls?: { readonly certFile: string; readonly keyFile: string; readonly clientCaFile?: string };
 }
 
-export interface LogServerLaunch extends ServingLaunch {
+export interface StoreIdentity {
   readonly dataDir: string;
   readonly serverId: string;
   readonly clusterId: string;
   readonly location: string;
+}
+
+export interface LogServerLaunch extends ServingLaunch, StoreIdentity {
   readonly format: boolean;
   readonly peersFile?: string;
 }
@@ -112,6 +115,8 @@ export interface Drivers {
   /** Sends an empty request to the URL, or posts a message to it. Throws if the request was not accepted. */
   ping(url: string, told?: { readonly message: object; readonly signal: AbortSignal }): Promise<void>;
 
+  /** Creates a LogServer's store. An existing store is kept if it belongs to that server, and refused if not. */
+  formatStore(store: StoreIdentity): Promise<{ readonly storeId: string; readonly isNew: boolean }>;
   serveLogServer(launch: LogServerLaunch): Promise<RunningServer>;
   serveMetaStore(launch: MetaStoreLaunch): Promise<RunningServer>;
   /** Serves metrics for Prometheus. `metrics` is called on each scrape. */

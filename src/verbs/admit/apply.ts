@@ -14,56 +14,63 @@ import { applier, checkStep, type Procedure, planner } from '../../plans/steps.t
 import { isNotMade } from '../../repository/backends/file.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Applying } from '../planTarget.ts';
-import { type AdmitPlan, type AdmitPlanInput, draftAdmit } from './plan.ts';
+import {
+  type AdmitPlan,
+  type AdmitPlanInput,
+  draftAdmit,
+  listStores,
+  type PlannedStore,
+  selectNewServers,
+} from './plan.ts';
 
 /**
- * Gives the store its first generation. The store's identity is part of the plan, so another disk is refused.
+ * Gives each store its first generation. A store's identity is part of the plan, so another disk is refused.
  */
-export function admitSteps({
-  server,
-  storeId,
-  generation,
-}: Draft<AdmitPlan>): Procedure<Applying<AdmitPlan>, void> {
-  return {
-    steps: [
-      checkStep(assertHolds),
-      {
-        name: 'admit',
-        describe:
-          `Admit store ${storeId} of ${server} at generation ` +
-          `${generation && describeGeneration(generation)}, and record the names of the cluster's logs on it.`,
-        run: async (input) => {
-          await admit(input);
-          await recordLogs(input);
-        },
-      },
-    ],
-    result: () => undefined,
-  };
+export function admitSteps(plan: Draft<AdmitPlan>): Procedure<Applying<AdmitPlan>, void> {
+  const generation = plan.generation && describeGeneration(plan.generation);
+  const admissions = listStores(plan).map((store, index) => ({
+    name: index === 0 ? 'admit' : `admit ${store.server}`,
+    describe:
+      `Admit store ${store.storeId} of ${store.server} at generation ${generation}, ` +
+      "and record the names of the cluster's logs on it.",
+    run: async (input: Applying<AdmitPlan>) => {
+      await admit(input, store);
+      await recordLogs(input.cluster, store.server);
+    },
+  }));
+  return { steps: [checkStep(assertHolds), ...admissions], result: () => undefined };
 }
 
 export const applyAdmit = applier(admitSteps);
 
 async function assertHolds({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
-  const now = draftAdmit(await observeAdmit(cluster, plan.server));
+  const input = await observeAdmit(cluster, plan.server);
+  for (const store of listStores(plan))
+    assertStoreHolds(plan, store, draftAdmit({ ...input, server: store.server }));
+}
+
+function assertStoreHolds(plan: AdmitPlan, store: PlannedStore, now: Draft<AdmitPlan>): void {
   // Clients keep reconfiguring, so a later chain snapshot of a log counts as the same source.
   const toSource = (name: string): string => name.replace(/^snapshot \d+/, 'snapshot');
   const sources = new Set(now.toldBy.map(toSource));
   const isSame =
-    now.storeId === plan.storeId &&
+    now.storeId === store.storeId &&
     canonicalJson(now.generation ?? null) === canonicalJson(plan.generation ?? null) &&
     plan.toldBy.every((name) => sources.has(toSource(name)));
   if (now.decision === 'nothing to do' || (now.decision === 'apply' && isSame)) return;
   throw refusal('E_PLAN_OUT_OF_DATE', {
     message: [
-      `The cluster has changed since the plan to admit ${plan.server} was made.`,
+      `The cluster has changed since the plan to admit ${store.server} was made.`,
       ...now.problems,
     ].join(' '),
   });
 }
 
-async function admit({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
-  const { server: id, generation, storeId } = plan;
+async function admit(
+  { cluster, plan }: Applying<AdmitPlan>,
+  { server: id, storeId }: PlannedStore,
+): Promise<void> {
+  const { generation } = plan;
   if (generation === undefined || storeId === undefined)
     throw new Error(`a plan to admit ${id} names no store`);
   const [reply] = await askAll(cluster.logServers, [id], (server) => server.admit(generation, storeId));
@@ -78,9 +85,9 @@ async function admit({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
 const LOGS_AT_A_TIME = 64;
 
 /** Without the names, a cluster would forget its logs once all of its original disks had been replaced. */
-async function recordLogs({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
+async function recordLogs(cluster: Cluster, server: ServerId): Promise<void> {
   const observation = await observe(cluster);
-  const answer = observation.servers.find(({ serverId }) => serverId === plan.server)?.answer;
+  const answer = observation.servers.find(({ serverId }) => serverId === server)?.answer;
   const store = answer?.kind === 'answered' ? answer : undefined;
   const recorded = new Set(store?.trims.map(({ logId }) => logId));
   const unrecorded = listKnownLogs(observation).filter((logId) => !recorded.has(logId));
@@ -92,19 +99,23 @@ async function recordLogs({ cluster, plan }: Applying<AdmitPlan>): Promise<void>
   });
   if (failures > 0)
     cluster.reporter.warn(
-      `${plan.server} is admitted, but has not recorded the names of ${plural(failures, 'log')}. ` +
+      `${server} is admitted, but has not recorded the names of ${plural(failures, 'log')}. ` +
         '`vlog-dr reconfigure --all --apply` records them.',
     );
 }
 
 export const planAdmit = planner(draftAdmit, admitSteps);
 
-export async function observeAdmit(cluster: Cluster, server: ServerId): Promise<AdmitPlanInput> {
-  if (!cluster.logServers.has(server))
-    throw refusal('E_UNKNOWN_SERVER', { message: `${server} is not in the configuration.` });
+/** Observes the cluster for the admission of the named servers, or of all new ones if none is named. */
+export async function observeAdmit(cluster: Cluster, ...named: ServerId[]): Promise<AdmitPlanInput> {
+  const unknown = named.find((id) => !cluster.logServers.has(id));
+  if (unknown !== undefined)
+    throw refusal('E_UNKNOWN_SERVER', { message: `${unknown} is not in the configuration.` });
   const observation = await observe(cluster);
+  const [server, ...others] = named.length > 0 ? new Set(named) : selectNewServers(observation);
+  if (server === undefined) throw new Error('the cluster has no servers');
   const repositoryKnows = await mayRepositoryKnow(cluster, observation);
-  return { observation, clusterName: cluster.name, server, repositoryKnows };
+  return { observation, clusterName: cluster.name, server, others, repositoryKnows };
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { Command } from '../../cli/app.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
+import { usageError } from '../../core/errors.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import { serverId } from '../../core/ids.ts';
 import { listed, listOf } from '../../core/text.ts';
@@ -8,13 +9,19 @@ import { endingText, titleOf } from '../../plans/text.ts';
 import type { App } from '../app.ts';
 import type { NativePlanKind } from '../planTarget.ts';
 import { admitSteps, applyAdmit, observeAdmit, planAdmit } from './apply.ts';
-import type { AdmitPlan } from './plan.ts';
+import { type AdmitPlan, listStores } from './plan.ts';
 
-/** `admit SERVER`: a new or re-formatted store joins at the highest generation of the cluster. */
-export const admitCommand: Command<App, 'admit'> = async (app, [server = ''], options) => {
+/** `admit SERVER…`: new or re-formatted stores join at the highest generation of the cluster. */
+export const admitCommand: Command<App, 'admit'> = async (app, names, options) => {
+  const isAll = options.flag('all');
+  if (isAll && names.length > 0) throw usageError('Specify either servers or --all, not both.');
+  if (!isAll && names.length === 0) throw usageError('Specify one or more servers, or pass --all.');
   const connection = await app.connect();
-  const plan = planAdmit(await observeAdmit(connection.cluster, serverId(server)));
-  return finishPlan(app, connection, { plan, kind: admitKind }, options);
+  const input = await observeAdmit(connection.cluster, ...names.map(serverId));
+  const unseen = input.observation.servers.filter(({ answer }) => isAll && answer.kind === 'silent');
+  if (unseen.length > 0)
+    app.reporter.warn(`Unreachable servers are left out: ${listed(unseen.map((one) => one.serverId))}.`);
+  return finishPlan(app, connection, { plan: planAdmit(input), kind: admitKind }, options);
 };
 
 export const admitKind: NativePlanKind<AdmitPlan> = {
@@ -31,7 +38,10 @@ export const admitKind: NativePlanKind<AdmitPlan> = {
         : 'future reconfigurations will use it, and `vlog-dr repair` copies data to it';
     return {
       results: { result: { server, storeId, generation } },
-      text: `${server} is now a member${held}. It holds no data yet: ${use}.`,
+      text:
+        plan.others === undefined
+          ? `${server} is now a member${held}. It holds no data yet: ${use}.`
+          : `${listed(listStores(plan).map((one) => one.server))} are now members${held}. They hold no data yet.`,
       exit: EXIT.done,
     };
   },
@@ -39,8 +49,9 @@ export const admitKind: NativePlanKind<AdmitPlan> = {
 
 /** Formats the plan for the operator who has to confirm it. */
 function admitText(plan: AdmitPlan): string {
+  const store = plan.storeId === undefined || plan.others !== undefined ? '' : ` (store ${plan.storeId})`;
   return listOf(
-    titleOf(plan, `admit ${plan.server}${plan.storeId === undefined ? '' : ` (store ${plan.storeId})`}`),
+    titleOf(plan, `admit ${listed(listStores(plan).map(({ server }) => server))}${store}`),
     plan.generation !== undefined &&
       `The highest generation is ${describeGeneration(plan.generation)}` +
         `${plan.toldBy.length === 0 ? '' : `, according to ${listed(plan.toldBy)}`}.`,

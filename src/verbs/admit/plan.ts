@@ -13,6 +13,8 @@ export const admitPlanSchema = z.strictObject({
   kind: z.literal('admit'),
   server: serverIdSchema,
   storeId: storeIdSchema.exactOptional(),
+  /** Further stores that join at the same generation. */
+  others: z.array(z.strictObject({ server: serverIdSchema, storeId: storeIdSchema })).exactOptional(),
   generation: generationSchema.exactOptional(),
   /** The sources that reported the generation. */
   toldBy: z.array(z.string()),
@@ -28,12 +30,42 @@ export interface AdmitPlanInput {
   readonly observation: Observation;
   readonly clusterName: string;
   readonly server: ServerId;
+  readonly others?: readonly ServerId[];
   /** True if a configured repository was unreachable, and so may know this cluster. */
   readonly repositoryKnows: boolean;
 }
 
-/** Whether a newly formatted store may join, and at which generation (protocol §1). Pure. */
-export function draftAdmit(input: AdmitPlanInput): Draft<AdmitPlan> {
+export type PlannedStore = Pick<AdmitPlan, 'server' | 'storeId'>;
+
+export function listStores(plan: Draft<AdmitPlan>): PlannedStore[] {
+  return [plan, ...(plan.others ?? [])];
+}
+
+/**
+ * The servers that `--all` selects: those with a new store that may join. If there are none, it selects a
+ * member, so that the plan has nothing to do. Without any member, the plan is refused.
+ */
+export function selectNewServers(observation: Observation): ServerId[] {
+  const { servers } = observation;
+  const usable = servers.filter((one) => storeProblems(observation, one.serverId, one.answer).length === 0);
+  const fresh = usable.filter(({ answer }) => answer.kind === 'unadmitted');
+  const selected = [fresh, usable.slice(0, 1)].find(({ length }) => length > 0) ?? servers;
+  return selected.map(({ serverId }) => serverId);
+}
+
+/** Leaves out the servers that are already members, and refuses the plan if any other cannot join. Pure. */
+export function draftAdmit({ others = [], ...input }: AdmitPlanInput): Draft<AdmitPlan> {
+  const own = draftStore(input);
+  const drafts = [own, ...others.map((server) => draftStore({ ...input, server }))];
+  const refused = drafts.find(({ decision }) => decision === 'refuse');
+  if (refused !== undefined) return refused;
+  const [first = own, ...rest] = drafts.filter(({ decision }) => decision === 'apply');
+  const stores = rest.flatMap(({ server, storeId }) => (storeId === undefined ? [] : { server, storeId }));
+  return stores.length === 0 ? first : { ...first, others: stores };
+}
+
+/** Whether a newly formatted store may join, and at which generation (protocol §1). */
+function draftStore(input: AdmitPlanInput): Draft<AdmitPlan> {
   const { observation, clusterName, server } = input;
   const answer: ServerAnswer | undefined = observation.servers.find((one) => one.serverId === server)?.answer;
   const seen = founding(input) ?? generationsSeen(observation);

@@ -13,6 +13,8 @@ type KeyOptions = Options<'keys create' | 'keys rotate'>;
 /** `init --from-repository` would otherwise recover a configuration that names the old key. */
 const SAVE_CONFIG = 'Run `vlog-dr backup`, which saves the new configuration in the repository.';
 
+const KEY_HOLDERS = 'every machine that uses the repository (LogServers do not)';
+
 /** The printed result. A key is identified by its public key, `ed25519:…`. */
 export const keyMadeSchema = z.object({
   key: z.string(),
@@ -81,7 +83,7 @@ async function createIdentity(app: App, options: KeyOptions): Promise<ExitCode> 
     `Wrote the identity to ${file}. Encrypted backups cannot be read without it, ` +
       'so keep a copy outside this cluster and its repository.',
     '',
-    'Copy the file to every machine, then add these lines under `keys:` in each configuration:',
+    `Copy the file to ${KEY_HOLDERS}. Then add these lines under \`keys:\` in each configuration:`,
     ...draftKeys({ recipients: [key], identity: configured }, { isNew: false }),
     '',
     'Existing backups stay unencrypted.',
@@ -99,7 +101,7 @@ async function rotateIdentity(app: App, options: KeyOptions): Promise<ExitCode> 
   const { key, file } = await makeIdentity(app, options);
   return print(app, { key, file }, [
     `Wrote the next identity to ${file}. Follow these steps in order:`,
-    '1. Copy it to every machine, and append it to the old identity file: ' +
+    `1. Copy it to ${KEY_HOLDERS}, and append it to the old identity file: ` +
       `\`cat ${shellText([file])} >> ${shellText([identity])}\``,
     `2. Replace the old key with '${key}' in \`repository.keys.recipients\` on every machine.`,
     `3. ${SAVE_CONFIG}`,

@@ -6,7 +6,7 @@ import { logletKindSchema } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { describeDurability, parseDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { usageError } from '../../core/errors.ts';
+import { refusal, usageError } from '../../core/errors.ts';
 import { LIMITS } from '../../core/limits.ts';
 import { isHosted } from '../../core/logletKinds.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
@@ -106,8 +106,11 @@ export const reconfigureKind: LogVerb<ReconfigurePlan, ReconfigureResult> = {
   summary: reconfigureSummary,
   isClean: ({ asWished }) => asWished,
   text: reconfigureText,
-  refuseUnlessApplicable: (plan) =>
-    refuseByDecision(plan, plan.last.sealable ? 'E_NO_ADMISSIBLE_NODESET' : 'E_UNSEALABLE'),
+  refuseAll: refuseWithoutNodeset,
+  refuseUnlessApplicable: (plan) => {
+    if (plan.decision === 'refuse') refuseWithoutNodeset([plan]);
+    refuseByDecision(plan, 'E_UNSEALABLE');
+  },
   apply: async (plan, { cluster, journal }) => {
     const result = await applyReconfigure({ cluster, plan, journal });
     return {
@@ -118,6 +121,19 @@ export const reconfigureKind: LogVerb<ReconfigurePlan, ReconfigureResult> = {
     };
   },
 };
+
+/** Throws for refused plans whose loglets could all be sealed, and which therefore lack only servers. */
+function refuseWithoutNodeset(plans: readonly ReconfigurePlan[]): void {
+  if (!plans.every(({ last }) => last.sealable)) return;
+  const hint =
+    'Exclude fewer servers, or add one. To restart a server, you need not move the logs first: ' +
+    'appends wait until it is back. See "Upgrade a LogServer" in docs/reference/upgrade.md.';
+  throw refusal('E_NO_ADMISSIBLE_NODESET', {
+    message: plans.flatMap(({ problems }) => problems).join(' '),
+    ...(plans.some(({ wish }) => wish.exclude !== undefined) && { hint }),
+    context: { needs: [] },
+  });
+}
 
 /** Formats a reconfiguration plan for the operator to review. */
 function reconfigureText(plan: ReconfigurePlan): string {

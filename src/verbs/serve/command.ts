@@ -1,11 +1,13 @@
 import type { z } from 'zod';
 import type { Command } from '../../cli/app.ts';
+import { loadConfig } from '../../cli/configFile.ts';
 import type { ValueName } from '../../cli/declarations.ts';
 import type { Options } from '../../cli/options.ts';
 import { clusterIdSchema, locationSchema, serverIdSchema } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { usageError } from '../../core/errors.ts';
+import { refusal, usageError } from '../../core/errors.ts';
+import { listed } from '../../core/text.ts';
 import type { RunningServer, ServingLaunch } from '../../engines/clusters/drivers.ts';
 import type { App } from '../app.ts';
 
@@ -16,17 +18,40 @@ export const serveLogServerCommand: Command<App, 'serve logserver'> = async (app
   check('serverId', 'letters, digits, dots, dashes and underscores', serverIdSchema);
   check('clusterId', 'a UUID', clusterIdSchema);
   check('location', 'region/zone/rack, without spaces', locationSchema);
+  const store = { dataDir: options.required('dataDir'), ...(await identifyServer(app, options)) };
+  if (options.flag('formatOnly')) {
+    const { storeId, isNew } = await app.formatStore(store);
+    const { dataDir, serverId } = store;
+    app.out.result({ kind: 'LogServer', serverId, storeId, formatted: isNew }, () =>
+      isNew
+        ? `Formatted store ${storeId} of ${serverId} in ${dataDir}. Start the server, and then admit it.`
+        : `${dataDir} already has store ${storeId} of ${serverId}. Its data was kept.`,
+    );
+    return EXIT.done;
+  }
   const server = await app.serveLogServer({
-    dataDir: options.required('dataDir'),
-    serverId: options.required('serverId'),
-    clusterId: options.required('clusterId'),
-    location: options.text('location') ?? 'local/z1/r1',
+    ...store,
     format: options.flag('format'),
     ...omitUndefined({ peersFile: options.text('peers') }),
     ...toServing(options),
   });
   return await untilStopped(app, 'LogServer', server);
 };
+
+/** Without `--cluster-id`, the server looks itself up in the configuration of its peers. */
+async function identifyServer(app: App, options: Options<'serve logserver'>) {
+  const serverId = options.required('serverId');
+  const [location, peers] = [options.text('location'), options.text('peers')];
+  if (peers === undefined || options.has('clusterId'))
+    return { serverId, clusterId: options.required('clusterId'), location: location ?? 'local/z1/r1' };
+  const { cluster, logServers } = await loadConfig({ config: app.absolute(peers) }, {}, app.absolute('.'));
+  const own = logServers.find(({ id }) => id === serverId);
+  if (own !== undefined) return { serverId, clusterId: cluster.id, location: location ?? own.location };
+  throw refusal('E_UNKNOWN_SERVER', {
+    message: `${serverId} is not in ${peers}, which lists ${listed(logServers.map(({ id }) => id))}.`,
+    hint: 'Add the server to that file, or correct --server-id (SERVER_ID in /etc/vlog-dr/server.env).',
+  });
+}
 
 export const serveMetaStoreCommand: Command<App, 'serve metastore'> = async (app, _, options) => {
   const server = await app.serveMetaStore({

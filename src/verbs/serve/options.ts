@@ -18,17 +18,19 @@ export const serve = [
     summary: 'run a LogServer in the foreground',
     description:
       'Stores copies of loglets, and runs until it is interrupted. ' +
-      'Pass --format on the first start only, and then admit the new store with `admit`. ' +
+      'Create a new store with --format-only, or with --format on the first start, and then `admit` it. ' +
       'Listening beyond loopback requires TLS and a file of tokens.',
     examples: [
+      'vlog-dr serve logserver --data-dir data/s1 --server-id s1 --peers vlog-dr.yaml --format-only',
       'vlog-dr serve logserver --data-dir data/s1 --server-id s1 --cluster-id "$CLUSTER_ID" --port 7070 --peers vlog-dr.yaml --format',
     ],
     options: [
       ['--data-dir <DIR>', 'the directory of the store'],
       ['--server-id <ID>', 'the name of this server in the cluster'],
-      ['--cluster-id <UUID>', 'the id of the cluster'],
+      ['--cluster-id <UUID>', 'the id of the cluster; without it, the id and the location come from --peers'],
       ['--location <REGION/ZONE/RACK>', 'the location of this server (default: local/z1/r1)'],
-      ['--format', 'create a new store; refused if the directory already has one'],
+      ['--format', 'create a new store, unless the directory already has one'],
+      ['--format-only', 'like --format, but exit instead of serving'],
       ['--peers <FILE>', 'the configuration that lists the other servers; reloaded when it changes'],
       ...SERVING,
     ],

@@ -7,7 +7,8 @@ export function unformatted(dataDir: string): DrError {
       `There is no formatted store in ${dataDir}; nothing was written. ` +
       'If a disk was replaced, the new one must be formatted and admitted.',
     hint:
-      'Check the directory. For a new store, start the server with `--format` once, ' +
+      'Check the directory. For a new store, start the server with `--format` once ' +
+      '(with the Debian package, run `systemctl start vlog-dr-format`), ' +
       'and then run `vlog-dr assess` to see how to admit it.',
     context: { dataDir },
   });
