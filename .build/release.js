@@ -38,6 +38,7 @@ const DEBIAN_NAMES = { x64: 'amd64', arm64: 'arm64' };
 /** Maps each systemd unit to its source file in docs/operations. */
 const UNITS = {
   'vlog-dr-backup.service': 'backup-follow.service',
+  'vlog-dr-format.service': 'vlog-dr-format.service',
   'vlog-dr-logserver.service': 'vlog-dr-logserver.service',
   'vlog-dr-metastore.service': 'vlog-dr-metastore.service',
   'vlog-dr-standby.service': 'vlog-dr-standby.service',
@@ -157,12 +158,16 @@ function debianPackage(tree, architecture) {
       'Maintainer: The vlog-dr authors',
       'Section: admin',
       'Priority: optional',
-      'Depends: libc6 (>= 2.28), libgcc-s1, libstdc++6',
+      'Depends: libc6 (>= 2.28), libgcc-s1, libstdc++6, passwd',
       'Suggests: etcd-server, etcd-client',
       'Description: disaster recovery for logs built on Virtual Consensus',
       ` ${description}`,
     ].join('\n')}\n`,
   );
+  for (const script of ['postinst', 'postrm']) {
+    put(`DEBIAN/${script}`, readFileSync(join(ROOT, '.build/debian', script)));
+    chmodSync(join(root, 'DEBIAN', script), 0o755);
+  }
   const file = join(OUT, `vlog-dr_${version}_${architecture}.deb`);
   run('dpkg-deb', ['--root-owner-group', '-Zgzip', `-z${LEVEL}`, '--build', root, file]);
   return file;

@@ -81,7 +81,7 @@ async function followPages(...pages: string[]): Promise<string> {
 
 describeWith('openssl', 'the setup pages', () => {
   test('set up a cluster with TLS and encrypted backups, and restore it into a new one', async () => {
-    const printed = await followPages('native/setup.md', 'native/backups.md');
+    const printed = await followPages('native/single-machine.md', 'native/backups.md');
     // The entry is read once from each cluster.
     expect(printed.match(/^first entry$/gm)).toHaveLength(2);
 
