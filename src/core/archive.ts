@@ -71,17 +71,6 @@ export function coverageOfAll(objects: readonly DataObject[], spans: readonly Sp
   };
 }
 
-/** Finds the objects that share a position with another one. */
-export function findOverlapping(objects: readonly DataObject[]): Set<DataObject> {
-  const found = new Set<DataObject>();
-  let furthest: DataObject | undefined;
-  for (const one of objects.toSorted(byPlace)) {
-    if (furthest !== undefined && one.from < furthest.to) found.add(furthest).add(one);
-    if (furthest === undefined || one.to > furthest.to) furthest = one;
-  }
-  return found;
-}
-
 /**
  * Orders by start, then longest first. The digest breaks ties, so that every reader chooses the same object.
  */

@@ -3,7 +3,8 @@ import { canonicalJson, digestsOnce } from './canonical.ts';
 import { type Chain, chainDigest, lastSegment, type Segment } from './chain.ts';
 import type { Frozen } from './codec/common.ts';
 import type { descriptorSchema } from './codec/shapes.ts';
-import type { Position, StoreId } from './ids.ts';
+import type { SuccessorRule } from './durability.ts';
+import type { Incarnation, Position, StoreId } from './ids.ts';
 import { LIMITS } from './limits.ts';
 
 /** The immutable record that every store of a loglet keeps about it. */
@@ -31,9 +32,11 @@ export function toSegment(descriptor: Descriptor): Segment {
 
 /**
  * Reports whether a segment matches its descriptor. Fields that the chain added later are ignored. A rebuilt
- * segment may lack its sequencer.
+ * segment may lack its sequencer, and a stand-in may not know the kind or the sequencer.
  */
 export function isDescribedBy(segment: Segment, descriptor: Descriptor): boolean {
+  if (isStandIn(descriptor))
+    return canonicalJson(toLineageEntry(segment)) === canonicalJson(toLineageEntry(toSegment(descriptor)));
   const { index, logletId, start, nodeset, durability, sequencer = descriptor.sequencer } = segment;
   const kind = knownKind(segment) ?? descriptor.kind;
   const installed: Segment = { index, logletId, kind, start, nodeset, durability, sequencer };
@@ -81,4 +84,46 @@ export function successorDescriptor(
     chainDigest: chainDigest(chain),
     retired: chosen.retired ?? chain.retired,
   };
+}
+
+/** The rules of a lost loglet are unknown, so any server could have held its successor. */
+export const ANY_NODESET: readonly SuccessorRule[] = [
+  { durability: { kind: 'all' }, minNodesetSize: 1, minZones: 0 },
+];
+
+/** No chain has this digest. It marks a stand-in in a form that the servers of every release can store. */
+const STAND_IN_DIGEST = '0'.repeat(64);
+const NO_INCARNATION = '00000000-0000-4000-8000-000000000000' as Incarnation;
+
+/**
+ * Builds a *stand-in* for a descriptor that was lost with all of its stores, so that the segment can get later
+ * copies (protocol §9). It repeats only what the chain says: this generation contains the segment and its
+ * predecessors. The other fields have the values that prove the least, because earlier releases take a stand-in
+ * for the original.
+ */
+export function buildStandIn(chain: Chain, segment: Segment, kind: LogletKind): Descriptor {
+  const [member] = segment.nodeset;
+  if (member === undefined) throw new Error(`loglet ${segment.logletId} has no nodeset`);
+  const at = segment.index - (chain.segments[0]?.index ?? 0);
+  const predecessors = chain.segments.slice(Math.max(0, at - LIMITS.lineageLength), at);
+  return {
+    ...toLineageEntry(segment),
+    clusterId: chain.clusterId,
+    logId: chain.logId,
+    kind,
+    sequencer: segment.sequencer ?? { serverId: member.serverId, incarnation: NO_INCARNATION },
+    generation: chain.generation,
+    chainVersion: chain.generationStart,
+    lineage: predecessors.reverse().map(toLineageEntry),
+    chainDigest: STAND_IN_DIGEST,
+    nextRules: ANY_NODESET,
+    snapshots: { mode: 'off' },
+    retired: [],
+    stores: [],
+    createdAt: 0,
+  };
+}
+
+export function isStandIn({ chainDigest }: Descriptor): boolean {
+  return chainDigest === STAND_IN_DIGEST;
 }

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { Span } from './archive.ts';
 import type { Chain } from './chain.ts';
 import type { Frozen, verdictSchema } from './codec/common.ts';
 import type { Location } from './durability.ts';
@@ -114,6 +115,15 @@ export interface BackedUpLoglet {
   readonly hasManifest: boolean;
 }
 
+/** The state of the objects from which a restored segment is read. */
+export interface ObservedArchive {
+  readonly logletId: LogletId;
+  /** The positions in objects that exist, and that are not known to be damaged. */
+  readonly spans: readonly Span[];
+  /** The reason why the repository could not be examined. It may still hold the entries. */
+  readonly unreachable?: string;
+}
+
 /**
  * Everything that is known about a cluster at one moment. It is plain data, and planning is a function of it.
  */
@@ -125,6 +135,8 @@ export interface Observation {
   readonly repository?: RepositoryEvidence;
   /** Listed before the servers were asked, so a loglet that ends below its backup has lost entries. */
   readonly backedUp?: readonly BackedUpLoglet[];
+  /** The archives that the chains name. An archive that is not listed here counts as no copy. */
+  readonly archives?: readonly ObservedArchive[];
   /**
    * The highest generation number that a recovery has taken in the repository. No other recovery may use it,
    * regardless of what else is readable there.

@@ -6,6 +6,7 @@ import {
   generationSchema,
   logIdSchema,
   logletIdSchema,
+  logletKindSchema,
   nodesetMemberSchema,
   positionSchema,
   serverIdSchema,
@@ -71,6 +72,15 @@ export const logRepairSchema = z.strictObject({
       newCopies: z.array(newCopySchema),
       /** The later copies to list in the chain. Absent if the chain already lists them. */
       laterCopies: z.array(nodesetMemberSchema).exactOptional(),
+      /** Set if the segment is read from the repository, which then is a source of the copies too. */
+      archive: z
+        .strictObject({
+          /** The positions that the repository can supply. */
+          spans: z.array(spanSchema),
+          /** The kind that the segment gets back once the servers hold these positions. Absent if they will not. */
+          restoredKind: logletKindSchema.exactOptional(),
+        })
+        .exactOptional(),
     }),
   ),
 });
@@ -80,6 +90,11 @@ export type SegmentRepair = LogRepair['segments'][number];
 export type DescriptorRepair = Frozen<z.infer<typeof damagedDescriptorSchema>>;
 export type NewCopy = SegmentRepair['newCopies'][number];
 export type CopyRepair = SegmentRepair['copies'][number];
+
+/** Whether the repair of this segment ends with a change of the chain. */
+export function changesChain({ laterCopies, archive }: SegmentRepair): boolean {
+  return laterCopies !== undefined || archive?.restoredKind !== undefined;
+}
 
 /** The result of a step, as stored in the journal. */
 export const repairStepSchema = z.object({ added: z.number(), healed: z.number() });

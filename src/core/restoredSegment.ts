@@ -30,7 +30,10 @@ export const restoredSegmentSchema = z.strictObject({
    * checks them before it lists them in a manifest.
    */
   objectsRead: digestSchema,
-  /** The number of objects that were not downloaded, because the store reports the right digest for them. */
+  /**
+   * Only in plans of release 21cf742f: the number of objects that it did not download, because the store
+   * reported the right digest for them. They are read when the plan is applied.
+   */
   notDownloaded: z.number().int().min(1).exactOptional(),
   /** The keys of objects that were not used because they are missing or do not match their digest. */
   damaged: z.array(z.string()),

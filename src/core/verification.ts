@@ -97,6 +97,8 @@ const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = 
   LOGLET_UNSEALABLE: 'risk',
   SEGMENT_UNREADABLE: 'risk',
   SEGMENT_UNDER_REPLICATED: 'risk',
+  RESTORED_ENTRIES_UNREADABLE: 'risk',
+  SEGMENT_ONLY_IN_REPOSITORY: 'note',
   COPY_SHORT: 'risk',
   LOGS_MAY_BE_MISSING: 'note',
   GIVEN_UP_SERVED: 'risk',

@@ -103,6 +103,14 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   GIVEN_UP_SERVED: ['A server has returned and still serves entries that were given up.'],
   DISK_FILLING: ['A disk is almost full.'],
   WRONG_CLUSTER: ['A server of another cluster answers at a configured address.'],
+  RESTORED_ENTRIES_UNREADABLE: [
+    'Restored entries cannot be read from the repository.',
+    'Do not delete an earlier repository.',
+  ],
+  SEGMENT_ONLY_IN_REPOSITORY: [
+    'Restored entries are not on the LogServers yet.',
+    'Do not delete or replace the repository.',
+  ],
   SEGMENT_UNDER_REPLICATED: ['Some segments have fewer copies than their policy requires.'],
   RECOVERY_NOT_VERIFIED: ['A recovery has not been verified yet.', 'Do not trim anything yet.'],
   REGISTER_FILLING: ["A log's chain is approaching the size limit of the MetaStore."],

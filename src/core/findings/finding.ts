@@ -135,6 +135,7 @@ const CODES = {
       `The repository or a server holds committed entries that ${logs} lack. ` +
       '`vlog-dr assess --verbose` shows how to save them.',
   },
+  RESTORED_ENTRIES_UNREADABLE: { severity: 'critical' },
   SEGMENT_LOST: {
     severity: 'critical',
     playbook: 'segment-lost',
@@ -322,6 +323,12 @@ const CODES = {
     severity: 'critical',
     next: nextCommand('doctor'),
     many: ({ servers }) => `Servers of another cluster answer at the addresses of ${servers}.`,
+  },
+  SEGMENT_ONLY_IN_REPOSITORY: {
+    severity: 'warning',
+    playbook: 'under-replicated',
+    next: nextCommand('repair'),
+    many: ({ logs }) => `Restored segments of ${logs} are still read from the repository.`,
   },
   SEGMENT_UNDER_REPLICATED: {
     severity: 'warning',

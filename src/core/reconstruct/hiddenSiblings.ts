@@ -1,4 +1,5 @@
 import { lastSegment, type SnapshotPolicy } from '../chain.ts';
+import { ANY_NODESET } from '../descriptor.ts';
 import type { SuccessorRule } from '../durability.ts';
 import type { ObservedServer, RepositoryEvidence } from '../evidence.ts';
 import { compareGenerations } from '../generation.ts';
@@ -81,11 +82,6 @@ export function findHiddenSibling(input: HiddenSiblingInput): SiblingSearch {
   }
   return { ...(hiddenSibling && { hiddenSibling }), reliesOnRepository };
 }
-
-/** The rules of a lost loglet are unknown, so any server could have held its successor. */
-const ANY_NODESET: readonly SuccessorRule[] = [
-  { durability: { kind: 'all' }, minNodesetSize: 1, minZones: 0 },
-];
 
 /**
  * A shortcut for long chains. A server with one disk, which answers or was just checked, is clean for every

@@ -1,12 +1,13 @@
 import { type ArchiveRef, type Span, union } from '../archive.ts';
 import { type Chain, endOfSegment, findSegment, lastSegment, type Segment } from '../chain.ts';
 import { grouped, largest } from '../compare.ts';
-import type { Descriptor, LineageEntry } from '../descriptor.ts';
+import { type Descriptor, isStandIn, knownKind, type LineageEntry, type LogletKind } from '../descriptor.ts';
 import type { Durability, NodesetMember } from '../durability.ts';
-import type { ChainEvidence, Copy, RejectedEvidence } from '../evidence.ts';
+import type { ChainEvidence, Copy, ObservedArchive, RejectedEvidence } from '../evidence.ts';
 import { compareGenerations, compareMoments, type Generation, type RegisterMoment } from '../generation.ts';
 import type { LogletId, Position } from '../ids.ts';
 import type { CloseRecord } from '../logletState.ts';
+import { separateStripes } from '../stripes.ts';
 import { once } from './order.ts';
 
 /** Why we believe that a loglet was installed in the register at some time (protocol §5). */
@@ -24,11 +25,14 @@ export interface LogletInfo {
   /** Absent when only a close record names it. */
   readonly durability?: Durability;
   readonly predecessor?: LogletId;
+  /** The original descriptor, never a stand-in. */
   readonly descriptor?: Descriptor;
   /** The loglet's segment, as one of the chains lists it. */
   readonly segment?: Segment;
-  /** The archive in which a restore put its entries, according to the latest chain that names one. */
+  /** The archive in which a restore put its entries, according to the latest chain that lists it. */
   readonly archive?: ArchiveRef;
+  /** The part of that archive that was found in the repository. */
+  readonly archived?: ObservedArchive;
   /**
    * The positions that an operator gave up, merged from all chains. A position that a server still holds is
    * not missing.
@@ -74,12 +78,15 @@ export interface MergedLoglets {
 type Draft = { -readonly [K in keyof LogletInfo]: LogletInfo[K] } & {
   installed: InstallEvidence[];
   copies: Copy[];
-  archivedIn?: RegisterMoment;
   copiesListedIn?: RegisterMoment;
 };
 
 /** Merges the copies and the chains of one log. Order of the input does not matter. */
-export function mergeLoglets(copies: readonly Copy[], chains: readonly ChainEvidence[]): MergedLoglets {
+export function mergeLoglets(
+  copies: readonly Copy[],
+  chains: readonly ChainEvidence[],
+  archives: readonly ObservedArchive[] = [],
+): MergedLoglets {
   const drafts = new Map<LogletId, Draft>();
   const disagreements: Disagreement[] = [];
   const sound = soundCopies(copies, chains);
@@ -111,6 +118,10 @@ export function mergeLoglets(copies: readonly Copy[], chains: readonly ChainEvid
   }
   for (const copy of sound.copies) addClose(draft, copy);
   for (const evidence of chains) addChain(draft, evidence);
+  for (const archived of archives) {
+    const info = drafts.get(archived.logletId);
+    if (info?.archive !== undefined) info.archived = archived;
+  }
   return { loglets: drafts, disagreements, rejected: sound.rejected, undecidable: sound.undecidable };
 }
 
@@ -120,11 +131,13 @@ function addCopy(draft: GetDraft, copy: Copy): void {
   const { state } = copy;
   const { descriptor } = state;
   const info = draft(descriptor, copy.serverId);
-  info.descriptor = descriptor;
   info.durability = descriptor.durability;
   info.nodeset = descriptor.nodeset;
   info.copies.push(copy);
-  info.chainVersion = descriptor.chainVersion;
+  if (!isStandIn(descriptor)) {
+    info.descriptor = descriptor;
+    info.chainVersion = descriptor.chainVersion;
+  }
   raise(info, descriptor.generation, descriptor.chainVersion);
   const predecessor = descriptor.lineage[0]?.logletId;
   if (predecessor !== undefined) info.predecessor = predecessor;
@@ -156,7 +169,7 @@ function addLineage(draft: GetDraft, descriptor: Descriptor): void {
     if (before !== undefined) info.predecessor ??= before.logletId;
     const { generation, chainVersion } = descriptor;
     raise(info, generation, chainVersion);
-    if (index === 0) wasLast(info, { generation, version: chainVersion - 1 });
+    if (index === 0 && !isStandIn(descriptor)) wasLast(info, { generation, version: chainVersion - 1 });
     addOnce(info.installed, evidence);
   });
 }
@@ -185,8 +198,7 @@ function addChain(draft: GetDraft, evidence: ChainEvidence): void {
     const info = draft(segment, name);
     info.durability ??= segment.durability;
     if (info.segment === undefined || endOfSegment(segment) !== undefined) info.segment = segment;
-    if (segment.archive !== undefined) noteArchive(info, segment.archive, chain);
-    noteLaterCopies(info, segment.copies, chain);
+    noteCopies(info, segment, chain);
     if (segment.lost !== undefined) info.lost = union([...(info.lost ?? []), ...segment.lost]);
     const before = chain.segments[index - 1];
     if (before !== undefined) info.predecessor ??= before.logletId;
@@ -197,17 +209,10 @@ function addChain(draft: GetDraft, evidence: ChainEvidence): void {
   });
 }
 
-function noteArchive(info: Draft, archive: ArchiveRef, { generation, version }: RegisterMoment): void {
-  const moment = { generation, version };
-  if (info.archivedIn !== undefined && compareMoments(moment, info.archivedIn) <= 0) return;
-  info.archive = archive;
-  info.archivedIn = moment;
-}
-
-/** Later copies are added and removed over time, so the latest chain wins, even if it lists none. */
-function noteLaterCopies(
+/** Later copies and archives are added and removed over time, so the latest chain wins, even if it lists none. */
+function noteCopies(
   info: Draft,
-  copies: Segment['copies'],
+  { copies, archive }: Segment,
   { generation, version }: RegisterMoment,
 ): void {
   const moment = { generation, version };
@@ -215,6 +220,8 @@ function noteLaterCopies(
   info.copiesListedIn = moment;
   if (copies === undefined) delete info.laterCopies;
   else info.laterCopies = copies;
+  if (archive !== undefined) info.archive = archive;
+  else if (info.archive !== undefined) delete info.archive;
 }
 
 function raise(info: Draft, generation: Generation, version: number): void {
@@ -237,16 +244,18 @@ function addOnce(list: InstallEvidence[], one: InstallEvidence): void {
 /**
  * All copies of a loglet must carry the same descriptor. If they differ, the descriptor that a chain or
  * another descriptor's lineage confirms is used, and the others are reported. If none is confirmed, none is
- * used.
+ * used. Stand-ins differ from the original and from each other, so they are not compared.
  */
 function soundCopies(copies: readonly Copy[], chains: readonly ChainEvidence[]) {
   const byLoglet = grouped(copies, (copy) => copy.state.descriptor.logletId);
   const retained: Copy[] = [];
   const rejected: RejectedEvidence[] = [];
   const undecidable: LogletId[] = [];
-  for (const [id, group] of byLoglet) {
+  for (const [id, all] of byLoglet) {
+    const group: Copy[] = [];
+    for (const copy of all) (isStandIn(copy.state.descriptor) ? retained : group).push(copy);
     const digests = new Set(group.map((copy) => copy.state.descriptorDigest));
-    if (digests.size === 1) {
+    if (digests.size <= 1) {
       retained.push(...group);
       continue;
     }
@@ -316,4 +325,10 @@ export function highestTail(copies: readonly Copy[], least: Position): Position 
 /** The highest position below which some copy knows every entry to be committed, and at least `least`. */
 export function highestCommitted(copies: readonly Copy[], least: Position): Position {
   return copies.map(({ state }) => state.knownCommitted).reduce(largest, least);
+}
+
+/** A lineage does not record the kind. Without a chain or a copy of the loglet, only separate stripes show it. */
+export function findKind({ descriptor, segment, copies, nodeset }: LogletInfo): LogletKind {
+  const recorded = descriptor?.kind ?? (segment && knownKind(segment)) ?? copies[0]?.state.descriptor.kind;
+  return recorded ?? (separateStripes(nodeset) === undefined ? 'native' : 'striped');
 }

@@ -8,7 +8,7 @@ import { respondersSeal } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
 import type { HiddenSibling } from './hiddenSiblings.ts';
 import { highestCommitted, highestTail, type LogletInfo } from './logletInfo.ts';
-import { joined, type MissingInterval, type SegmentVerdict } from './segments.ts';
+import { isPermanent, joined, type MissingInterval, type SegmentVerdict } from './segments.ts';
 import type { TrimFinding } from './trim.ts';
 
 export interface Loss {
@@ -74,7 +74,7 @@ function unknownOutcome({ tip, last }: EndOfChain): Interval[] {
 }
 
 function isLost(gap: MissingInterval): boolean {
-  return gap.whole || gap.wouldReturn.length === 0;
+  return gap.whole || isPermanent(gap);
 }
 
 /**

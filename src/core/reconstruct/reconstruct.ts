@@ -1,14 +1,14 @@
 import { type Chain, chainProblems, type Segment, segmentsAfterTrim } from '../chain.ts';
 import { largest } from '../compare.ts';
 import { isRetired } from '../coverage.ts';
-import { knownKind, type LogletKind, toSegment } from '../descriptor.ts';
+import { toSegment } from '../descriptor.ts';
 import type { ChainEvidence, Observation, ObservedServer, RejectedEvidence, Verdict } from '../evidence.ts';
 import { decideVerdict } from '../evidence.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../generation.ts';
 import type { LogId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
 import { type RecordedLocations, recordedLocations } from '../pastLocations.ts';
-import { replicaGroups, separateStripes } from '../stripes.ts';
+import { replicaGroups } from '../stripes.ts';
 import { byName } from '../text.ts';
 import { type BeyondEnd, backedUpOf, findBeyondEnd, findTrimAboveTail } from './beyondEnd.ts';
 import { type BlindSpots, findBlindSpots } from './blindSpots.ts';
@@ -17,11 +17,11 @@ import { liveCopies, liveMembers, storesByServer } from './candidates.ts';
 import type { Consent } from './consent.ts';
 import { type EndOfChain, endOfChain } from './end.ts';
 import { findHiddenSibling } from './hiddenSiblings.ts';
-import { type LogletInfo, type MergedLoglets, mergeLoglets, successorTerms } from './logletInfo.ts';
+import { findKind, type LogletInfo, type MergedLoglets, mergeLoglets, successorTerms } from './logletInfo.ts';
 import { computeLoss, findAcceptedLoss, type Loss, lossFrom } from './loss.ts';
 import { chainsOf, copiesOf, inOrder, logletsIn, once } from './order.ts';
 import { findProblems, type LogProblem } from './problems.ts';
-import { judgeSegment, type SegmentVerdict, toLaterCopy, uncovered } from './segments.ts';
+import { givenTail, judgeSegment, type SegmentVerdict, toLaterCopy } from './segments.ts';
 import { dismissedIn, findTrim, listTrims, retiredStores, type TrimFinding, versionSeen } from './trim.ts';
 
 /** One log, rebuilt from evidence. */
@@ -79,7 +79,7 @@ export function reconstructLog(
   const observation = inOrder(observed);
   const chains = chainsOf(observation, logId);
   const copies = copiesOf(observation, logId);
-  const merged = mergeLoglets(copies, chains);
+  const merged = mergeLoglets(copies, chains, observation.archives);
   const latest = stood ?? latestGeneration(observation);
   const branching = chooseBranch(merged, latest, consent.chosenSides?.get(logId));
   const witnesses = {
@@ -204,6 +204,7 @@ function judgeAll(
     servers: new Map(servers.map((one) => [one.serverId, one])),
     retired,
     inService: serversInService(servers, path, retired),
+    nextRules: path.findLast(({ descriptor }) => descriptor !== undefined)?.descriptor?.nextRules ?? [],
   };
   return path.map((info, index) => {
     const active = info === end?.tip && end.last.state === 'active';
@@ -300,18 +301,11 @@ function segmentFrom(info: LogletInfo, end: Position | undefined): Segment {
   const sequencer = info.segment?.sequencer;
   const base: Segment = info.descriptor
     ? toSegment(info.descriptor)
-    : { index, logletId, kind: kindIn(info), start, nodeset, durability, ...(sequencer && { sequencer }) };
+    : { index, logletId, kind: findKind(info), start, nodeset, durability, ...(sequencer && { sequencer }) };
   const { lost } = info;
   const loss = findAcceptedLoss(info, end);
   const fields = { ...(end !== undefined && { end }), ...(loss && { loss }), ...(lost && { lost }) };
   return Object.assign(base, fields, archiveIn(info, end));
-}
-
-/**
- * A lineage does not record the kind. Without a chain that lists the loglet, only separate stripes show it.
- */
-function kindIn({ segment, nodeset }: LogletInfo): LogletKind {
-  return (segment && knownKind(segment)) ?? (separateStripes(nodeset) === undefined ? 'native' : 'striped');
 }
 
 /**
@@ -368,7 +362,8 @@ function laterCopiesIn(
   const from = largest(info.start, trimPoint);
   const byId = new Map(servers.map((server) => [server.serverId, server]));
   const found = liveCopies(info)
-    .filter((copy) => copy.state.later === true && uncovered({ from, to: end }, [copy]).length === 0)
+    // A copy with lost or damaged entries is listed too, because it may be the only one of its other entries.
+    .filter(({ state }) => state.later === true && state.firstHeld <= from && givenTail(state) >= end)
     .map((copy) => toLaterCopy(copy, byId.get(copy.serverId)?.location ?? ''));
   const listed = (info.laterCopies ?? []).filter(
     ({ serverId }) => (byId.get(serverId)?.answer.kind ?? 'silent') === 'silent',

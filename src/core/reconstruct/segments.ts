@@ -1,6 +1,6 @@
 import { type Span, union, within, without } from '../archive.ts';
 import { ascending, largest, smallest } from '../compare.ts';
-import type { Durability, Location, NodesetMember } from '../durability.ts';
+import type { Durability, Location, NodesetMember, SuccessorRule } from '../durability.ts';
 import { isOnEnsemble, logServerRules } from '../ensemble.ts';
 import type { Copy, ObservedServer } from '../evidence.ts';
 import type { Interval, LogletId, Position, ServerId, StoreId } from '../ids.ts';
@@ -41,14 +41,20 @@ export interface MissingInterval {
   readonly from: Position;
   readonly to: Position;
   /**
-   * Unreachable servers of the nodeset, any of which may still have the entries. If empty, the loss is
-   * permanent.
+   * Unreachable servers of the nodeset, any of which may still have the entries. See `isPermanent`.
    */
   readonly wouldReturn: readonly ServerId[];
+  /** The positions were restored from a repository that could not be examined. */
+  readonly mayBeArchived?: true;
   /** No server that answered holds any of the segment. */
   readonly whole: boolean;
   /** True if the chain records that an operator accepted this loss. */
   readonly accepted: boolean;
+}
+
+/** Whether neither an unreachable server nor an unreachable repository can still hold the entries. */
+export function isPermanent({ wouldReturn, mayBeArchived }: MissingInterval): boolean {
+  return wouldReturn.length === 0 && mayBeArchived !== true;
 }
 
 /** Facts about the cluster that are needed to judge a loglet. */
@@ -57,6 +63,8 @@ interface ServerCensus {
   readonly retired: ReadonlySet<StoreId>;
   /** How many servers are not retired, whether or not they answer now. */
   readonly inService: number;
+  /** The log's latest rules for a new loglet. */
+  readonly nextRules: readonly SuccessorRule[];
 }
 
 interface Bounds {
@@ -137,7 +145,8 @@ function judgeStripe(
   const from = largest(info.start, trimPoint);
   const gone = copies.length === 0 ? claimed : trimPoint;
   const isTrimmed = end !== undefined && end <= gone && end > info.start;
-  const archived = end === undefined ? [] : (info.archive?.spans ?? []);
+  const archived = end === undefined ? [] : (info.archived?.spans ?? []);
+  const unexamined = info.archived?.unreachable === undefined ? [] : (info.archive?.spans ?? []);
   const below = claimed > from ? [{ from, to: claimed }] : [];
   const absent =
     end !== undefined && end <= trimPoint
@@ -151,15 +160,22 @@ function judgeStripe(
   const silent = gaps.length > 0 || isOnEnsemble(info) ? silentMembers(info, context) : [];
   const isOffEnsemble =
     isOnEnsemble(info) && !copies.some(({ state }) => !state.later) && !isAwaited(info, silent);
-  const size = isOffEnsemble ? copiesOffEnsemble(info) : info.nodeset.length;
+  const size = isOffEnsemble ? copiesOffEnsemble(info, context) : info.nodeset.length;
   const copiesWanted = Math.min(size, Math.max(1, context.inService));
-  const isArchived = archived.length > 0;
+  const isArchived = archived.length + unexamined.length > 0;
   const isLost = !isTrimmed && !isArchived && copies.length === 0 && !active;
   const { lost = [] } = info;
+  // An empty segment has no entries to lose, but later proofs need its descriptor.
+  const isShort =
+    end === undefined || hasPositions(info, { from, to: end })
+      ? wholeCopies(copies, { from, to: end }, lost) < copiesWanted
+      : isEmptyAndDescribed(info, { from, to: end }) &&
+        copies.length + silentMembers(info, context).length < Math.min(2, copiesWanted);
   const missing = (span: Span, accepted: boolean): MissingInterval => ({
     ...span,
     logletId: info.logletId,
     wouldReturn: silent,
+    ...(within(span, unexamined).length > 0 && { mayBeArchived: true }),
     whole: isLost,
     accepted,
   });
@@ -172,12 +188,7 @@ function judgeStripe(
     nodeset: info.nodeset,
     ...(info.durability && { durability: info.durability }),
     responders: copies.map((copy) => copy.serverId),
-    // An empty segment has nothing to copy.
-    underReplicated:
-      !isTrimmed &&
-      !isArchived &&
-      (end === undefined || hasPositions(info, { from, to: end })) &&
-      wholeCopies(copies, { from, to: end }, lost) < copiesWanted,
+    underReplicated: !isTrimmed && !isArchived && isShort,
     copiesWanted,
     evidence: info.installed,
     missing: gaps.flatMap((gap) => [
@@ -197,16 +208,21 @@ export function hasPositions({ start, stripe }: StripeInfo, span: Span): boolean
   return span.from < span.to && ownPart(span, start, stripe).length > 0;
 }
 
+/** Whether the segment has no entries, is not trimmed, and still has a descriptor that can be copied. */
+export function isEmptyAndDescribed({ start, descriptor }: LogletInfo, { from, to }: Span): boolean {
+  return start === to && from === to && descriptor !== undefined;
+}
+
 function isAwaited({ nodeset }: LogletInfo, silent: readonly ServerId[]): boolean {
   return nodeset.some(({ serverId }) => silent.includes(serverId));
 }
 
 /**
  * The number of copies that replace an ensemble, which replicated the segment by itself. It is the smallest
- * nodeset that the log allowed on LogServers.
+ * nodeset that the log allowed on LogServers, or that it allows now if the descriptor is lost.
  */
-export function copiesOffEnsemble({ descriptor }: LogletInfo): number {
-  return Math.max(1, ...logServerRules(descriptor?.nextRules ?? []).map((rule) => rule.minNodesetSize));
+export function copiesOffEnsemble({ descriptor }: LogletInfo, log: Pick<ServerCensus, 'nextRules'>): number {
+  return Math.max(1, ...logServerRules((descriptor ?? log).nextRules).map((rule) => rule.minNodesetSize));
 }
 
 /**

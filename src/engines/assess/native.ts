@@ -17,7 +17,8 @@ import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import { buildReport, type DataStanding } from '../../core/findings/native/report.ts';
 import { type LogId, MAX_POSITION, type Position } from '../../core/ids.ts';
 import { listStoredSegments } from '../../repository/checks/dataCheck.ts';
-import type { LogArchive } from '../../repository/native/data/logArchive.ts';
+import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
+import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Repository } from '../../repository/repository.ts';
 import type { RestorePoint } from '../../repository/restorePoint.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
@@ -83,10 +84,14 @@ async function listRestorableLogs({ archive }: Cluster, state: ClusterState): Pr
     }),
   );
   const held = new Set<LogId>();
-  for (const { logId, logletId, ...gap } of archive === undefined ? [] : lost) {
+  if (archive === undefined || lost.length === 0) return held;
+  const { clusterId } = archive;
+  const repository = await withoutKnownDamage(archive.repository, clusterId).catch(() => archive.repository);
+  const intact = new LogArchive({ repository, clusterId });
+  for (const { logId, logletId, ...gap } of lost) {
     // An unreachable repository is reported as a separate finding.
-    const objects = held.has(logId) ? [] : await archive?.objects(logId, logletId).catch(() => []);
-    if (coverageOf(objects ?? [], gap).used.length > 0) held.add(logId);
+    const objects = held.has(logId) ? [] : await intact.objects(logId, logletId).catch(() => []);
+    if (coverageOf(objects, gap).used.length > 0) held.add(logId);
   }
   return held;
 }
@@ -204,11 +209,10 @@ async function assessArchive(archive: LogArchive, chain: Chain): Promise<DataSta
   // segments.
   let upTo: Position | undefined;
   let whole = 0;
-  for (const { logletId, start, end, archive: place } of segments) {
+  for (const { logletId, start, end } of segments) {
     const from = start > trimPoint ? start : trimPoint;
     const isWhole =
       refs.some((ref) => ref.logletId === logletId && ref.from <= from && ref.end === end) ||
-      place?.spans.some((span) => span.from <= from && span.to === end) === true ||
       (end !== undefined && end <= from);
     if (isWhole) whole += 1;
     else if (upTo === undefined) {

@@ -1,4 +1,12 @@
-import { type Chain, type Entry, endOfSegment, type Segment, segmentAt } from '../../core/chain.ts';
+import { canonicalJson } from '../../core/canonical.ts';
+import {
+  type Chain,
+  type Entry,
+  endOfSegment,
+  findSegment,
+  type Segment,
+  segmentAt,
+} from '../../core/chain.ts';
 import { largest, least, omitUndefined } from '../../core/compare.ts';
 import { ERROR_CATALOGUE } from '../../core/errorCatalogue.ts';
 import { DrError, refusal } from '../../core/errors.ts';
@@ -136,7 +144,26 @@ async function readNext(
   return [];
 }
 
+/** A restore or a repair moves a segment's entries, so a failed read is repeated if the segment has changed. */
 async function readSegment(
+  ctx: LogContext,
+  chain: Chain,
+  segment: Segment,
+  range: { readonly next: Position; readonly to?: Position },
+): Promise<ReadStep> {
+  try {
+    return await readCopies(ctx, chain, segment, range);
+  } catch (error) {
+    if (!(error instanceof DrError) || segment.end === undefined) throw error;
+    // A read of an ordinary segment has refreshed the chain before it failed.
+    const newer = await (segment.archive === undefined ? ctx.view.usable() : ctx.view.refreshed());
+    const moved = findSegment(newer, segment.logletId);
+    if (moved?.end !== segment.end || canonicalJson(moved) === canonicalJson(segment)) throw error;
+    return await readCopies(ctx, newer, moved, range);
+  }
+}
+
+async function readCopies(
   ctx: LogContext,
   chain: Chain,
   segment: Segment,

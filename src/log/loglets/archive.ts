@@ -1,10 +1,10 @@
-import { type ArchiveRef, holds } from '../../core/archive.ts';
+import { type ArchiveRef, holds, type Span } from '../../core/archive.ts';
 import type { Entry, Segment } from '../../core/chain.ts';
-import { smallest, sumBy } from '../../core/compare.ts';
-import { type DrError, isPortError, type PortError, refusal } from '../../core/errors.ts';
+import { smallest } from '../../core/compare.ts';
+import { attempt, type DrError, isPortError, type PortError, refusal } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
+import { objectKey } from '../../repository/native/data/format.ts';
 import { type LogArchive, OBJECTS_AHEAD } from '../../repository/native/data/logArchive.ts';
-import { discardTransferred } from '../../system/garbage.ts';
 import { NativeLoglet } from './native.ts';
 import { CHUNK_BYTES, type LogletRead, type ReadRequest } from './readCopy.ts';
 import type { Servers } from './stores.ts';
@@ -13,6 +13,7 @@ import type { Servers } from './stores.ts';
 export interface ArchiveSource {
   readonly archive: LogArchive;
   readonly logId: LogId;
+  readonly onDamage?: (key: string, problem: string) => Promise<void>;
 }
 
 /**
@@ -33,39 +34,15 @@ export class ArchiveLoglet extends NativeLoglet {
 
   override async read(request: ReadRequest): Promise<LogletRead> {
     if (!holds(this.#place.spans, request.from)) return await super.read(request);
-    try {
-      return { read: 'entries', entries: await this.#entries(request) };
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      const copy = await super.read(request);
-      if (copy.read === 'entries') return copy;
-      throw unusable(this.segment, request, error);
-    }
-  }
-
-  /** Returns a chunk of a single object. A reader that keeps an entry then retains only that chunk. */
-  async #entries({ from, to }: ReadRequest): Promise<readonly Entry[]> {
-    const { archive, logId } = this.#requireSource();
-    const manifest = await archive.manifestAt(logId, this.segment, this.#place);
-    const object = manifest.objects.find((one) => one.from <= from && from < one.to);
-    const span = this.#place.spans.find((one) => one.from <= from && from < one.to);
-    if (object === undefined || span === undefined)
-      throw new Error(`no object of the manifest holds ${from}`);
-    const wanted = { from, to: [object.to, span.to, to].reduce(smallest), maxBytes: CHUNK_BYTES };
-    const reading = archive.readChunk(logId, this.segment.logletId, object, wanted);
-    // A read that starts at an object's first entry is sequential, so prefetch the next objects. If a
-    // prefetch fails, the read that needs the object reports the error.
-    const later =
-      from === object.from ? manifest.objects.filter((one) => one.from > from && one.from < to) : [];
-    for (const next of later.slice(0, OBJECTS_AHEAD))
-      archive.verifyObject(logId, this.segment.logletId, next).catch(() => {});
-    const entries = await reading;
-    discardTransferred(sumBy(entries, ({ payload }) => payload.length));
-    return entries;
-  }
-
-  #requireSource(): ArchiveSource {
-    if (this.#source !== undefined) return this.#source;
+    const source = this.#source;
+    const entries = source && (await attempt(() => readArchived(source, this.segment, request)));
+    if (entries !== undefined && !isPortError(entries)) return { read: 'entries', entries };
+    const copy = await super.read(request);
+    // The caller explains a loss that an operator has accepted.
+    const isGivenUp =
+      isPortError(entries, 'corrupt', 'notFound') && holds(this.segment.lost ?? [], request.from);
+    if (copy.read === 'entries' || isGivenUp) return copy;
+    if (entries !== undefined) throw unusable(this.segment, request, entries);
     throw refusal('E_CONFIG', {
       message:
         `Segment ${this.segment.index} is read from repository ${this.#place.repositoryId}, ` +
@@ -73,6 +50,37 @@ export class ArchiveLoglet extends NativeLoglet {
       hint: 'Add that repository to the configuration.',
     });
   }
+}
+
+/**
+ * Reads the first entries of a span that starts in the segment's archive. They come from a single object, so a
+ * reader that keeps an entry retains only that chunk. Throws `PortError`.
+ */
+export async function readArchived(
+  { archive, logId, onDamage }: ArchiveSource,
+  segment: Segment,
+  { from, to }: Span,
+): Promise<readonly Entry[]> {
+  const { archive: ref, logletId } = segment;
+  const span = ref?.spans.find((one) => holds([one], from));
+  if (ref === undefined || span === undefined) throw new Error(`position ${from} is not archived`);
+  const { objects } = await archive.manifestAt(logId, segment, ref);
+  let failure = new Error(`no object of the manifest holds ${from}`);
+  for (const object of objects.filter((one) => one.from <= from && from < one.to)) {
+    const wanted = { from, to: [object.to, span.to, to].reduce(smallest), maxBytes: CHUNK_BYTES };
+    const reading = attempt(() => archive.readChunk(logId, logletId, object, wanted), 'corrupt', 'notFound');
+    // A read that starts at an object's first entry is sequential, so prefetch the next objects. If a
+    // prefetch fails, the read that needs the object reports the error.
+    const later = from === object.from ? objects.filter((one) => one.from > from && one.from < to) : [];
+    for (const next of later.slice(0, OBJECTS_AHEAD))
+      archive.verifyObject(logId, logletId, next).catch(() => {});
+    const entries = await reading;
+    if (!isPortError(entries)) return entries;
+    failure = entries;
+    if (entries.failure === 'corrupt')
+      await onDamage?.(objectKey(archive.clusterId, logId, logletId, object), entries.detail);
+  }
+  throw failure;
 }
 
 function unusable({ index, logletId }: Segment, { from }: ReadRequest, error: PortError): DrError {

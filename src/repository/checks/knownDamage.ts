@@ -1,6 +1,7 @@
-import { attempt, isPortError, PortError } from '../../core/errors.ts';
+import { attempt, isFailure, isPortError, messageOf, PortError } from '../../core/errors.ts';
+import { capital } from '../../core/text.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { withMethods } from '../../system/ports.ts';
+import { type Clock, type Reporter, withMethods } from '../../system/ports.ts';
 import { sameBytes } from '../documents.ts';
 import type { Repository } from '../repository.ts';
 import { findUnreadable } from './content.ts';
@@ -10,7 +11,7 @@ import type { ObjectProblem } from './problem.ts';
 const PARALLEL_REQUESTS = 8;
 
 /**
- * The objects whose content a follower has found to be damaged. A listing shows that an object is missing,
+ * The objects whose content a read has found to be damaged. A listing shows that an object is missing,
  * but not that it is damaged, so this knowledge is stored in the repository for the commands that only list.
  */
 export class KnownDamage {
@@ -93,6 +94,30 @@ export async function withoutKnownDamage(
   cluster: CheckedCluster | undefined,
 ): Promise<Repository> {
   return cluster === undefined ? repository : (await KnownDamage.read(repository, cluster)).intact;
+}
+
+/**
+ * Stores the results of reading objects, so that `assess` stops counting the damaged ones and the next backup
+ * uploads them again. `results` has the problem of each key, or `undefined` if the object is intact. Nothing is
+ * written unless the report changes, and an account that may only read gets a warning.
+ */
+export async function reportDamage(
+  { clock, reporter }: { readonly clock: Clock; readonly reporter: Reporter },
+  { repository, clusterId }: { readonly repository: Repository; readonly clusterId: CheckedCluster },
+  results: ReadonlyMap<string, string | undefined>,
+): Promise<void> {
+  if (results.size === 0) return;
+  try {
+    const damage = await KnownDamage.read(repository, clusterId);
+    for (const [key, problem] of results) {
+      if (problem === undefined) damage.forget(key);
+      else await damage.add(key, capital(problem).replace(/\.?$/, '.'));
+    }
+    await damage.save(clusterId, clock.now());
+  } catch (error) {
+    if (!isFailure(error)) throw error;
+    reporter.warn(`The list of damaged objects in ${repository.url} was not updated: ${messageOf(error)}`);
+  }
 }
 
 interface HiddenKeys {

@@ -7,7 +7,7 @@ import { logId } from '../../core/ids.ts';
 import { listOf, plural, truncateLines } from '../../core/text.ts';
 import type { BackupsVerifyResult, LogVerdict } from '../../engines/common/backupReports.ts';
 import { findSources } from '../../engines/native/backup/listBackups.ts';
-import { verifyBackups } from '../../engines/native/backup/verifyBackups.ts';
+import { type ReadResults, verifyBackups } from '../../engines/native/backup/verifyBackups.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
 import {
   findBranches,
@@ -18,6 +18,7 @@ import {
 } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { byLogs } from '../../plans/text.ts';
+import { reportDamage } from '../../repository/checks/knownDamage.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { App } from '../app.ts';
 import { archiveText, branchesText, sourcesText } from './text.ts';
@@ -45,10 +46,12 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   if (connection.engine === 'restate') return await verifyRestate(app, connection, options);
   const selected = logs.length > 0 && { logs };
   const archive = options.flag('data') ? requireRepository(connection).archive : undefined;
+  const results: ReadResults = new Map();
   const own = await verifyBackups(requireRepository(connection), {
     ...selected,
-    ...(archive && { archive }),
+    ...(archive && { archive, results }),
   });
+  if (archive !== undefined) await reportDamage(connection.cluster, archive, results);
   const sources: NonNullable<BackupsVerifyResult['sources']> = [];
   for (const { clusterId, report, deps } of await findSources(connection)) {
     const data = archive && { archive: new LogArchive({ repository: archive.repository, clusterId }) };
@@ -90,7 +93,12 @@ function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'ba
   const needed = result.logs.some(({ register }) => register === 'lost' || register === 'backwards');
   const next = 'The MetaStore has lost data that the backups contain. Run `vlog-dr guide` to recover it.';
   const verdicts = rows.length > MOST_ROWS ? byLogs(together) : [app.out.table(head, rows)];
-  return [...verdicts, ...truncateLines(problems), ...(needed ? [next] : [])].join('\n');
+  const isDamaged = result.logs.some(
+    (log) => log.register !== 'unknown' && log.problems.some(({ kind }) => kind === 'data'),
+  );
+  const upload =
+    'Run `vlog-dr backup --data` to upload these entries again, if the LogServers still have them.';
+  return listOf(...verdicts, ...truncateLines(problems), needed ? next : isDamaged && upload).join('\n');
 }
 
 /**

@@ -5,6 +5,7 @@ import type { LogId, ServerId } from '../../core/ids.ts';
 import { encodeLogStep } from '../../core/logSteps.ts';
 import { logsText } from '../../core/text.ts';
 import { type Cluster, logContext, requireRegister } from '../../engines/native/cluster.ts';
+import { withArchivesRead } from '../../engines/native/observe/archives.ts';
 import { assertNotAlive } from '../../engines/native/observe/liveness.ts';
 import { observe } from '../../engines/native/observe/observe.ts';
 import { assertCurrent } from '../../engines/native/registers/currentRegister.ts';
@@ -168,7 +169,10 @@ export async function observeRetire(
   server: ServerId,
   consent: RetireConsent,
 ): Promise<RetirePlanInput> {
-  const observation = await observe(cluster);
+  // The server may hold the last good copy of a restored segment, so an object counts only if it was read.
+  const observation = await withArchivesRead(cluster.archive, await observe(cluster), ({ segment }) =>
+    [...segment.nodeset, ...(segment.copies ?? [])].some(({ serverId }) => serverId === server),
+  );
   if (!observation.servers.some((one) => one.serverId === server))
     throw refusal('E_UNKNOWN_SERVER', {
       message: `${server} is neither in the configuration nor named by any loglet.`,

@@ -195,7 +195,8 @@ function onlyOnInStripe(
   const copies = copiesOf(findCopies(input, segment), stripe);
   const isHere = ({ serverId }: Copy): boolean => serverId === input.server;
   const elsewhere = copies.filter((copy) => !isHere(copy) && input.staying?.has(copy.serverId) !== false);
-  const archived = segment.archive?.spans ?? [];
+  const archived =
+    input.observation.archives?.find(({ logletId }) => logletId === segment.logletId)?.spans ?? [];
   // Positions that were given up do not count, unless this server has them again. It may then hold the only
   // copy.
   const givenUp = (segment.lost ?? []).flatMap((span) => uncovered(span, copies.filter(isHere)));

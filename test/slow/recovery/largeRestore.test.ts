@@ -1,11 +1,16 @@
-import { GetObjectCommand, ListObjectsV2Command, PutObjectCommand } from '@aws-sdk/client-s3';
+import {
+  DeleteObjectCommand,
+  GetObjectCommand,
+  ListObjectsV2Command,
+  PutObjectCommand,
+} from '@aws-sdk/client-s3';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { CliSandbox } from '../../support/cli.ts';
 import { describeWith } from '../../support/programs.ts';
 import { startS3 } from '../../support/s3/s3.ts';
 
 describeWith('s3', 'the restore of a large segment from S3', () => {
-  test("relies on the store's checksums, says so, and still notices an overwritten object", async () => {
+  test('reads every object, and ends with the entries on the servers', async () => {
     const s3 = await startS3();
     const client = s3.newClient();
     vi.stubEnv('AWS_ACCESS_KEY_ID', s3.accessKeyId);
@@ -46,16 +51,12 @@ describeWith('s3', 'the restore of a large segment from S3', () => {
       await overwrite(intact.with(1_000_000, intact[1_000_000] ^ 1), algorithm);
       expect(await plan(3)).toMatchObject({ held: [], damaged: [Key] });
     }
-    await overwrite(intact, 'CRC32');
-    expect(await plan(0)).not.toHaveProperty('notDownloaded');
     await overwrite(intact, 'SHA256');
-    expect(await plan(0)).toMatchObject({ notDownloaded: 1, left: [] });
-
-    const text = await sandbox.here(0, ['restore', '1']);
-    expect(text).not.toContain('every byte');
-    expect(text).toMatch(/did not download.*`vlog-dr backups verify --data/s);
+    expect(await sandbox.here(0, ['restore', '1'])).toContain('every byte checked');
     await sandbox.here(0, ['backups', 'verify', '--data']);
     await sandbox.here(0, ['restore', '1', '--apply', '--yes']);
+    await sandbox.here(0, ['repair', '--apply', '--yes']);
+    await client.send(new DeleteObjectCommand({ Bucket, Key }));
     await sandbox.here(0, ['verify', '--acked', sandbox.file('acked.jsonl')]);
   });
 });

@@ -1,19 +1,21 @@
 import { type Span, within, without } from '../../archive.ts';
 import { type Chain, findSegment } from '../../chain.ts';
 import { largest, smallest, sumBy } from '../../compare.ts';
-import { type Location, type NodesetMember, zoneOf } from '../../durability.ts';
+import type { LogletKind } from '../../descriptor.ts';
+import type { NodesetMember } from '../../durability.ts';
 import { isOnEnsemble } from '../../ensemble.ts';
 import type { Copy } from '../../evidence.ts';
 import type { Position, ServerId } from '../../ids.ts';
 import { LIMITS } from '../../limits.ts';
-import { isEnsemble } from '../../logletKinds.ts';
+import { isHosted } from '../../logletKinds.ts';
 import { type CloseRecord, toCloseRecord } from '../../logletState.ts';
-import { isActiveOnQuorum, liveCopies } from '../../reconstruct/candidates.ts';
-import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
+import { isActiveOnQuorum, liveCopies, liveMembers } from '../../reconstruct/candidates.ts';
+import { findKind, type LogletInfo } from '../../reconstruct/logletInfo.ts';
 import {
   copiesOffEnsemble,
   givenTail,
   hasPositions,
+  isEmptyAndDescribed,
   type StripeInfo,
   splitByStripe,
   toLaterCopy,
@@ -21,6 +23,7 @@ import {
 } from '../../reconstruct/segments.ts';
 import { ownPart, ownSpans } from '../../stripes.ts';
 import { type ClusterState, findLoglet, findVerdict, type LogState } from './clusterState.ts';
+import { byServer, candidates, copiesHeld, located, locationOf, place } from './copyPlacement.ts';
 
 /**
  * The plan that restores the copies of one ended segment, and the number of copies that are still missing
@@ -46,9 +49,11 @@ export interface Redundancy extends EndedSegment {
   readonly laterCopies: readonly NodesetMember[];
   /**
    * The number of complete copies still missing afterwards, because their servers are awaited or no copy can
-   * be made. A segment that is read from the repository needs none.
+   * be made.
    */
   readonly short: number;
+  /** Set if the segment is read from the repository, and will no longer need it. This is its original kind. */
+  readonly restored?: LogletKind;
 }
 
 interface Completion {
@@ -83,8 +88,16 @@ export function planRedundancy(
       for (const { serverId } of plan.newCopies) taken.add(serverId);
       return plan;
     });
-    return combine(ended.info, stripes);
+    const plan = combine(ended.info, stripes);
+    const isRestored = ended.info.archive !== undefined && stripes.every(({ isOnServers }) => isOnServers);
+    return isRestored ? { ...plan, restored: findOriginalKind(state, ended.info) } : plan;
   });
+}
+
+/** An archived segment does not record its kind, but an ensemble holds only loglets of its own kind. */
+function findOriginalKind({ servers }: ClusterState, info: LogletInfo): LogletKind {
+  const [member] = info.nodeset;
+  return (member && servers.get(member.serverId)?.server.kind) ?? findKind(info);
 }
 
 function combine(info: LogletInfo, stripes: readonly Redundancy[]): Redundancy {
@@ -118,35 +131,50 @@ interface StripeInput {
  * nodesets.
  */
 function planStripe(
-  { state, log, register, replace, held, taken }: StripeInput,
+  input: StripeInput,
   ended: EndedSegment & { readonly info: StripeInfo },
   loglet: LogletInfo,
-): Redundancy {
+): Redundancy & { readonly isOnServers: boolean } {
+  const { state, log, register, replace, held, taken } = input;
   const { info, end } = ended;
   const from = largest(info.start, register.trimPoint);
   // A later copy that ends below the trim point is started again, because a copy cannot have holes.
   const live = liveCopies(info).filter(({ state }) => state.later !== true || state.localTail >= from);
-  const completions = live.flatMap((copy) => planCompletion(copy, { live, from, end }) ?? []);
+  const completions = live.flatMap((copy) => planCompletion(copy, { live, from, end, info }) ?? []);
   const whole = live.filter((copy) => becomesWhole(copy, { completions, from, end, info }));
   const awaited = mayReturn(state, log, info).filter(({ serverId }) => !replace.has(serverId));
   const retained = whole.filter(({ serverId }) => !replace.has(serverId));
-  const there = [...retained.map(({ serverId }) => locationOf(state, serverId)), ...awaited.map(located)];
-  const isLeavingEnsemble = isOnEnsemble(info) && info.nodeset.some(({ serverId }) => replace.has(serverId));
-  const wanted = isLeavingEnsemble
-    ? copiesOffEnsemble(info)
-    : (findVerdict(log, info.logletId)?.copiesWanted ?? 0);
+  const wanted = countWanted(input, info);
   const record = findCloseRecord(state, log, { ended, register });
   const lost = givenUp(live, { from, end, info });
   // Without a close record, a new store cannot learn where the segment ends.
   const isEmpty = !hasPositions(info, { from, to: end });
-  const canCopy = !isEmpty && record !== undefined && lost !== undefined && info.descriptor !== undefined;
+  const hasSource = live.length > 0 || (info.archived?.spans.length ?? 0) > 0;
+  const isNeeded = !isEmpty || isEmptyAndDescribed(info, { from, to: end });
+  const canCopy = isNeeded && hasSource && record !== undefined && lost !== undefined;
+  // An unfinished copy may have stopped at entries that were given up since. It must be told to skip them.
+  const resumed = live
+    .filter(
+      (copy) =>
+        canCopy &&
+        copy.state.later &&
+        copy.state.localTail < end &&
+        !whole.includes(copy) &&
+        !replace.has(copy.serverId),
+    )
+    .map((copy) => toLaterCopy(copy, locationOf(state, copy.serverId)));
+  // An operator who restores a segment has stopped waiting for its servers.
+  const expected = info.archive === undefined ? [...resumed, ...awaited] : resumed;
+  const there = [...retained.map(({ serverId }) => locationOf(state, serverId)), ...expected.map(located)];
   const stripe = info.stripe?.index;
   const holding = [...live, ...liveCopies(loglet).filter((copy) => copy.state.stripe?.index !== stripe)];
   const free = canCopy ? candidates(state, log, { info: loglet, live: holding, replace }) : [];
-  const newCopies = place(
-    free.filter(({ serverId }) => !taken.has(serverId)),
-    { there, wanted, held },
-  ).map((member) => (stripe === undefined ? member : { ...member, stripe }));
+  const unused = free.filter(({ serverId }) => !taken.has(serverId));
+  const limit = Math.min(wanted, there.length + countShare(info, unused.length));
+  const placed = place(unused, { there, wanted: limit, held }).map((member) =>
+    stripe === undefined ? member : { ...member, stripe },
+  );
+  const newCopies = [...resumed, ...placed];
   // A listed copy that has lost an entry stays listed, because it still serves its other entries.
   const isListed = ({ storeId }: Copy) => info.laterCopies?.some((one) => one.storeId === storeId);
   const later = live.filter((copy) => copy.state.later && (whole.includes(copy) || isListed(copy)));
@@ -156,9 +184,7 @@ function planStripe(
     ...newCopies,
   ].sort(byServer);
   const short =
-    (isEmpty && info.stripe !== undefined) || isArchived(info, { from, to: end })
-      ? 0
-      : Math.max(0, wanted - retained.length - newCopies.length);
+    isEmpty && info.stripe !== undefined ? 0 : Math.max(0, wanted - retained.length - newCopies.length);
   return {
     ...ended,
     from,
@@ -168,20 +194,31 @@ function planStripe(
     lost: new Map([[stripe, lost ?? []]]),
     laterCopies,
     short,
+    isOnServers: lost !== undefined && (isEmpty || !hasSource || whole.length + newCopies.length > 0),
     ...(record && { record }),
   };
 }
 
-/**
- * Reports whether readers get all of these positions from the repository, apart from those that were given
- * up.
- */
-function isArchived({ archive, lost = [] }: LogletInfo, span: Span): boolean {
-  return archive !== undefined && without(span, [...archive.spans, ...lost]).length === 0;
+function countWanted({ state, log, register, replace }: StripeInput, info: LogletInfo): number {
+  const isLeavingEnsemble =
+    info.archive === undefined
+      ? isOnEnsemble(info) && info.nodeset.some(({ serverId }) => replace.has(serverId))
+      : isHosted({ kind: findOriginalKind(state, info) }) && liveMembers(info).length === 0;
+  return isLeavingEnsemble
+    ? copiesOffEnsemble(info, register)
+    : (findVerdict(log, info.logletId)?.copiesWanted ?? 0);
 }
 
-function byServer(a: NodesetMember, b: NodesetMember): number {
-  return a.serverId < b.serverId ? -1 : 1;
+/** Every stripe of a restored segment needs a first copy, so a stripe leaves servers for the stripes after it. */
+function countShare({ archive, stripe }: StripeInfo, free: number): number {
+  return archive === undefined || stripe === undefined
+    ? free
+    : Math.ceil(free / (stripe.count - stripe.index));
+}
+
+/** The parts of a span that neither these copies nor the segment's archive can supply. */
+function unavailable(span: Span, copies: readonly Copy[], { archived }: LogletInfo): Span[] {
+  return uncovered(span, copies).flatMap((gap) => without(gap, archived?.spans ?? []));
 }
 
 function findCloseRecord(
@@ -193,9 +230,9 @@ function findCloseRecord(
   if (next.descriptor !== undefined) return toCloseRecord(inRegister, next.descriptor);
   // A copy's close record may name a successor that is not in the chain, so check the successor.
   if (info.close?.successor.logletId === next.logletId) return info.close;
-  if (mayReturn(state, log, next).length > 0) return undefined;
-  // The successor's disks were lost, so the chain version that installed it is unknown. Use the register's
-  // version, which is at least as high.
+  if (info.archive === undefined && mayReturn(state, log, next).length > 0) return undefined;
+  // The successor's disks are out of reach, so the chain version that installed it is unknown. Use the
+  // register's version, which is at least as high.
   return toCloseRecord(inRegister, { ...next, start: end, chainVersion: register.version });
 }
 
@@ -205,16 +242,16 @@ function findCloseRecord(
  */
 function planCompletion(
   copy: Copy,
-  { live, from, end }: { readonly live: readonly Copy[]; readonly from: Position; readonly end: Position },
+  { live, from, end, info }: Pick<Redundancy, 'live' | 'from' | 'end' | 'info'>,
 ): Completion | undefined {
   const { localTail, firstHeld, corrupt = [] } = copy.state;
   const others = live.filter((one) => one !== copy);
   const damaged = within({ from: largest(firstHeld, from), to: end }, corrupt).flatMap((span) =>
-    without(span, uncovered(span, others)),
+    without(span, unavailable(span, others, info)),
   );
   // The copy can grow only up to the first position that no other copy holds. Positions that were already
   // lost when the copy was created do not stop it.
-  const gaps = localTail < end ? uncovered({ from: localTail, to: end }, others) : [];
+  const gaps = localTail < end ? unavailable({ from: localTail, to: end }, others, info) : [];
   const [gap] = gaps.flatMap((one) => without(one, corrupt));
   const reach = gap === undefined ? end : gap.from;
   // A copy never accepts entries beyond its close record, even if a recovery left out the successor that
@@ -246,7 +283,10 @@ function givenUp(
   live: readonly Copy[],
   { from, end, info }: Pick<Redundancy, 'from' | 'end'> & { readonly info: StripeInfo },
 ): Span[] | undefined {
-  const gaps = uncovered({ from, to: end }, live);
+  const gaps = unavailable({ from, to: end }, live, info);
+  // Earlier releases left restored positions marked as lost. They must not be skipped during an outage.
+  const unexamined = info.archived?.unreachable === undefined ? [] : (info.archive?.spans ?? []);
+  if (gaps.some((gap) => within(gap, unexamined).length > 0)) return undefined;
   const isAccepted = gaps
     .flatMap((gap) => without(gap, info.lost ?? []))
     .every((gap) => ownPart(gap, info.start, info.stripe).length === 0);
@@ -262,73 +302,6 @@ function mayReturn({ servers }: ClusterState, { rebuilt }: LogState, info: Logle
   return [...new Map(silent.reverse().map((member) => [member.serverId, member])).values()];
 }
 
-/** Returns the servers that can take a copy now: they are in service, are fenced, and hold no copy yet. */
-function candidates(
-  { servers }: ClusterState,
-  { rebuilt }: LogState,
-  of: {
-    readonly info: LogletInfo;
-    readonly live: readonly Copy[];
-    readonly replace: ReadonlySet<ServerId>;
-  },
-): NodesetMember[] {
-  const holders = new Set(of.live.map(({ serverId }) => serverId));
-  return [...servers.values()].flatMap(({ server: { serverId, location, answer, configured }, state }) => {
-    if (state !== 'ok' || answer.kind !== 'answered' || !configured) return [];
-    if (isEnsemble(answer.status)) return [];
-    if (holders.has(serverId) || of.replace.has(serverId)) return [];
-    const { storeId } = answer.status;
-    const isMember = of.info.nodeset.some((member) => member.storeId === storeId);
-    return isMember || rebuilt.retired.includes(storeId) ? [] : [{ serverId, storeId, location }];
-  });
-}
-
-/**
- * Counts the segments that each server holds, so that an empty replacement disk takes over the copies of its
- * predecessor.
- */
-function copiesHeld(segments: readonly EndedSegment[]): Map<ServerId, number> {
-  const held = new Map<ServerId, number>();
-  for (const { serverId } of segments.flatMap(({ info }) => liveCopies(info)))
-    held.set(serverId, (held.get(serverId) ?? 0) + 1);
-  return held;
-}
-
-/**
- * Places each copy in the zone with the fewest copies, and within that zone on the server with the fewest.
- */
-function place(
-  candidates: readonly NodesetMember[],
-  need: {
-    readonly there: readonly Location[];
-    readonly wanted: number;
-    /** Updated by each call, so that the counts carry over from segment to segment. */
-    readonly held: Map<ServerId, number>;
-  },
-): NodesetMember[] {
-  const chosen: NodesetMember[] = [];
-  const inZone = (location: Location): number =>
-    [...need.there, ...chosen.map(located)].filter((one) => zoneOf(one) === zoneOf(location)).length;
-  const load = ({ serverId }: NodesetMember): number => need.held.get(serverId) ?? 0;
-  while (need.there.length + chosen.length < need.wanted) {
-    const [next] = candidates
-      .filter((one) => !chosen.includes(one))
-      .sort((a, b) => inZone(a.location) - inZone(b.location) || load(a) - load(b) || byServer(a, b));
-    if (next === undefined) break;
-    chosen.push(next);
-    need.held.set(next.serverId, load(next) + 1);
-  }
-  return chosen;
-}
-
-function located({ location }: NodesetMember): Location {
-  return location;
-}
-
-function locationOf({ servers }: ClusterState, serverId: ServerId): Location {
-  return servers.get(serverId)?.server.location ?? '';
-}
-
 interface EndedSegment {
   readonly info: LogletInfo;
   readonly end: Position;
@@ -337,7 +310,7 @@ interface EndedSegment {
 
 /**
  * Returns the segments that are not entirely trimmed and whose end is final. An end is final once the segment
- * or a later one was closed, or a later one was activated on a commit quorum.
+ * or a later one was closed or restored, or a later one was activated on a commit quorum.
  */
 export function endedSegments(log: LogState, { segments, trimPoint }: Chain): EndedSegment[] {
   const ended: EndedSegment[] = [];
@@ -347,6 +320,7 @@ export function endedSegments(log: LogState, { segments, trimPoint }: Chain): En
     const next = segment && findLoglet(log, segment.logletId);
     const info = before && findLoglet(log, before.logletId);
     isFinal ||= (next !== undefined && isActiveOnQuorum(next)) || info?.close !== undefined;
+    isFinal ||= before?.archive !== undefined;
     if (!isFinal || info === undefined || next === undefined) continue;
     // An empty segment is kept: servers may hold entries that were given up, and must learn where the segment
     // ends.

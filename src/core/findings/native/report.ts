@@ -5,7 +5,7 @@ import type { Interval, LogId, LogletId, Position } from '../../ids.ts';
 import { secondsSince } from '../../quantities.ts';
 import type { Loss } from '../../reconstruct/loss.ts';
 import { chainsOf } from '../../reconstruct/order.ts';
-import { joined, type SegmentVerdict } from '../../reconstruct/segments.ts';
+import { isPermanent, joined, type SegmentVerdict } from '../../reconstruct/segments.ts';
 import type { AssessedLog, Assessment } from '../assessment.ts';
 import { groupByCause, reportFinding } from '../causes.ts';
 import { type Finding, hasProblem } from '../finding.ts';
@@ -190,8 +190,8 @@ function tailOf(last: LastLoglet, acknowledged: ReportInput['acknowledged']) {
  */
 export function lossNow({ register, rebuilt }: LogState, known: Position | undefined): Omit<Loss, 'safe'> {
   const gaps = rebuilt.segments.flatMap((segment) => segment.missing);
-  const gone = gaps.flatMap(({ from, to, wouldReturn }) => (wouldReturn.length === 0 ? { from, to } : []));
-  const silent = gaps.flatMap(({ from, to, wouldReturn }) => (wouldReturn.length > 0 ? { from, to } : []));
+  const gone = gaps.filter(isPermanent).map(({ from, to }) => ({ from, to }));
+  const silent = gaps.filter((gap) => !isPermanent(gap)).map(({ from, to }) => ({ from, to }));
   const last = rebuilt.end?.last;
   const beyond =
     register === undefined

@@ -2,11 +2,11 @@ import { coverageOf, type DataObject } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import { type Chain, findSegment, type Segment } from '../../../core/chain.ts';
 import type { LogId } from '../../../core/ids.ts';
-import { openLoglet } from '../../../log/loglets/kinds.ts';
+import { storesOf } from '../../../log/loglets/kinds.ts';
 import { type BrokenManifest, DataCheck } from '../../../repository/checks/dataCheck.ts';
 import { hideObjects, KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { encodeDataObject } from '../../../repository/native/data/dataObject.ts';
-import { objectKey } from '../../../repository/native/data/format.ts';
+import { dataOfKey, dataPrefix, objectKey } from '../../../repository/native/data/format.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { readSpan } from '../client/readSpan.ts';
@@ -20,12 +20,19 @@ import { type BackedUpCluster, type DataBackup, readRegisters } from '../cluster
 export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataBackup> {
   const { archive } = cluster;
   const { clusterId, objectBytes } = archive;
-  const { intact } = await KnownDamage.read(archive.repository, clusterId);
+  const damage = await KnownDamage.read(archive.repository, clusterId);
+  const { intact } = damage;
   const check = new DataCheck(intact, clusterId);
   await check.list();
-  const chains = check.keys.size === 0 ? [] : await readRegisters(cluster.metaStore);
-  const broken = await check.findBroken(chains.flatMap((chain) => check.listWholeSegments(chain)));
+  const damaged = damage.problems.map(({ key }) => key);
+  const chains = check.keys.size + damaged.length === 0 ? [] : await readRegisters(cluster.metaStore);
   const deps = { cluster, archive: new LogArchive({ repository: intact, clusterId, objectBytes }) };
+  if (damaged.length > 0) {
+    await replaceDamaged(deps, chains, damaged);
+    await damage.save(clusterId, cluster.clock.now());
+    await check.list();
+  }
+  const broken = await check.findBroken(chains.flatMap((chain) => check.listWholeSegments(chain)));
   const hidden = new Set((await replaceObjects(deps, chains, broken)).map(({ manifest }) => manifest));
   const repository = hideObjects(intact, hidden);
   return { cluster, archive: new LogArchive({ repository, clusterId, objectBytes }) };
@@ -57,6 +64,22 @@ export async function replaceObjects(
   return left;
 }
 
+/** Uploads damaged objects again, including those of the last segment, which no complete manifest names. */
+export async function replaceDamaged(
+  deps: DataBackup,
+  chains: readonly Chain[],
+  keys: readonly string[],
+): Promise<void> {
+  for (const key of keys) {
+    const named = dataOfKey(key);
+    if (named?.kind !== 'object') continue;
+    const chain = chains.find(({ logId }) => key.startsWith(dataPrefix(deps.archive.clusterId, logId)));
+    const segment = chain && findSegment(chain, named.logletId);
+    if (chain !== undefined && segment !== undefined)
+      await replaceObject(deps, chain.logId, segment, named.object);
+  }
+}
+
 /** Writes lost manifests again. A manifest gets its old key if the same objects still cover its entries. */
 export async function replaceManifests(
   archive: LogArchive,
@@ -86,9 +109,8 @@ async function replaceObject(
   segment: Segment,
   object: DataObject,
 ): Promise<boolean> {
-  // No server holds an archived segment.
-  if (segment.kind === 'archive') return false;
-  const loglet = openLoglet(segment, cluster.logServers);
+  // Only the servers are asked, even for a restored segment, because its archive lacks this very object.
+  const loglet = storesOf(segment, cluster.logServers);
   const { from, to } = object;
   const entries = (await toArray(readSpan(loglet, object, cluster.clock))).flat();
   if (BigInt(entries.length) < to - from) return false;

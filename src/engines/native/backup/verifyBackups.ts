@@ -14,17 +14,25 @@ import type { BackupsVerifyResult, HistoryProblem, LogVerdict } from '../../comm
 import { neededByPoints, type PointNeeds } from './points.ts';
 import { type ChainBackups, formatId, mapLogs } from './snapshots.ts';
 
+/** Collects the problem of each data object that was read, or `undefined` if it is intact. */
+export type ReadResults = Map<string, string | undefined>;
+
 /**
  * Reads every document in the repository, and checks the documents against each other and against the
  * registers. Writes nothing.
  */
 export async function verifyBackups(
   deps: ChainBackups,
-  options: { readonly logs?: readonly LogId[]; readonly archive?: LogArchive } = {},
+  options: {
+    readonly logs?: readonly LogId[];
+    readonly archive?: LogArchive;
+    readonly results?: ReadResults;
+  } = {},
 ): Promise<BackupsVerifyResult> {
   const { archive } = options;
   const data = archive && {
     archive,
+    results: options.results ?? new Map(),
     points: await neededByPoints(archive),
     turns: new Semaphore(DATA_LOGS_AT_A_TIME),
   };
@@ -49,6 +57,7 @@ async function verifyLog(
     | {
         readonly archive: LogArchive;
         readonly points: ReadonlyMap<LogId, PointNeeds> | undefined;
+        readonly results: ReadResults;
         readonly turns: Semaphore;
       }
     | undefined,
@@ -65,7 +74,9 @@ async function verifyLog(
   const trimPoint = chain?.trimPoint ?? 0n;
   const ofPoints = data?.points === undefined ? 0n : (data.points.get(logId)?.from ?? trimPoint);
   const from = ofPoints < trimPoint ? ofPoints : trimPoint;
-  const read = data && (await data.turns.take(() => verifyData(data.archive, logId, { chain, from })));
+  const read =
+    data &&
+    (await data.turns.take(() => verifyData(data.archive, logId, { chain, from, results: data.results })));
   const standing = isPortError(register) ? 'unknown' : REPORTED[registerState(register, newest?.chain)];
   // If the two histories differ, the backup's may be the wrong one. A MetaStore that was lost or rolled back
   // does not mean that anything is wrong with the backups.
@@ -193,7 +204,11 @@ export const REPORTED = {
 export async function verifyData(
   archive: LogArchive,
   logId: LogId,
-  { chain, from: needed = 0n }: { readonly chain?: Chain | undefined; readonly from?: Position } = {},
+  {
+    chain,
+    from: needed = 0n,
+    results,
+  }: { readonly chain?: Chain | undefined; readonly from?: Position; readonly results?: ReadResults } = {},
 ) {
   const data = { manifests: 0, objects: 0, bytes: 0 };
   const problems: HistoryProblem[] = [];
@@ -214,8 +229,10 @@ export async function verifyData(
         data.objects += 1;
         data.bytes += named.object.sizeBytes;
       }
+      results?.set(named.key, undefined);
     } catch (error) {
       if (!isPortError(error, 'corrupt', 'notFound')) throw error;
+      if (error.failure === 'corrupt') results?.set(named.key, error.detail);
       say(named.key, `It cannot be used: ${error.message}.`);
     }
     if (named.kind === 'object') there.add(`${named.logletId} ${named.object.sha256}`);

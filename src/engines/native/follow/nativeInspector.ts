@@ -28,7 +28,7 @@ import type { Inspection, Inspector } from '../../common/follow/checks/inspectio
 import { PointList } from '../../common/follow/checks/pointList.ts';
 import type { PointKeeper } from '../../common/follow/points.ts';
 import { backupData } from '../backup/backupData.ts';
-import { replaceManifests, replaceObjects } from '../backup/repairData.ts';
+import { replaceDamaged, replaceManifests, replaceObjects } from '../backup/repairData.ts';
 import type { Cluster } from '../cluster.ts';
 import { ownRepository, toRequirement } from '../observe/ownRepository.ts';
 
@@ -161,6 +161,11 @@ export class NativeInspector implements Inspector {
     const { cluster, damage } = this.#deps;
     const archive = new LogArchive({ repository: damage.intact, clusterId: cluster.clusterId });
     const left = await replaceObjects({ cluster, archive }, chains, broken);
+    await replaceDamaged(
+      { cluster, archive },
+      chains,
+      damage.problems.map(({ key }) => key),
+    );
     const withoutManifest = left.filter(({ missing }) => missing === undefined);
     await backupData({ cluster, archive }, [...new Set(withoutManifest.map(({ logId }) => logId))]);
     await replaceManifests(archive, chains, withoutManifest);

@@ -19,10 +19,13 @@ import { read } from '../../../log/client/read.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { partialTails } from '../../../log/loglets/stores.ts';
+import { decodeDataManifest } from '../../../repository/native/data/format.ts';
+import { encodeDocument } from '../../../repository/native/snapshots/format.ts';
+import { readObject } from '../../../repository/repository.ts';
 import { type DataBackup, logContext, requireRegister } from '../cluster.ts';
 import { assertNotAlive } from '../observe/liveness.ts';
 import { changeChain } from '../registers/currentRegister.ts';
-import { namesDigest, readSound } from './observeLog.ts';
+import { namesDigest } from './observeLog.ts';
 
 /** The steps of `restore LOG`. Each is idempotent, and throws if the log no longer matches the plan. */
 
@@ -110,11 +113,16 @@ export async function writeManifest(
   const { used, gaps } = coverageOfAll(objects, held);
   if (gaps.length > 0)
     throw outOfDate(plan, `objects of segment ${index} that were read for the plan no longer exist`);
-  if (namesDigest(used) !== segment.objectsRead)
+  if (namesDigest(used) !== segment.objectsRead || segment.notDownloaded !== undefined)
     for (const object of used)
-      if (!(await readSound(archive, { logId, logletId, object })))
+      if (!(await archive.isIntact(logId, logletId, object)))
         throw outOfDate(plan, `a damaged object of segment ${index} has appeared in the repository`);
-  return archive.putManifest(logId, segment, { spans: held, objects: used });
+  const manifest = await archive.putManifest(logId, segment, { spans: held, objects: used });
+  // A backup may have written the same manifest, and that copy may have been damaged since.
+  const key = archive.manifestKeyAt(logId, segment, { manifest: manifest.digest, spans: held });
+  const stored = await readObject(archive.repository, key, decodeDataManifest);
+  if (stored?.ok === false) await archive.repository.put(key, encodeDocument(manifest));
+  return manifest;
 }
 
 /** `digests` has the digest of each segment's manifest, by loglet. Returns the new version of the chain. */
@@ -163,15 +171,16 @@ function archived(
     throw outOfDate(plan, `segment ${planned.index} differs from the one in the plan`);
   const { left } = planned;
   const [first] = left;
+  const { lost: lostBefore = [], ...rest } = segment;
+  // Restored positions are no longer given up, so losing them again must raise a new alarm.
+  const lost = union([...lostBefore.flatMap((span) => without(span, planned.held)), ...left]);
   const next: Segment = {
-    ...segment,
+    ...rest,
     kind: 'archive',
     archive: { repositoryId: plan.repository.repositoryId, manifest, spans: planned.held },
     ...(first !== undefined &&
       segment.loss === undefined && { loss: toAcceptedLoss(plan, planned.logletId, first.from) }),
-    // Positions are not marked as lost while an unreachable server may still have them.
-    ...(first !== undefined &&
-      planned.silent.length === 0 && { lost: union([...(segment.lost ?? []), ...left]) }),
+    ...(lost.length > 0 && { lost }),
   };
   return canonicalJson(next) === canonicalJson(segment) ? undefined : next;
 }

@@ -1,12 +1,4 @@
-import {
-  coverageOf,
-  type DataObject,
-  findOverlapping,
-  holds,
-  type Span,
-  within,
-  without,
-} from '../../../core/archive.ts';
+import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../core/archive.ts';
 import { digestOf } from '../../../core/canonical.ts';
 import type { Chain, Entry, Segment } from '../../../core/chain.ts';
 import { largest, sumBy } from '../../../core/compare.ts';
@@ -18,11 +10,9 @@ import { liveCopies } from '../../../core/reconstruct/candidates.ts';
 import { uncoveredInAnyStripe } from '../../../core/reconstruct/segments.ts';
 import type { RestoredSegment } from '../../../core/restoredSegment.ts';
 import { plural } from '../../../core/text.ts';
-import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
-import { checkObject, type ObjectCheck } from '../../../repository/native/data/checkObject.ts';
 import { objectKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { Semaphore, TaskPool } from '../../../system/concurrency.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import type { Reporter } from '../../../system/ports.ts';
 
 /**
@@ -32,15 +22,7 @@ import type { Reporter } from '../../../system/ports.ts';
 export interface SegmentInNeed
   extends Pick<
     RestoredSegment,
-    | 'place'
-    | 'missing'
-    | 'held'
-    | 'objects'
-    | 'bytes'
-    | 'objectsRead'
-    | 'notDownloaded'
-    | 'damaged'
-    | 'silent'
+    'place' | 'missing' | 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'silent'
   > {
   readonly segment: Segment;
   /** The first position that should be readable: the start of the segment, or the trim point. */
@@ -78,24 +60,17 @@ export async function findSegmentsInNeed(
   reporter: Reporter,
 ): Promise<SegmentInNeed[]> {
   const segments: SegmentInNeed[] = [];
-  const needs = listNeeds(log);
-  if (needs.length === 0) return [];
-  const { problems } = await KnownDamage.read(archive.repository, archive.clusterId);
-  const suspects = new Set(problems.map(({ key }) => key));
-  for (const need of needs) {
+  for (const need of listNeeds(log)) {
     const stage = reporter.stage(`reading segment ${need.segment.index} from the repository`);
     const progress = (bytes: number): void => stage.update(`${bytes} bytes`);
-    const held = await readHeld(archive, log.logId, need, { suspects, progress });
+    const held = await readHeld(archive, log.logId, need, progress);
     stage.done(`${plural(held.objects, 'object')}, ${held.bytes} bytes`);
     segments.push({ ...need, ...held });
   }
   return segments;
 }
 
-type Holdings = Pick<
-  SegmentInNeed,
-  'held' | 'objects' | 'bytes' | 'objectsRead' | 'notDownloaded' | 'damaged' | 'differs'
->;
+type Holdings = Pick<SegmentInNeed, 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'differs'>;
 type Need = Omit<SegmentInNeed, keyof Holdings>;
 
 function listNeeds(log: RegisteredLog): Need[] {
@@ -128,15 +103,10 @@ function rolledBackTail({ rebuilt, last }: LogState, { loss }: Segment): Positio
   return stored.length > 0 && stored.every((tail) => tail < loss.from) ? stored.reduce(largest) : undefined;
 }
 
-/** The number of objects that are checked concurrently, and how many of them may be in memory. */
-const CHECKS = 16;
+/** The number of objects that are in memory at once. */
 const DOWNLOADS = 4;
 
-interface Checking {
-  /** The keys that a follower has reported as damaged. */
-  readonly suspects: ReadonlySet<string>;
-  readonly progress: (bytes: number) => void;
-}
+type Progress = (bytes: number) => void;
 
 /**
  * Finds the positions that intact objects hold. An object that does not match its digest is skipped, and
@@ -146,16 +116,14 @@ async function readHeld(
   archive: LogArchive,
   logId: LogId,
   { segment, from }: Need,
-  checking: Checking,
+  progress: Progress,
 ): Promise<Holdings> {
   const { logletId, end = MAX_POSITION } = segment;
   const wanted = { from, to: end };
-  const checked = await soundObjects(archive, { logId, logletId, wanted }, checking);
+  const checked = await soundObjects(archive, { logId, logletId, wanted }, progress);
   const { used, gaps } = coverageOf(checked.sound, wanted);
   const differs = await whereTheyDiffer(archive, { logId, logletId, wanted }, used);
-  const notDownloaded = used.filter((object) => checked.outcomes.get(object) === 'reported').length;
   return {
-    ...(notDownloaded > 0 && { notDownloaded }),
     ...(differs !== undefined && { differs }),
     held: within(wanted, without(wanted, gaps)),
     objectsRead: namesDigest(used),
@@ -168,30 +136,22 @@ async function readHeld(
 async function soundObjects(
   archive: LogArchive,
   { logId, logletId, wanted }: { readonly logId: LogId; readonly logletId: LogletId; readonly wanted: Span },
-  { suspects, progress }: Checking,
-): Promise<{ sound: readonly DataObject[]; damaged: string[]; outcomes: Map<DataObject, ObjectCheck> }> {
+  progress: Progress,
+): Promise<{ sound: readonly DataObject[]; damaged: string[] }> {
   const all = await archive.objects(logId, logletId);
-  const outcomes = new Map<DataObject, ObjectCheck>();
-  const isDamaged = (object: DataObject): boolean => outcomes.get(object) === 'damaged';
+  const isIntact = new Map<DataObject, boolean>();
+  const isDamaged = (object: DataObject): boolean => isIntact.get(object) === false;
   const toKey = (object: DataObject): string => objectKey(archive.clusterId, logId, logletId, object);
-  // The manifest fixes the choice between overlapping objects, so that choice must not depend on an assumption.
-  const overlapping = findOverlapping(all);
-  const downloads = new Semaphore(DOWNLOADS);
   let bytes = 0;
   for (;;) {
     const { used } = coverageOf(
       all.filter((object) => !isDamaged(object)),
       wanted,
     );
-    const unchecked = used.filter((object) => !outcomes.has(object));
-    if (unchecked.length === 0)
-      return { sound: used, damaged: all.filter(isDamaged).map(toKey).sort(), outcomes };
-    await TaskPool.each(unchecked, CHECKS, async (object) => {
-      const isThorough = overlapping.has(object) || suspects.has(toKey(object));
-      outcomes.set(
-        object,
-        await checkObject(archive, { logId, logletId, object }, { isThorough, downloads }),
-      );
+    const unchecked = used.filter((object) => !isIntact.has(object));
+    if (unchecked.length === 0) return { sound: used, damaged: all.filter(isDamaged).map(toKey).sort() };
+    await TaskPool.each(unchecked, DOWNLOADS, async (object) => {
+      isIntact.set(object, await archive.isIntact(logId, logletId, object));
       bytes += object.sizeBytes;
       progress(bytes);
     });
@@ -236,7 +196,7 @@ export function namesDigest(objects: readonly DataObject[]): string {
 /**
  * Reads the entries of an object. Returns `undefined` if the object is missing or does not match its digest.
  */
-export async function readSound(
+async function readSound(
   archive: LogArchive,
   { logId, logletId, object }: { logId: LogId; logletId: LogletId; object: DataObject },
 ): Promise<readonly Entry[] | undefined> {

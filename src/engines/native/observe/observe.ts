@@ -15,6 +15,7 @@ import { assertOurs } from '../../../log/client/createLog.ts';
 import type { InventoryItem, LogServer } from '../../../log/logServer.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
 import { type Cluster, readRegisters } from '../cluster.ts';
+import { listArchives } from './archives.ts';
 import { readBackedUp } from './backedUp.ts';
 import { type ReadChains, readInventory, readNumbersTaken, readRepository } from './inventories.ts';
 
@@ -89,6 +90,11 @@ export async function observe(
   const numberTaken = repository.numbersTaken.at(-1);
   const ours = found.filter(({ chain }) => chain.clusterId === cluster.clusterId);
   const others = found.filter(({ chain }) => chain.clusterId !== cluster.clusterId);
+  const isListed = useRepository && only === undefined && backedUp.rejected.length === 0;
+  const source = isListed
+    ? (cluster.archive ?? 'No repository is configured.')
+    : 'The repository could not be examined.';
+  const archives = await listArchives(source, ours);
   const configuration = {
     servers: new Set(cluster.logServers.keys()),
     locations: cluster.locations,
@@ -109,6 +115,7 @@ export async function observe(
     ],
     ...(repository.evidence && { repository: repository.evidence }),
     ...(backedUp.loglets.length > 0 && { backedUp: backedUp.loglets }),
+    ...(archives.length > 0 && { archives }),
     ...(numberTaken !== undefined && { numberTaken }),
     registers: registers.chains.map(({ chain }) => ({ logId: chain.logId, chain })),
     registerReadable: registers.readable,

@@ -1,5 +1,5 @@
 import type { Chain } from '../../../core/chain.ts';
-import type { Descriptor } from '../../../core/descriptor.ts';
+import { type Descriptor, isStandIn } from '../../../core/descriptor.ts';
 import { isFailure, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { wrongRepository } from '../../../repository/native/snapshots/read.ts';
@@ -55,6 +55,7 @@ async function newestDescriptors({ clusterId, logServers }: Sources): Promise<De
   const newest = new Map<LogId, Descriptor>();
   for (const answer of answers) {
     for (const { descriptor } of answer.kind === 'answered' ? answer.loglets : []) {
+      if (isStandIn(descriptor)) continue;
       const known = newest.get(descriptor.logId);
       if (known === undefined || known.chainVersion < descriptor.chainVersion)
         newest.set(descriptor.logId, descriptor);

@@ -1,11 +1,11 @@
-import { holds, positionsIn, without } from '../../../core/archive.ts';
-import { type Chain, findSegment, type Segment } from '../../../core/chain.ts';
-import { omitUndefined, sumBy } from '../../../core/compare.ts';
-import type { Descriptor } from '../../../core/descriptor.ts';
-import { DrError, isPortError, PortError } from '../../../core/errors.ts';
+import { holds, positionsIn, type Span, without } from '../../../core/archive.ts';
+import { type Chain, type Entry, findSegment } from '../../../core/chain.ts';
+import { omitUndefined, smallest, sumBy } from '../../../core/compare.ts';
+import { buildStandIn, type Descriptor } from '../../../core/descriptor.ts';
+import { attempt, DrError, isPortError, PortError } from '../../../core/errors.ts';
 import type { Generation } from '../../../core/generation.ts';
 import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
-import type { LogletState } from '../../../core/logletState.ts';
+import { LIMITS } from '../../../core/limits.ts';
 import {
   type CopyRepair,
   type Delivery,
@@ -16,43 +16,54 @@ import {
   type SegmentRepair,
   untrimmed,
 } from '../../../core/repair.ts';
-import { ownSpans } from '../../../core/stripes.ts';
+import { isOwn, placeholder, storedStripes } from '../../../core/stripes.ts';
 import { plural } from '../../../core/text.ts';
 import { askAll, describeReplies, REFUSED } from '../../../log/askAll.ts';
+import { readArchived } from '../../../log/loglets/archive.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { readCopy } from '../../../log/loglets/readCopy.ts';
 import { askStates, stopIfFenced } from '../../../log/loglets/stores.ts';
-import type { LogServer, Refusal } from '../../../log/logServer.ts';
+import type { Refusal } from '../../../log/logServer.ts';
+import { reportDamage } from '../../../repository/checks/knownDamage.ts';
 import type { Pace } from '../../../system/pace.ts';
 import type { Cluster } from '../cluster.ts';
 import { compareCopies } from '../observe/compareCopies.ts';
-import { changeChain } from '../registers/currentRegister.ts';
 
 /**
  * Fills the new copies on one server. The store tracks its own progress, so an interrupted run resumes where
  * it stopped. If one segment cannot be copied, the others are still copied.
  */
 export async function deliver(
-  { cluster: { logServers }, chain: { generation }, pace }: LogRepairInput,
+  input: LogRepairInput,
   { to, copies }: Delivery,
   progress: (detail: string) => void,
 ): Promise<RepairCounts> {
+  const { logServers } = input.cluster;
+  const { generation } = input.chain;
   let added = 0;
   const failed: string[] = [];
   for (const [index, { segment, copy }] of copies.entries()) {
     const { logletId, end } = segment;
     try {
-      const from = await provisionCopy(logServers, generation, { logletId, copy });
-      const { sources } = copy;
-      const task = { generation, logletId, target: to, sources, stripe: copy.to.stripe, pace };
-      await copyEntries(logServers, task, { from, to: end });
+      const { stripe } = copy.to;
+      // The other new copies come before the repository, so that each object is downloaded only once.
+      const peers =
+        segment.archive === undefined ? [] : segment.newCopies.filter((one) => one.to.stripe === stripe);
+      const sources = [...new Set([...copy.sources, ...peers.map((one) => one.to.serverId)])].filter(
+        (id) => id !== to,
+      );
+      const descriptor = await chooseDescriptor(input, segment, [to, ...sources]);
+      const from = await provisionCopy(logServers, generation, { descriptor, copy });
+      await copyEntries(input, { logletId, target: to, sources, stripe }, { from, to: end });
       await assertEqual(logServers, generation, { segment, copy });
       added += Number(end - from);
     } catch (error) {
       if (!isPortError(error)) throw error;
       failed.push(`segment ${segment.index}: ${error.message}`);
     }
-    progress(`${index + 1} of ${plural(copies.length, 'segment')}, ${plural(added, 'entry')}, ${pace.rate}`);
+    progress(
+      `${index + 1} of ${plural(copies.length, 'segment')}, ${plural(added, 'entry')}, ${input.pace.rate}`,
+    );
   }
   if (failed.length === 0) return { added, healed: 0 };
   throw new PortError('unavailable', { subject: `copying to ${to}`, message: failed.join('; ') });
@@ -69,7 +80,7 @@ async function assertEqual(
 ): Promise<void> {
   const { to, from, lost = [], sources } = copy;
   const copied = without({ from, to: end }, lost);
-  const held = [to.serverId, ...sources.slice(0, 1)].flatMap((serverId) =>
+  const held = [to.serverId, ...sources.filter((id) => id !== to.serverId).slice(0, 1)].flatMap((serverId) =>
     copied.map((span) => ({ serverId, stripe: to.stripe, ...span })),
   );
   const compared = await compareCopies(servers, logletId, held);
@@ -93,14 +104,31 @@ async function descriptorFrom(
   throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(replies) });
 }
 
+/**
+ * Takes the descriptor from the first server that has one. The target must come first, because it refuses any
+ * other descriptor than the one that an interrupted run gave it.
+ */
+async function chooseDescriptor(
+  { cluster, chain }: LogRepairInput,
+  { logletId, archive }: SegmentRepair,
+  servers: readonly ServerId[],
+): Promise<Descriptor> {
+  const found = await attempt(() => descriptorFrom(cluster.logServers, servers, logletId));
+  if (!isPortError(found)) return found;
+  const segment = findSegment(chain, logletId);
+  if (archive === undefined || segment === undefined) throw found;
+  // Only separate stripes can be copied in part, which leaves the segment in the repository.
+  return buildStandIn(chain, segment, archive.restoredKind ?? 'striped');
+}
+
 /** Provisions the new copy, and returns the first position that it lacks. */
 async function provisionCopy(
   servers: Cluster['logServers'],
   generation: Generation,
-  { logletId, copy }: { readonly logletId: SegmentRepair['logletId']; readonly copy: NewCopy },
+  { descriptor, copy }: { readonly descriptor: Descriptor; readonly copy: NewCopy },
 ): Promise<bigint> {
-  const { to, from, close, lost, sources } = copy;
-  const descriptor = await descriptorFrom(servers, sources, logletId);
+  const { to, from, close, lost } = copy;
+  const { logletId } = descriptor;
   const replies = await askAll(servers, [to.serverId], (server) =>
     server.provisionCopy(generation, {
       descriptor,
@@ -115,88 +143,12 @@ async function provisionCopy(
   throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(replies) });
 }
 
-/**
- * Records all new copies of a log in its chain, in one write. Each store is queried first, because a copy is
- * reliable only if it is complete and still on the store that it was written to. A copy that is already
- * listed stays listed if its server was unreachable during planning, or if it has lost an entry since.
- */
-export async function recordCopies(cluster: Cluster, { logId, segments }: LogRepair): Promise<void> {
-  const due = segments.filter((segment) => segment.laterCopies !== undefined);
-  const dueById = new Map(due.map((segment) => [segment.logletId, segment]));
-  const stores = await readStoreStates(cluster, due);
-  await changeChain(cluster, logId, {
-    effect: 'The new copies exist, but are not used yet.',
-    next: (chain) => {
-      const changed = chain.segments.map((segment) => {
-        const planned = dueById.get(segment.logletId);
-        if (planned === undefined || planned.end !== segment.end) return segment;
-        return withCopies(chain, segment, { planned, stores });
-      });
-      const isSame = changed.every((segment, index) => segment === chain.segments[index]);
-      return isSame ? undefined : { ...chain, segments: changed };
-    },
-  });
-}
-
-type StoreStates = ReadonlyMap<
-  ServerId,
-  { readonly storeId: string; readonly states: ReadonlyMap<LogletId, LogletState> }
->;
-
-async function readStoreStates({ logServers }: Cluster, due: readonly SegmentRepair[]): Promise<StoreStates> {
-  const targets = new Set(due.flatMap(({ laterCopies = [] }) => laterCopies.map((one) => one.serverId)));
-  const replies = await askAll(logServers, targets, async (server) => {
-    const mine = due.filter(({ laterCopies = [] }) =>
-      laterCopies.some((one) => one.serverId === server.serverId),
-    );
-    const [{ storeId }, answers] = await Promise.all([
-      server.status(),
-      server.states(mine.map(({ logletId }) => logletId)),
-    ]);
-    const held = answers.flatMap(({ answer }) => (answer.ok ? [answer.value] : []));
-    const states = new Map(held.map((state) => [state.descriptor.logletId, state]));
-    return { ok: true, value: { storeId, states } };
-  });
-  return new Map(
-    replies.flatMap((reply) => (reply.kind === 'yes' ? [[reply.serverId, reply.value] as const] : [])),
-  );
-}
-
-function withCopies(
-  { trimPoint }: Chain,
-  segment: Segment,
-  { planned, stores }: { readonly planned: SegmentRepair; readonly stores: StoreStates },
-): Segment {
-  const { copies: listed = [], ...rest } = segment;
-  const from = segment.start > trimPoint ? segment.start : trimPoint;
-  const retained = (planned.laterCopies ?? []).filter(({ serverId, storeId }) => {
-    const found = stores.get(serverId);
-    const isListed = listed.some((one) => one.storeId === storeId);
-    if (found === undefined) return isListed;
-    const state = found.states.get(segment.logletId);
-    const isComplete = state?.later === true && state.firstHeld <= from && state.localTail >= planned.end;
-    return found.storeId === storeId && isComplete && (isListed || !lacksMore(state, segment));
-  });
-  const isSame =
-    retained.length === listed.length &&
-    retained.every((one) => listed.some((l) => l.storeId === one.storeId));
-  if (isSame) return segment;
-  return retained.length === 0 ? rest : { ...rest, copies: retained };
-}
-
-/** Whether the copy lacks any entries besides those whose loss an operator accepted. */
-function lacksMore(state: LogletState, { lost = [] }: Segment): boolean {
-  return (state.corrupt ?? []).some((span) => ownSpans(without(span, lost), state).length > 0);
-}
-
 interface CopyTask {
-  readonly generation: Generation;
   readonly logletId: LogletId;
   readonly target: ServerId;
   readonly sources: readonly ServerId[];
   /** Set if the target and the sources hold only one stripe. */
   readonly stripe?: number | undefined;
-  readonly pace?: Pace;
 }
 
 /**
@@ -205,23 +157,27 @@ interface CopyTask {
  * because a single sequencer assigned each position once.
  */
 async function copyEntries(
-  servers: ReadonlyMap<ServerId, LogServer>,
+  input: LogRepairInput,
   task: CopyTask,
   { from, to }: { readonly from: Position; readonly to: Position },
 ): Promise<void> {
+  const servers = input.cluster.logServers;
+  const { generation } = input.chain;
   const sources = { servers, serverIds: task.sources, logletId: task.logletId, stripe: task.stripe };
   let next = from;
   while (next < to) {
     const chunk = await readCopy(sources, { from: next, to, determined: true });
-    if (chunk.read === 'none')
+    const entries =
+      chunk.read === 'entries' ? chunk.entries : await readRestored(input, task, { from: next, to });
+    if (entries === undefined)
       throw new PortError('unavailable', {
         subject: `repair of ${task.logletId}`,
         message: `position ${next} is no longer available from any of ${task.sources.join(', ')}`,
       });
     const replies = await askAll(servers, [task.target], (server) =>
-      server.repair(task.generation, task.logletId, chunk.entries),
+      server.repair(generation, task.logletId, entries),
     );
-    stopIfFenced(task.generation, replies);
+    stopIfFenced(generation, replies);
     const [reply] = replies;
     if (reply?.kind === 'no') throw refusalError(task, reply.refusal);
     if (reply?.kind !== 'yes')
@@ -230,11 +186,34 @@ async function copyEntries(
         message: `${task.target} is unreachable`,
         ...(reply?.error && { cause: reply.error }),
       });
-    next += BigInt(chunk.entries.length);
+    next += BigInt(entries.length);
     // Skip the lost positions that the copy was provisioned without, because no source has them.
     next = reply.value.corrupt?.find((span) => holds([span], next))?.to ?? next;
-    await task.pace?.spend(sumBy(chunk.entries, ({ payload }) => payload.length));
+    await input.pace.spend(sumBy(entries, ({ payload }) => payload.length));
   }
+}
+
+/** Reads the next entries for a copy from the segment's archive, if it has one that holds them. */
+async function readRestored(
+  { cluster, chain }: LogRepairInput,
+  { logletId, stripe: index }: CopyTask,
+  span: Span,
+): Promise<readonly Entry[] | undefined> {
+  const { archive } = cluster;
+  const segment = findSegment(chain, logletId);
+  if (archive === undefined || segment?.archive === undefined || !holds(segment.archive.spans, span.from))
+    return undefined;
+  const to = smallest(span.to, span.from + BigInt(LIMITS.batchEntries));
+  const onDamage = (key: string, problem: string) =>
+    reportDamage(cluster, archive, new Map([[key, problem]]));
+  const entries = await readArchived({ archive, logId: chain.logId, onDamage }, segment, {
+    from: span.from,
+    to,
+  });
+  const stripe = storedStripes(segment.nodeset).find((one) => one?.index === index);
+  return entries.map((entry) =>
+    isOwn(entry.position, segment.start, stripe) ? entry : placeholder(entry.position),
+  );
 }
 
 function refusalError({ logletId, target }: CopyTask, refusal: Refusal): Error {
@@ -269,16 +248,16 @@ export async function closeCopies({ cluster, chain }: LogRepairInput, segment: S
 }
 
 export async function repairCopy(
-  { cluster: { logServers }, chain: { generation }, pace }: LogRepairInput,
+  input: LogRepairInput,
   { logletId }: SegmentRepair,
   { missing, damaged, sources, stripe, server: target }: CopyRepair,
 ): Promise<RepairCounts> {
-  const task = { generation, logletId, target, sources, stripe, pace };
+  const task = { logletId, target, sources, stripe };
   // Seal the copy first. If no reachable server has the successor, no close record could be built, so a store
   // that missed the end of the segment is still unsealed.
-  await logServers.get(target)?.seal(generation, [logletId]);
-  for (const span of damaged) await copyEntries(logServers, task, span);
-  if (missing !== undefined) await copyEntries(logServers, task, missing);
+  await input.cluster.logServers.get(target)?.seal(input.chain.generation, [logletId]);
+  for (const span of damaged) await copyEntries(input, task, span);
+  if (missing !== undefined) await copyEntries(input, task, missing);
   return {
     added: missing === undefined ? 0 : Number(missing.to - missing.from),
     healed: Number(positionsIn(damaged)),

@@ -6,12 +6,14 @@ import { isDescribedBy } from '../../../core/descriptor.ts';
 import { attempt, ignorePortError, isPortError, type PortError } from '../../../core/errors.ts';
 import { type ClusterState, findVerdict, type LogState } from '../../../core/findings/native/clusterState.ts';
 import { lowerBound } from '../../../core/findings/native/lastLoglet.ts';
-import type { LogId, Position } from '../../../core/ids.ts';
+import type { Position } from '../../../core/ids.ts';
 import { liveCopies, liveMembers } from '../../../core/reconstruct/candidates.ts';
 import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
-import { givenTail } from '../../../core/reconstruct/segments.ts';
+import { givenTail, uncoveredInAnyStripe } from '../../../core/reconstruct/segments.ts';
 import { inflect, listed, ranges } from '../../../core/text.ts';
 import type { VerifyProblem } from '../../../core/verification.ts';
+import { reportDamage } from '../../../repository/checks/knownDamage.ts';
+import { objectKey } from '../../../repository/native/data/format.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
 import { type CopyComparison, type CopySpan, common, compareCopies } from '../observe/compareCopies.ts';
@@ -48,7 +50,7 @@ export async function verifyLog(
     total.bytes += compared.bytes;
     total.descriptors += info.copies.length;
     const listedAs = log.register && findSegment(log.register, info.logletId);
-    const archived = listedAs && (await verifyArchived(cluster, log.logId, listedAs));
+    const archived = listedAs && (await verifyArchived(cluster, log, listedAs, listHeld(info, compared)));
     total.entries += archived?.entries ?? 0;
     total.bytes += archived?.bytes ?? 0;
     problems.push(...(archived?.problems ?? []));
@@ -145,7 +147,9 @@ function dataProblems(
     });
   // Gaps that the loglet states already show are reported as separate findings.
   const reported = findVerdict(log, info.logletId)?.missing ?? [];
-  const gone = compared.nowhere.flatMap((span) => without(span, reported));
+  const gone = compared.nowhere.flatMap((span) =>
+    without(span, [...reported, ...(info.archived?.spans ?? [])]),
+  );
   if (gone.length > 0)
     problems.push({ ...about, ...goneProblem(where, gone, [...silent, ...compared.stopped.keys()]) });
   return problems;
@@ -198,8 +202,17 @@ function openProblems({ logId }: LogState, info: LogletInfo): VerifyProblem[] {
   return [{ weighs: 'note', kind: 'not closed', ...about, message, next: nextCommand('repair') }];
 }
 
+/** The positions of a segment's archive that the servers can supply too. */
+function listHeld(info: LogletInfo, { nowhere }: CopyComparison): Span[] {
+  return (info.archive?.spans ?? []).flatMap((span) =>
+    without(span, [...uncoveredInAnyStripe(span, info, liveCopies(info)), ...nowhere]),
+  );
+}
+
 /** Reads every object that the chain's manifest names, and checks it against its digest. */
-async function verifyArchived({ archive }: Cluster, logId: LogId, segment: Segment) {
+async function verifyArchived(cluster: Cluster, log: LogState, segment: Segment, onServers: readonly Span[]) {
+  const { archive } = cluster;
+  const { logId } = log;
   const { archive: place, index, logletId } = segment;
   const result = { problems: [] as VerifyProblem[], entries: 0, bytes: 0 };
   if (place === undefined) return result;
@@ -213,18 +226,41 @@ async function verifyArchived({ archive }: Cluster, logId: LogId, segment: Segme
     return result;
   }
   const manifest = await attempt(() => archive.manifestAt(logId, segment, place));
-  const report = (spans: readonly Span[], error: PortError) =>
-    result.problems.push({ ...about, ...toProblem(where, spans, error) });
+  // Gaps that the observation already shows are reported as findings.
+  const excused = [
+    { from: 0n, to: log.rebuilt.trimPoint },
+    ...(segment.lost ?? []),
+    ...(findVerdict(log, logletId)?.missing ?? []),
+  ];
+  const report = (spans: readonly Span[], error: PortError): void => {
+    const needed = spans.flatMap((span) => without(span, excused));
+    const gone = needed.flatMap((span) => without(span, onServers));
+    const message = `The backup of ${where} cannot be read, but the servers have its entries: ${error.message}.`;
+    if (gone.length > 0) result.problems.push({ ...about, ...toProblem(where, gone, error) });
+    else if (needed.length > 0)
+      result.problems.push({
+        ...about,
+        weighs: 'risk',
+        kind: 'backup',
+        message,
+        next: nextCommand('repair'),
+      });
+  };
+  const results = new Map<string, string | undefined>();
   if (isPortError(manifest)) report(place.spans, manifest);
   for (const object of isPortError(manifest) ? [] : manifest.objects) {
     const entries = await attempt(() => archive.readObject(logId, logletId, object));
+    const key = objectKey(archive.clusterId, logId, logletId, object);
     if (isPortError(entries)) {
+      if (entries.failure === 'corrupt') results.set(key, entries.detail);
       report(within(object, place.spans), entries);
       continue;
     }
+    results.set(key, undefined);
     result.entries += entries.length;
     result.bytes += sumBy(entries, ({ payload }) => payload.length);
   }
+  await reportDamage(cluster, archive, results);
   return result;
 }
 

@@ -177,7 +177,10 @@ export function provisionCopy(
     return refuse({ code: 'descriptorDiffers', heldDigest: held.descriptorDigest }, writes);
   if (held?.close !== undefined && held.close.end !== close.end)
     return refuse({ code: 'closeDiffers', held: held.close }, writes);
-  if (isInUse) return done(stateOf(view, held), writes);
+  if (isInUse) {
+    const record = skipLost(held, lost);
+    return done(stateOf(view, record), record === held ? writes : [...writes, putLoglet(record)]);
+  }
   const { reply, writes: begins } = createCopy(server, descriptor, {
     descriptorDigest: digest,
     firstHeld: from,
@@ -192,4 +195,12 @@ export function provisionCopy(
   });
   // Replace an existing copy that ends below the log's current start, because a copy cannot have holes.
   return { reply, writes: [...(held === undefined ? [] : discarded(held)), ...begins] };
+}
+
+/** Lets an unfinished later copy continue past entries that were given up after it was started. */
+function skipLost(held: LogletRecord, lost: readonly Span[]): LogletRecord {
+  const ahead = lost.flatMap((span) => without(span, [{ from: 0n, to: held.localTail }]));
+  const corrupt = union([...(held.corrupt ?? []), ...ahead]);
+  if (ahead.length === 0 || corrupt.length > LIMITS.corruptPerCopy) return held;
+  return { ...held, corrupt, localTail: behind(held.localTail, corrupt) };
 }

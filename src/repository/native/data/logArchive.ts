@@ -6,8 +6,7 @@ import { largest } from '../../../core/compare.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import type { BackedUpLoglet } from '../../../core/evidence.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../core/ids.ts';
-import { recycleBuffer } from '../../../system/bufferPool.ts';
-import { sha256InBackground, sha256OfOwned } from '../../../system/hashing.ts';
+import { sha256InBackground } from '../../../system/hashing.ts';
 import { listed, type Repository } from '../../repository.ts';
 import { encodeDocument, withDigest } from '../snapshots/format.ts';
 import { type DecodedObject, decodeDataObject, type EncodedObject, encodeDataObject } from './dataObject.ts';
@@ -52,7 +51,7 @@ export class LogArchive {
   readonly clusterId: ClusterId;
   /** The target size of an object. An object ends after the entry that reaches this size. */
   readonly objectBytes: number;
-  readonly #objects = new Recent<string, DecodedObject>(CACHED_OBJECTS, ({ bytes }) => recycleBuffer(bytes));
+  readonly #objects = new Recent<string, DecodedObject>(CACHED_OBJECTS);
   readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
 
   constructor(deps: Pick<LogArchive, 'repository' | 'clusterId'> & { readonly objectBytes?: number }) {
@@ -169,26 +168,34 @@ export class LogArchive {
     return this.#useObject(logId, logletId, object, () => {});
   }
 
-  #useObject<R>(
+  /** Downloads an object, even if it is cached, and reports whether it exists and matches its key. */
+  async isIntact(logId: LogId, logletId: LogletId, object: DataObject): Promise<boolean> {
+    return !isPortError(await attempt(() => this.#download(logId, logletId, object), 'corrupt', 'notFound'));
+  }
+
+  async #useObject<R>(
     logId: LogId,
     logletId: LogletId,
     object: DataObject,
     take: (decoded: DecodedObject) => R,
   ): Promise<R> {
     const key = objectKey(this.clusterId, logId, logletId, object);
-    const load = async (): Promise<DecodedObject> => {
-      const stored = await this.repository.get(key);
-      if (stored === undefined) throw gone(key);
-      const expected = { clusterId: this.clusterId, logId, logletId, ...object };
-      const { bytes, digest } = await sha256OfOwned(stored);
-      try {
-        return decodeDataObject(toBuffer(bytes), expected, digest);
-      } catch (error) {
-        if (!isPortError(error)) throw error;
-        throw new PortError(error.failure, { subject: `read ${key}`, message: error.message, cause: error });
-      }
-    };
-    return this.#objects.use(key, load, take);
+    return take(await this.#objects.get(key, () => this.#download(logId, logletId, object)));
+  }
+
+  async #download(logId: LogId, logletId: LogletId, object: DataObject): Promise<DecodedObject> {
+    const key = objectKey(this.clusterId, logId, logletId, object);
+    const stored = await this.repository.get(key);
+    if (stored === undefined) throw gone(key);
+    const expected = { clusterId: this.clusterId, logId, logletId, ...object };
+    const bytes = toBuffer(stored);
+    const digest = await sha256InBackground(bytes);
+    try {
+      return decodeDataObject(bytes, expected, digest);
+    } catch (error) {
+      if (!isPortError(error)) throw error;
+      throw new PortError(error.failure, { subject: `read ${key}`, message: error.message, cause: error });
+    }
   }
 
   /** Writes the manifest that declares a segment stored. Its objects must already be durable. */
@@ -231,9 +238,17 @@ export class LogArchive {
 
   /** The manifest that a chain names. */
   async manifestAt(logId: LogId, segment: Segment, ref: ArchiveRef): Promise<DataManifest> {
+    return await this.manifest(this.manifestKeyAt(logId, segment, ref), ref.manifest);
+  }
+
+  manifestKeyAt(
+    logId: LogId,
+    segment: Pick<Segment, 'index' | 'logletId' | 'start' | 'end'>,
+    ref: Omit<ArchiveRef, 'repositoryId'>,
+  ): string {
     const { index, logletId, start, end = start } = segment;
     const shape = { logId, logletId, index, end, spans: ref.spans, digest: ref.manifest };
-    return await this.manifest(manifestKey(this.clusterId, shape), ref.manifest);
+    return manifestKey(this.clusterId, shape);
   }
 
   async manifest(key: string, digest: string): Promise<DataManifest> {
@@ -247,7 +262,7 @@ export class LogArchive {
         message: decoded.ok ? 'The manifest does not match the digest in its name.' : decoded.problem,
       });
     };
-    return await this.#manifests.use(key, load, (manifest) => manifest);
+    return await this.#manifests.get(key, load);
   }
 
   /** Objects are content-addressed, so if the key already exists, it holds the same bytes. */

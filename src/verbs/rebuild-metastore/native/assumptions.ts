@@ -37,6 +37,8 @@ export function assumptions(
     ...noUnseenFork(all),
     ...noUnseenConsent(included),
     ...unread(observation),
+    (observation.archives ?? []).some(({ spans }) => spans.length > 0) &&
+      'The objects of the restored segments are intact. They were listed, but not read; `vlog-dr verify` reads them.',
     ...repositoryIsOurs(observation),
     ...repositoryIsCurrent(fenced, observation),
     logs.some((log) => hasConsent(log.needs, 'old-metastore-destroyed')) &&

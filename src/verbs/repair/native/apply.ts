@@ -6,6 +6,7 @@ import { isPortError, messageOf } from '../../../core/errors.ts';
 import { encodeLogStep } from '../../../core/logSteps.ts';
 import {
   type CopyRepair,
+  changesChain,
   type LogRepair,
   listDeliveries,
   type RepairCounts,
@@ -23,13 +24,13 @@ import {
   truncateLines,
 } from '../../../core/text.ts';
 import { observeCluster } from '../../../engines/native/observe/clusterState.ts';
+import { recordCopies } from '../../../engines/native/verify/recordCopies.ts';
 import {
   closeCopies,
   deliver,
   giveDescriptor,
   type LogRepairInput,
   readRemainingWork,
-  recordCopies,
   repairCopy,
 } from '../../../engines/native/verify/repairCopies.ts';
 import { refuseByDecision } from '../../../plans/flow.ts';
@@ -104,7 +105,7 @@ export const applyRepair = applier(repairSteps);
  */
 function logSteps(log: LogRepair): Step<LogInput>[] {
   const { logId, segments } = log;
-  const moved = segments.filter(({ laterCopies }) => laterCopies !== undefined);
+  const moved = segments.filter(changesChain);
   const copies = segments.flatMap((segment) => segment.copies);
   const servers = [...new Set(copies.map(({ server }) => server))].sort(byName);
   const completing = `Repair ${plural(copies.length, 'incomplete or damaged copy')} on ${names(servers)}.`;
@@ -124,7 +125,7 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
           copyStep(
             encodeLogStep({ logId, segment: segment.index, action: 'complete', server: copy.server }),
             `${whatIsDone(copy)} segment ${segment.index} of log ${logId} on ${copy.server}, ` +
-              `from ${copy.sources.join(', ')}.`,
+              `from ${listOf<string>(...copy.sources, segment.archive && 'the repository').join(', ')}.`,
             (input) => repairCopy(input, segment, copy),
           ),
         ),
@@ -133,7 +134,10 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
     ...listDeliveries(log).map((delivery) =>
       copyStep(
         encodeLogStep({ logId, action: `copy to ${delivery.to}` }),
-        `Copy ${listed(delivery.copies.map(({ segment }) => segment))} of log ${logId} to ${delivery.to}.`,
+        `Copy ${listed(delivery.copies.map(({ segment }) => segment))} of log ${logId} to ${delivery.to}.` +
+          (delivery.copies.some(({ segment }) => segment.archive)
+            ? ' Restored entries come from the repository.'
+            : ''),
         (input, progress) => deliver(input, delivery, progress),
       ),
     ),

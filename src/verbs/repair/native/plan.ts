@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { type Chain, findSegment } from '../../../core/chain.ts';
 import { type Frozen, logIdSchema, logletIdSchema, serverIdSchema } from '../../../core/codec/common.ts';
+import { omitUndefined } from '../../../core/compare.ts';
 import type { NodesetMember } from '../../../core/durability.ts';
 import { damagedDescriptors } from '../../../core/findings/native/checks/servers.ts';
 import {
@@ -128,7 +129,7 @@ function planLog({ logId, register }: LogState, all: readonly Redundancy[]): Rep
 }
 
 function planSegment(segment: Redundancy, register: Chain): SegmentRepair[] {
-  const { info, end, live, completions, record } = segment;
+  const { info, end, live, completions, record, restored } = segment;
   const { index, logletId } = info;
   const inRegister = findSegment(register, logletId);
   // A copy that knows of committed entries beyond the end refuses the close record, unless an operator
@@ -151,9 +152,14 @@ function planSegment(segment: Redundancy, register: Chain): SegmentRepair[] {
   const newCopies = listNewCopies(segment);
   const listed = inRegister?.copies ?? [];
   const isListed = sameStores(listed, segment.laterCopies);
-  if (copies.length + newCopies.length === 0 && close === undefined && isListed) return [];
+  if (copies.length + newCopies.length === 0 && close === undefined && isListed && restored === undefined)
+    return [];
   const later = !isListed && { laterCopies: segment.laterCopies };
-  return [{ index, logletId, end, copies, newCopies, ...(close && { close }), ...later }];
+  const archive = info.archived && {
+    spans: info.archived.spans,
+    ...omitUndefined({ restoredKind: restored }),
+  };
+  return [{ index, logletId, end, copies, newCopies, ...omitUndefined({ close, archive }), ...later }];
 }
 
 function listNewCopies({ newCopies, live, from, lost, record: close }: Redundancy): NewCopy[] {

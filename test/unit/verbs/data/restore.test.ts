@@ -12,12 +12,10 @@ import { backupData } from '../../../../src/engines/native/backup/backupData.ts'
 import { verifyData } from '../../../../src/engines/native/backup/verifyBackups.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
-import { KnownDamage } from '../../../../src/repository/checks/knownDamage.ts';
-import { objectKey, objectOfKey } from '../../../../src/repository/native/data/format.ts';
+import { objectKey } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
-import { digestInKey } from '../../../../src/repository/signed/names.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRestore, observeAndPlan } from '../../../../src/verbs/restore/native/log/apply.ts';
@@ -350,8 +348,8 @@ test('assess recommends a restore first when the repository has some of the lost
   });
   await restored(scene, accepting);
   expect(await read(scene, { to: 2n })).toEqual(['e0', 'e1']);
-  const { next, findings, verdict } = await assess(cluster);
-  expect({ next, verdict }).toEqual({ next: null, verdict: 'ok' });
+  const { next, findings } = await assess(cluster);
+  expect(next).toMatchObject({ because: 'SEGMENT_ONLY_IN_REPOSITORY', command: nextCommand('repair') });
   expect(findings.map(({ message }) => message).join(' ')).toContain('Positions 2 to 3 (exclusive) of log 1');
 });
 
@@ -471,38 +469,3 @@ test('reports an unreachable repository as unavailable, not as data loss', async
   const log = scene.world.client({ archive });
   await expect(texts(log, { to: 6n })).rejects.toMatchObject({ code: 'E_REPOSITORY_UNAVAILABLE' });
 });
-
-test.each(['a follower has reported it', 'other objects hold its entries'])(
-  "downloads a large object despite the store's checksum if %s",
-  async (reason) => {
-    const world = await TestCluster.start({ servers: 6 });
-    const log = world.client();
-    await log.reconfigure({ servers: ['s1', 's2', 's3'].map(serverId) });
-    const all = ['a', 'b', 'c'].map((letter) => letter.repeat(400_000));
-    for (const text of all) await log.append(payloads(text));
-    await log.reconfigure({ servers: ['s4', 's5', 's6'].map(serverId) });
-    const repository = withMethods(world.repository, { storedDigest: async (key) => digestInKey(key) });
-    const open = () => ({ ...seen(world), archive: new LogArchive({ repository, clusterId: CLUSTER_ID }) });
-    const scene = { world, deps: open() };
-    await backupData(scene.deps, [LOG]);
-    const key = await objectAt(scene, 0);
-    const { logletId } = (await log.chain()).segments[1];
-    const entries = await scene.deps.archive.readObject(LOG, logletId, objectOfKey(key));
-    await repository.put(key, Buffer.from('rotten'));
-    kill(scene, 's1', 's2', 's3');
-    const plan = async () => (await observeAndPlan(open(), LOG, none)).segments[0];
-    expect(await plan()).toMatchObject({ notDownloaded: 1, damaged: [] });
-
-    if (reason === 'a follower has reported it') {
-      const damage = new KnownDamage(repository);
-      await damage.add(key, 'It does not match its digest.');
-      await damage.save(CLUSTER_ID, world.clock.now());
-      expect(await plan()).toMatchObject({ damaged: [key], left: [{ from: 0n, to: 3n }] });
-    } else {
-      for (const entry of entries) await scene.deps.archive.putObject(LOG, logletId, [entry]);
-      expect(await plan()).toMatchObject({ damaged: [key], left: [] });
-      await restored({ world, deps: open() });
-      expect(await read({ world, deps: open() })).toEqual(all);
-    }
-  },
-);

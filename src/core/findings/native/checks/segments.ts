@@ -5,11 +5,16 @@ import { encodeConsent } from '../../../consent.ts';
 import { isRunningUnseen } from '../../../evidence.ts';
 import type { ServerId } from '../../../ids.ts';
 import type { LogletInfo } from '../../../reconstruct/logletInfo.ts';
-import { joined, type MissingInterval, type SegmentVerdict } from '../../../reconstruct/segments.ts';
+import {
+  isPermanent,
+  joined,
+  type MissingInterval,
+  type SegmentVerdict,
+} from '../../../reconstruct/segments.ts';
 import { ownSpans } from '../../../stripes.ts';
 import { inflect, listed, plural } from '../../../text.ts';
 import type { Check } from '../../finding.ts';
-import { type ClusterState, findVerdict, type LogState } from '../clusterState.ts';
+import { type ClusterState, findLoglet, findVerdict, type LogState } from '../clusterState.ts';
 import { planRedundancy } from '../redundancy.ts';
 import { eachLog } from './each.ts';
 
@@ -58,7 +63,7 @@ function neededSpans(log: LogState, info: LogletInfo, span: Span): Span[] {
   const givenUp = segment?.missing.filter(({ accepted }) => accepted) ?? [];
   const beyond = segment?.end === undefined ? [] : [{ from: segment.end, to: largest(segment.end, span.to) }];
   const trimmed = { from: 0n, to: log.rebuilt.trimPoint };
-  return without(span, [trimmed, ...givenUp, ...(info.archive?.spans ?? []), ...beyond]);
+  return without(span, [trimmed, ...givenUp, ...(info.archived?.spans ?? []), ...beyond]);
 }
 
 /** Describes whether other servers hold the entries that are damaged on this one. */
@@ -94,8 +99,8 @@ const segmentLost: Check<ClusterState> = ({ logs }) => {
 };
 
 /** Reports whether the positions are permanently lost and no operator has accepted the loss yet. */
-export function isLost({ wouldReturn, accepted }: MissingInterval): boolean {
-  return wouldReturn.length === 0 && !accepted;
+export function isLost(gap: MissingInterval): boolean {
+  return isPermanent(gap) && !gap.accepted;
 }
 
 /** Builds one command that accepts the losses of all affected logs, by naming each log or with `all`. */
@@ -195,6 +200,51 @@ const segmentUnreadable = eachLog((log, { servers }) => {
   };
 });
 
+/** Reports restored positions that the repository cannot supply, and that no server holds either. */
+const restoredUnreadable = eachLog((log) => {
+  const isAffected = (gap: MissingInterval): boolean =>
+    !gap.accepted && within(gap, findLoglet(log, gap.logletId)?.archive?.spans ?? []).length > 0;
+  const gaps = findGaps(log, isAffected);
+  if (gaps === undefined) return [];
+  const info = log.rebuilt.branching.path.find(({ logletId }) =>
+    findVerdict(log, logletId)?.missing.some(isAffected),
+  );
+  const reason =
+    info?.archived?.unreachable ?? 'Their objects are damaged or missing in the configured repository.';
+  return {
+    code: 'RESTORED_ENTRIES_UNREADABLE',
+    message:
+      `${gaps.positions} of log ${log.logId}, in ${gaps.segments}, were restored from repository ` +
+      `${info?.archive?.repositoryId}, and cannot be read. ${reason} If that repository or a copy of it ` +
+      'still holds them, configure it and run `vlog-dr repair --apply` to copy them to the LogServers.',
+  };
+});
+
+/** A restore is finished only when the LogServers hold the entries again. */
+const onlyInRepository = eachLog((log, state) => {
+  const { path } = log.rebuilt.branching;
+  if (!path.some(({ archive }) => archive !== undefined)) return [];
+  const restored = planRedundancy(state, log).filter(
+    ({ info, from, end, restored }) =>
+      restored !== undefined || within({ from, to: end }, info.archived?.spans ?? []).length > 0,
+  );
+  if (restored.length === 0) return [];
+  const canRepair = restored.some((segment) => segment.restored !== undefined);
+  const obstacle = restored.some(({ info }) =>
+    findVerdict(log, info.logletId)?.missing.some(({ accepted }) => !accepted),
+  )
+    ? ' First recover the missing positions, or accept their loss.'
+    : ' Too few servers can take a copy now.';
+  return {
+    code: 'SEGMENT_ONLY_IN_REPOSITORY',
+    message:
+      `${inflect(restored.length, 'Segment')} ${some(restored.map(({ info }) => String(info.index)))} of ` +
+      `log ${log.logId} ${inflect(restored.length, 'is', 'are')} still read from the repository. ` +
+      `Keep the repository until a repair has copied the entries to the LogServers.${canRepair ? '' : obstacle}`,
+    ...(!canRepair && { next: null }),
+  };
+});
+
 /**
  * A summary of a log's gaps that fits in one sentence. A lost zone would fill pages if it were listed segment
  * by segment.
@@ -232,4 +282,6 @@ export const segmentChecks: readonly Check<ClusterState>[] = [
   segmentLost,
   segmentUnderReplicated,
   segmentUnreadable,
+  restoredUnreadable,
+  onlyInRepository,
 ];

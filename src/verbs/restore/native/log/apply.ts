@@ -18,6 +18,7 @@ import {
   writeManifest,
 } from '../../../../engines/native/load/installArchives.ts';
 import { findFinalLoglets, findSegmentsInNeed } from '../../../../engines/native/load/observeLog.ts';
+import { withArchivesRead } from '../../../../engines/native/observe/archives.ts';
 import { observeCluster } from '../../../../engines/native/observe/clusterState.ts';
 import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
@@ -128,8 +129,9 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
           `${plan.repository.url}, since version ${done.version}.`,
         lost.length > 0 && `RECORDED: ${intervals(lost)} may be missing.`,
         done.extended && 'The log continues in a new loglet.',
+        'Keep the repository until a repair has copied these entries to the LogServers.',
       ).join('\n'),
-      next: nextCommand('verify'),
+      next: nextCommand('repair'),
       exit: isWhole ? EXIT.done : EXIT.attention,
     };
   },
@@ -141,7 +143,7 @@ function restoreText(plan: RestorePlan, { isVerbose }: Output): string {
   return [
     titleOf(plan, `restore log ${plan.logId} from ${plan.repository.url}`),
     ...(isShort ? summarizeSegments(plan.segments) : plan.segments.flatMap(segmentText)),
-    plan.segments.length === 0 ? 'Every position is on a reachable server.' : VERDICTS[plan.verdict],
+    plan.segments.length === 0 ? 'Every position can be read.' : VERDICTS[plan.verdict],
     ...endingText(plan),
   ].join('\n');
 }
@@ -192,7 +194,9 @@ export async function observeAndPlan(
   const register = await requireRegister(cluster, logId);
   // The register decides where the chain ends, so the plan does not depend on a fence in the repository.
   const snapshots = cluster.snapshots?.through(withoutProbes);
-  const state = deriveState(await observeCluster({ ...cluster, ...(snapshots && { snapshots }) }));
+  const observed = await observeCluster({ ...cluster, archive, ...(snapshots && { snapshots }) });
+  const observation = await withArchivesRead(archive, observed.observation, (one) => one.logId === logId);
+  const state = deriveState({ ...observed, observation });
   const findings = runChecks(state).filter((one) => one.logId === undefined || one.logId === logId);
   const log = state.logs.find((one) => one.logId === logId);
   if (log === undefined) throw refusal('E_UNKNOWN_LOG', { message: `There is no log ${logId}.` });

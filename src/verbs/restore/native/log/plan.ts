@@ -9,7 +9,6 @@ import {
   spanSchema,
   versionSchema,
 } from '../../../../core/codec/common.ts';
-import { omitUndefined, sumBy } from '../../../../core/compare.ts';
 import { planConsents } from '../../../../core/consent.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.ts';
 import { type RestoredSegment, restoredSegmentSchema } from '../../../../core/restoredSegment.ts';
@@ -125,7 +124,7 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
 }
 
 function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
-  const { segment, place, from, objects, bytes, objectsRead, notDownloaded, damaged, silent } = need;
+  const { segment, place, from, objects, bytes, objectsRead, damaged, silent } = need;
   const end = segment.end ?? chooseEnd(chain, need);
   const wanted = { from, to: end };
   const held = from < end ? within(wanted, need.held) : [];
@@ -136,7 +135,7 @@ function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
   const missing = union([...need.missing, ...beyond].flatMap((gap) => within(gap, [wanted])));
   const left = missing.flatMap((gap) => without(gap, held));
   const { index, logletId, start } = segment;
-  const read = { objects, bytes, objectsRead, ...omitUndefined({ notDownloaded }), damaged };
+  const read = { objects, bytes, objectsRead, damaged };
   return { index, logletId, start, end, place, missing, held, left, ...read, silent: silent.toSorted() };
 }
 
@@ -190,7 +189,7 @@ function describeDifference({ segment, differs }: SegmentInNeed): string {
 function describeDamage({ index, damaged }: RestoredSegment): string {
   return (
     `In segment ${index}, ${plural(damaged.length, 'object')} ${inflect(damaged.length, 'is', 'are')} damaged or missing, ` +
-    `and are not used: ${damaged.join(', ')}.`
+    `and cannot be used: ${damaged.join(', ')}.`
   );
 }
 
@@ -201,14 +200,9 @@ function listAssumptions(
   if (helped.length === 0) return [];
   const positions = positionsIn(helped.flatMap(({ held }) => held));
   const last = helped.find(({ place }) => place === 'last');
-  const notDownloaded = sumBy(helped, (segment) => segment.notDownloaded ?? 0);
   return listOf(
-    `The ${positions} restored entries remain in ${url}. ` +
-      'Readers read them from there from now on, and no other copy exists.',
-    notDownloaded > 0 &&
-      `The store's disks are intact: it reports the right checksum for ${plural(notDownloaded, 'object')} ` +
-        'that this plan did not download. Readers verify each object before they return its entries. ' +
-        'To verify all of them first, run `vlog-dr backups verify --data`.',
+    `The ${positions} restored entries remain in ${url} until \`vlog-dr repair\` has copied them to the ` +
+      'LogServers. Until then, no other copy exists.',
     ...unsignedAssumption({ isSigned }),
     last !== undefined &&
       last.silent.length > 0 &&
