@@ -14,6 +14,19 @@ groups:
         annotations:
           summary: "The MetaStore contradicts the backup ({{ $labels.kind }})."
           action: Do not write to this cluster, and do not recreate any log. Run `vlog-dr assess`.
+      - alert: VlogDrCriticalFinding
+        expr: vlog_dr_alarms{kind="criticalFinding"} > 0
+        labels: { severity: page }
+        annotations:
+          summary: The follower's assessment of the cluster reports a critical finding.
+          action: Run `vlog-dr guide`.
+      - alert: VlogDrConfigNotLoaded
+        expr: vlog_dr_alarms{kind="configNotLoaded"} > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: The follower cannot use its edited configuration, so the repository still has the previous one.
+          action: Read the reason in the follower's output.
       - alert: VlogDrClusterReplaced
         expr: vlog_dr_alarms{kind="replaced"} > 0
         labels: { severity: page }

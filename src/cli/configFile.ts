@@ -21,19 +21,20 @@ export async function loadConfig(...from: Parameters<typeof loadAnyConfig>): Pro
 /** Flags win over the environment, which wins over the file. */
 export async function loadAnyConfig(flags: Flags, env: Environment, cwd: string): Promise<AnyConfig> {
   const file = await findFile(setting('config', flags, env), env, cwd);
-  const reread = (): Promise<AnyConfig> => parseFile(file, flags, env, cwd);
-  const config = await reread();
+  const reread = async (): Promise<AnyConfig> => parseFile(file, await readConfig(file), flags, env, cwd);
+  const text = await readConfig(file);
+  const config = parseFile(file, text, flags, env, cwd);
   // A pipe can be read only once.
   return statSync(file, { throwIfNoEntry: false })?.isFile()
-    ? { ...config, source: { file, reread } }
+    ? { ...config, source: { file, text, reread } }
     : config;
 }
 
-async function parseFile(file: string, flags: Flags, env: Environment, cwd: string): Promise<AnyConfig> {
+function parseFile(file: string, text: string, flags: Flags, env: Environment, cwd: string): AnyConfig {
   const pick = (name: keyof typeof ENVIRONMENT) => setting(name, flags, env);
   const cluster = pick('cluster');
   return parseConfig({
-    text: await readConfig(file),
+    text,
     context: createContext(file, env, cwd),
     overrides: omitUndefined({
       stateDir: pick('stateDir'),

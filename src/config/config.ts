@@ -9,6 +9,8 @@ import type { RestateConfigInput } from './schema/restate.ts';
 /** A configuration file, which the operator may edit while the process runs. */
 export interface ConfigSource {
   readonly file: string;
+  /** The contents when the process first read the file. */
+  readonly text: string;
   /** Reads the file again, with the same flags and environment. */
   reread(): Promise<AnyConfig>;
 }

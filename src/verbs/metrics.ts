@@ -1,6 +1,6 @@
 import type { Options } from '../cli/options.ts';
 import type { CertificateValidity } from '../core/certificates.ts';
-import { messageOf } from '../core/errors.ts';
+import { ignoreDrError, messageOf } from '../core/errors.ts';
 import type { MetricsLaunch } from '../engines/clusters/drivers.ts';
 import { listCertificateMetrics } from '../engines/common/follow/metrics.ts';
 import type { App } from './app.ts';
@@ -31,10 +31,12 @@ async function watchCertificates(app: App): Promise<() => readonly CertificateVa
   const config = await app.anyConfig();
   let certificates: readonly CertificateValidity[] = [];
   let readAt = -Infinity;
+  const readCurrent = async () =>
+    app.certificates((await ignoreDrError(() => config.source?.reread())) ?? config);
   const current = () => {
     if (Math.abs(app.clock.now() - readAt) >= CERTIFICATES_EVERY_MS) {
       readAt = app.clock.now();
-      app.certificates(config).then(
+      readCurrent().then(
         (read) => {
           certificates = read;
         },

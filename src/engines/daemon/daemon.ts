@@ -1,141 +1,163 @@
-import { clusterIdIn } from '../../config/config.ts';
 import { sumBy } from '../../core/compare.ts';
-import { messageOf } from '../../core/errors.ts';
-import { openTestRestores } from '../../repository/checks/documents.ts';
-import type { RestorePoints } from '../../repository/restorePoints.ts';
+import { causeOf, isPortError, PortError } from '../../core/errors.ts';
+import type { RepositoryGuarantees } from '../../repository/repository.ts';
+import { rest } from '../../system/retry.ts';
 import type { AnyConnection } from '../clusters/connection.ts';
-import { openPoints } from '../clusters/connection.ts';
-import { FollowerRetention } from '../clusters/retention.ts';
-import type { Inspector } from '../common/follow/checks/inspection.ts';
-import { RepositoryChecker } from '../common/follow/checks/repositoryChecker.ts';
-import { TestRestorer } from '../common/follow/checks/testRestorer.ts';
-import type { BackupFollower, FollowStatus } from '../common/follow/follower.ts';
-import { PointKeeper } from '../common/follow/points.ts';
-import type { FollowEvent } from '../common/follow/status.ts';
+import { Alarms } from '../common/follow/alarms.ts';
+import type { FollowStatus } from '../common/follow/follower.ts';
+import { retryPauseMs } from '../common/follow/loop.ts';
+import { type FollowEvent, NOT_ABOUT_BACKUPS } from '../common/follow/status.ts';
+import { takeSet } from '../restate/backup/registerSets.ts';
 import { requireBackups } from '../restate/connection.ts';
-import { Pruner } from '../restate/follow/baseKeeper.ts';
-import { runUntilReplaced } from '../restate/follow/replacement.ts';
-import { followLocks } from './locks.ts';
-import { type FollowerHost, type FollowRequest, startNative, startRestate } from './start.ts';
+import { ConfigReloader, type ConfigVersion } from './reload.ts';
+import { openSession, type Session } from './session.ts';
+import type { FollowerContext, FollowerHost, FollowRequest } from './start.ts';
+
+type Summary = Extract<FollowEvent, { event: 'ended' }>;
+
+/** The first session has no `disconnect`, because its connection belongs to the command. */
+interface ConnectedSession extends Session {
+  disconnect?(): Promise<void>;
+}
 
 /**
  * Backs up every version of every log until it is interrupted, then finishes the current snapshot. Returns
  * whether everything is backed up, or `undefined` if it was stopped before it had started.
+ *
+ * An edit of the configuration opens a new session. The running one ends only after that has succeeded.
  */
 export async function runFollower(
   host: FollowerHost,
   connection: AnyConnection,
   request: FollowRequest,
 ): Promise<boolean | undefined> {
-  const { clock, reporter, emit } = host;
-  const points = openPoints(connection);
-  const { repository } = points;
-  const { pointsEveryMs } = request;
-  const lockedDays = connection.config.repository?.retention?.days;
-  const restate = connection.engine === 'restate' ? requireBackups(connection) : undefined;
-  const retention = new FollowerRetention(
-    { ...restate, repository, clock, reporter, lockedDays, pointsEveryMs },
-    request.retention,
+  const { config } = connection;
+  const context: FollowerContext = { ...host, alarms: new Alarms(host.emit), probe: createProbe() };
+  const text = config.source?.text ?? (config.driver === 'native' ? await host.readText(config.file) : '');
+  const reloader = new ConfigReloader(context, { config, text });
+  const awaitEdit = (ended: AbortSignal) =>
+    reloader.next(AbortSignal.any([host.signal, ended]), (edit) => openEdited(context, request, edit));
+
+  // The edit may correct the address for which the first session is waiting.
+  const [opened, corrected] = await untilEitherEnds(
+    (edited) => whenReady(host, edited, () => openSession(context, connection, request, text)),
+    awaitEdit,
   );
-  const started =
-    connection.engine === 'restate'
-      ? await startRestate(host, connection, request, retention)
-      : await startNative(host, connection, request);
-  if (started === undefined) return undefined;
-  const { follower, counted, repositoryId } = started;
-  const { alarms } = follower;
-  const pruner = restate && new Pruner({ ...restate, lockedDays });
-  // Keep every restorable moment, because another follower may be configured to retain a longer time range.
-  const pruneData = pruner && ((cluster: string) => pruner.prune(BigInt(cluster), async () => Infinity));
-  const keeper =
-    pointsEveryMs === undefined
-      ? undefined
-      : new PointKeeper(
-          {
-            ...host,
-            alarms,
-            points,
-            pruneData,
-            cluster: clusterIdIn(connection.config),
-            make: host.makePoint,
-          },
-          { everyMs: pointsEveryMs, limits: (cluster) => retention.read(cluster) },
-        );
-  const inspector = started.createInspector(keeper);
-  const checker = new RepositoryChecker({ ...host, alarms, counted }, request.checks);
-  const restorer = createRestorer(host, { follower, inspector, points }, request);
-  const metrics = await host.serveMetrics(() => ({
-    ...follower.status(),
-    checks: checker.status,
-    ...(restorer && { testRestore: restorer.status }),
-  }));
-  const { problems, ...guarantees } = started.guarantees;
-  emit({ event: 'started', repository: repository.url, repositoryId, guarantees, problems, metrics });
-  const runTasks = (signal: AbortSignal) =>
-    Promise.all([
-      follower.run(signal, createHeartbeat(host, follower)),
-      keeper?.run(signal),
-      checker.run(inspector, signal),
-      restorer?.run(signal),
-      followLocks(connection, { clock, alarms }, signal),
-    ]);
-  if (connection.engine === 'restate')
-    await runUntilReplaced({ ...connection, alarms }, host.signal, runTasks);
-  else await runTasks(host.signal);
-  const summary = summarize(follower.status());
-  emit(summary);
-  return summary.ok;
-}
-
-function createRestorer(
-  host: FollowerHost,
-  { follower, inspector, points }: { follower: BackupFollower; inspector: Inspector; points: RestorePoints },
-  { tests, pointsEveryMs }: FollowRequest,
-): TestRestorer | undefined {
-  const results = () => {
-    const cluster = inspector.cluster();
-    return cluster === undefined ? undefined : openTestRestores(points.repository, cluster);
-  };
-  const isReady = async (): Promise<boolean> => {
-    const { isBackedUp, logs, registers } = follower.status();
-    const hasBackup = registers !== undefined || logs.some(({ held }) => held !== undefined);
-    if (!isBackedUp || !hasBackup) return false;
-    return pointsEveryMs === undefined || (await points.list(String(inspector.cluster()))).length > 0;
-  };
-  const { alarms } = follower;
-  return tests && new TestRestorer({ ...host, alarms, results, isReady, test: host.runTest }, tests);
-}
-
-/** Pings only while everything is backed up. If the switch is unreachable, warns once and continues. */
-function createHeartbeat({ ping, reporter }: FollowerHost, follower: BackupFollower): () => Promise<void> {
-  let isSilent = false;
-  return async () => {
-    if (ping === undefined || !follower.status().isBackedUp) return;
-    try {
-      await ping();
-      isSilent = false;
-    } catch (error) {
-      if (!isSilent)
-        reporter.warn(`Could not send the heartbeat: ${messageOf(error)}. The backup continues.`);
-      isSilent = true;
+  const first = corrected ?? opened;
+  if (first === undefined) return undefined;
+  let session: ConnectedSession = first;
+  try {
+    const metrics = await host.serveMetrics(() => session.status());
+    const { repositoryUrl: repository, repositoryId } = session;
+    const { problems, ...guarantees } = session.guarantees;
+    host.emit({ event: 'started', repository, repositoryId, guarantees, problems, metrics });
+    for (let summary: Summary | undefined; ; ) {
+      const [, next] = await untilEitherEnds(session.run, awaitEdit);
+      summary = summarize(session.status(), summary);
+      if (next === undefined || host.signal.aborted) {
+        await next?.disconnect?.();
+        host.emit(summary);
+        return summary.ok;
+      }
+      await session.disconnect?.();
+      session = next;
+      // The new session raises these again if they still apply. It clears all other alarms by itself.
+      for (const kind of ['repositoryUnsafe', 'fenced', 'restoreTooSlow'] as const)
+        context.alarms.replaceAll(kind, []);
+      host.emit({ event: 'reloaded', file: config.file });
     }
+  } finally {
+    await session.disconnect?.();
+  }
+}
+
+/**
+ * A store that has passed its probe is not probed again. Each probe writes an object, which may be locked,
+ * and a probe in the middle of a key rotation would raise an alarm.
+ */
+function createProbe(): FollowerContext['probe'] {
+  const passed = new Map<string, RepositoryGuarantees>();
+  return async (repository, settings) => {
+    const store = JSON.stringify({ ...settings, keys: undefined });
+    const guarantees = passed.get(store) ?? (await repository.probe());
+    if (guarantees.problems.length === 0) passed.set(store, guarantees);
+    return guarantees;
   };
 }
 
-function summarize({
-  logs,
-  registers,
-  records,
-  alarms,
-}: FollowStatus): Extract<FollowEvent, { event: 'ended' }> {
-  const gaps = sumBy(logs, (log) => log.gaps) + (records?.gaps ?? 0);
+/** Runs both tasks, and tells each to stop when the other has ended. */
+function untilEitherEnds<A, B>(
+  one: (signal: AbortSignal) => Promise<A>,
+  other: (signal: AbortSignal) => Promise<B>,
+): Promise<[A, B]> {
+  const ended = new AbortController();
+  const end = () => ended.abort();
+  return Promise.all([one(ended.signal).finally(end), other(ended.signal).finally(end)]);
+}
+
+/** Reads the registers first, so that a mistyped address is neither used nor saved. */
+async function openEdited(
+  context: FollowerContext,
+  request: FollowRequest,
+  { config, text }: ConfigVersion,
+): Promise<ConnectedSession> {
+  const { connection, disconnect } = await context.reconnect(config);
+  try {
+    await assertRegistersReadable(connection);
+    return { ...(await openSession(context, connection, request, text)), disconnect };
+  } catch (error) {
+    await disconnect();
+    throw error;
+  }
+}
+
+async function assertRegistersReadable(connection: AnyConnection): Promise<void> {
+  if (connection.engine === 'native') return void (await connection.cluster.metaStore.list());
+  const { because } = await takeSet(connection.cluster, requireBackups(connection).expected);
+  if (because !== undefined)
+    throw new PortError('unavailable', { subject: 'metadata store', message: because });
+}
+
+const PATIENCE_MS = 30_000;
+
+/**
+ * Retries `begin` after transient failures. Wrong credentials and a missing bucket fail at once. Returns
+ * `undefined` if it is interrupted or superseded before it succeeds.
+ */
+async function whenReady<T>(
+  host: FollowerHost,
+  superseded: AbortSignal,
+  begin: () => Promise<T>,
+): Promise<T | undefined> {
+  const signal = AbortSignal.any([host.signal, superseded]);
+  for (let failures = 1; !signal.aborted; failures += 1) {
+    try {
+      return await begin();
+    } catch (error) {
+      if (!isPortError(error) || !error.isTransient) throw error;
+      host.reporter.warn(`The backup has not started yet: ${causeOf(error)} Retrying.`);
+      await rest(host.clock, retryPauseMs(host.random, failures, PATIENCE_MS), signal);
+    }
+  }
+  return undefined;
+}
+
+/** Adds the counts of a session to those of the earlier ones. */
+function summarize(
+  { logs, registers, records, alarms }: FollowStatus,
+  earlier: Summary | undefined,
+): Summary {
+  const total = (key: 'snapshots' | 'gaps' | 'failures'): number =>
+    sumBy(logs, (log) => log[key]) + (earlier?.[key] ?? 0);
+  const gaps = total('gaps') + (records?.gaps ?? 0);
+  const isQuiet = alarms.every(({ kind }) => NOT_ABOUT_BACKUPS.includes(kind));
   return {
     event: 'ended',
-    ok: alarms.length === 0 && gaps === 0 && sumBy(logs, (log) => log.behind) === 0,
+    ok: isQuiet && gaps === 0 && sumBy(logs, (log) => log.behind) === 0,
     logs: logs.length,
-    snapshots: sumBy(logs, (log) => log.snapshots) + (registers?.snapshots ?? 0),
+    snapshots: total('snapshots') + (registers?.snapshots ?? 0),
     gaps,
-    failures: sumBy(logs, (log) => log.failures) + (registers?.failures ?? 0) + (records?.failures ?? 0),
+    failures: total('failures') + (registers?.failures ?? 0) + (records?.failures ?? 0),
     alarms,
   };
 }

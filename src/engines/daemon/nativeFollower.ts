@@ -1,4 +1,6 @@
 import { causeOf } from '../../core/errors.ts';
+import type { Assessment } from '../../core/findings/assessment.ts';
+import { findSplit } from '../../core/findings/metaStore.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { Room } from '../../core/logletState.ts';
 import { inflect } from '../../core/text.ts';
@@ -11,7 +13,13 @@ import { assessNative } from '../assess/native.ts';
 import { Alarms } from '../common/follow/alarms.ts';
 import type { BackupFollower, FollowStatus } from '../common/follow/follower.ts';
 import { retryPauseMs, runTask } from '../common/follow/loop.ts';
-import { type LogStatus, mayHeal, newLogStatus } from '../common/follow/status.ts';
+import {
+  type AlarmKind,
+  type LogStatus,
+  mayHeal,
+  NOT_ABOUT_BACKUPS,
+  newLogStatus,
+} from '../common/follow/status.ts';
 import { LogFollower } from '../native/follow/logFollower.ts';
 import type { FollowerSetup } from '../native/follow/setup.ts';
 
@@ -23,6 +31,8 @@ const POLL = { ms: 50, times: 4 } as const;
 /** How long a log may stay behind before it counts as not backed up. */
 const GRACE_MS = 60_000;
 const LOGS_AT_A_TIME = 32;
+/** Everything is backed up despite these alarms. */
+const HARMLESS: readonly AlarmKind[] = ['repositoryUnsafe', 'metaStoreDegraded', ...NOT_ABOUT_BACKUPS];
 
 /**
  * Follows every log of a cluster until it is told to stop. It checks every register periodically, several at
@@ -42,9 +52,9 @@ export class Follower implements BackupFollower {
   #room: Room | 'enough' | undefined;
   #knowsRepository = false;
 
-  constructor(deps: FollowerSetup, guarantees: RepositoryGuarantees) {
+  constructor(deps: FollowerSetup, guarantees: RepositoryGuarantees, alarms: Alarms = new Alarms(deps.emit)) {
     this.#deps = deps;
-    this.alarms = new Alarms(deps.emit);
+    this.alarms = alarms;
     this.#guarantees = guarantees;
   }
 
@@ -61,19 +71,14 @@ export class Follower implements BackupFollower {
       isBackedUp:
         this.#metaStore !== undefined &&
         !logs.some(isDue) &&
-        alarms.every(({ kind }) => kind === 'repositoryUnsafe' || kind === 'metaStoreDegraded'),
+        alarms.every(({ kind }) => HARMLESS.includes(kind)),
     };
   }
 
   async run(signal: AbortSignal, checked: () => Promise<void> = async () => {}): Promise<void> {
     const { problems } = this.#guarantees;
     if (problems.length > 0) this.alarms.raise('repositoryUnsafe', null, problems.join(' '));
-    const { cluster, options } = this.#deps;
-    const round = () => this.#assess().then(() => options.assessMs);
-    await Promise.all([
-      this.#keepChecking(signal, checked),
-      options.assessMs > 0 && runTask(cluster.clock, signal, { round }),
-    ]);
+    await this.#keepChecking(signal, checked);
   }
 
   #keepChecking(signal: AbortSignal, checked: () => Promise<void>): Promise<void> {
@@ -149,6 +154,12 @@ export class Follower implements BackupFollower {
     this.#metaStore = health;
     const rooms = members.map(({ room }) => room);
     this.#room = (['none', 'little'] as const).find((room) => rooms.includes(room)) ?? 'enough';
+    // Each side of a split is healthy by itself, but the follower may be reading the outdated one.
+    const [split] = findSplit({ kind: metaStore.description.kind, members });
+    if (split !== undefined) {
+      this.#metaStore = 'lost';
+      return this.alarms.update('metaStoreFailing', null, split.message);
+    }
     this.alarms.clear(null, 'metaStoreFailing');
     if (health === 'ok') return this.alarms.clear(null, 'metaStoreDegraded');
     const silent = members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
@@ -182,26 +193,22 @@ export class Follower implements BackupFollower {
   }
 
   /**
-   * Records each log's safety margin: the losses that its last loglet can tolerate, and the verdict of a
-   * rebuild now.
+   * Assesses the cluster, and records each log's safety margin: the losses that its last loglet can tolerate,
+   * and the verdict of a rebuild now.
    */
-  async #assess(): Promise<void> {
+  async assess(): Promise<Assessment> {
     const { cluster, snapshots } = this.#deps;
     // Reuse the probe from the follower's start. Each probe writes an object, which stays forever if objects
     // are locked.
     const probe = async () => this.#guarantees;
     const known = snapshots.through((repository) => withMethods(repository, { probe }));
-    try {
-      const { logs } = await assessNative({ ...cluster, snapshots: known });
-      for (const { logId, segments, ifMetaStoreLost } of logs) {
-        const status = this.#followers.get(logId)?.status;
-        if (status === undefined) continue;
-        status.margin = segments.at(-1)?.lossesUntilUnsealable ?? null;
-        status.verdict = ifMetaStoreLost.verdict;
-      }
-    } catch (error) {
-      if (!mayHeal(error)) throw error;
-      cluster.reporter.warn(`The cluster could not be assessed: ${error.message}`);
+    const assessment = await assessNative({ ...cluster, snapshots: known });
+    for (const { logId, segments, ifMetaStoreLost } of assessment.logs) {
+      const status = this.#followers.get(logId)?.status;
+      if (status === undefined) continue;
+      status.margin = segments.at(-1)?.lossesUntilUnsealable ?? null;
+      status.verdict = ifMetaStoreLost.verdict;
     }
+    return assessment;
   }
 }

@@ -1,18 +1,18 @@
-import { causeOf, isPortError } from '../../core/errors.ts';
-import type { RepositoryGuarantees } from '../../repository/repository.ts';
+import type { RepositoryConfig } from '../../config/config.ts';
+import type { Repository, RepositoryGuarantees } from '../../repository/repository.ts';
 import { type Random, type Runtime, silentReporter } from '../../system/ports.ts';
-import { rest } from '../../system/retry.ts';
 import type { Exited } from '../../system/subprocess.ts';
+import type { AnyConnection } from '../clusters/connection.ts';
+import type { Drivers } from '../clusters/drivers.ts';
 import type { FollowerPolicy, FollowerRetention } from '../clusters/retention.ts';
+import type { Alarms } from '../common/follow/alarms.ts';
 import type { Inspector } from '../common/follow/checks/inspection.ts';
 import { type CheckSchedule, CountedRepository } from '../common/follow/checks/repositoryChecker.ts';
 import type { TestSchedule } from '../common/follow/checks/testRestorer.ts';
 import type { BackupFollower, FollowStatus } from '../common/follow/follower.ts';
-import { retryPauseMs } from '../common/follow/loop.ts';
 import type { PointKeeper, PointMaker } from '../common/follow/points.ts';
 import { FOLLOW_DEFAULTS, type FollowEvent, type FollowOptions } from '../common/follow/status.ts';
 import { recordMembers } from '../metastore/memberList/recorded.ts';
-import type { Cluster } from '../native/cluster.ts';
 import type { Connection } from '../native/connection.ts';
 import { requireRepository } from '../native/connection.ts';
 import { NativeInspector } from '../native/follow/nativeInspector.ts';
@@ -26,6 +26,7 @@ import { DataFollower, type DataTasks } from '../restate/follow/dataFollower.ts'
 import { RecordFollower } from '../restate/follow/recordFollower.ts';
 import { RestateInspector } from '../restate/follow/restateInspector.ts';
 import { SetFollower } from '../restate/follow/setFollower.ts';
+import type { Assessor } from './findings.ts';
 import { Follower } from './nativeFollower.ts';
 
 /** The options of `backup --follow`. An absent interval means that the task does not run. */
@@ -41,13 +42,13 @@ export interface FollowRequest {
 }
 
 /** The services of the program that a follower runs in. */
-export interface FollowerHost extends Runtime {
+export interface FollowerHost extends Runtime, Pick<Drivers, 'reconnect'> {
   readonly random: Random;
   readonly signal: AbortSignal;
   readonly writtenBy: string;
   readonly emit: (event: FollowEvent) => void;
   readonly readText: (file: string) => Promise<string>;
-  readonly makePoint: PointMaker;
+  readonly makePoint: (connection: AnyConnection) => ReturnType<PointMaker>;
   /** Runs one test restore in another process, so that its memory and CPU use cannot delay the backup. */
   readonly runTest: (signal: AbortSignal) => Promise<Exited>;
   /** Returns the URL of the metrics, or `null` if they are not served. */
@@ -56,53 +57,58 @@ export interface FollowerHost extends Runtime {
   readonly ping: (() => Promise<void>) | undefined;
 }
 
+/** Adds the state that outlasts a reload of the configuration. */
+export interface FollowerContext extends FollowerHost {
+  readonly alarms: Alarms;
+  probe(repository: Repository, settings: RepositoryConfig | undefined): Promise<RepositoryGuarantees>;
+}
+
 /** The part of a follower that depends on the engine. */
 export interface EngineFollower {
   readonly follower: BackupFollower;
+  readonly assessor: Assessor;
   readonly guarantees: RepositoryGuarantees;
   readonly repositoryId: string | null;
   readonly counted: CountedRepository;
   readonly createInspector: (keeper: PointKeeper | undefined) => Inspector;
 }
 
+/** `text` is the configuration file of the connection. */
 export async function startNative(
-  { emit, signal, writtenBy, readText }: FollowerHost,
+  { emit, writtenBy, alarms, probe }: FollowerContext,
   connection: Connection,
   request: FollowRequest,
-): Promise<EngineFollower | undefined> {
+  text: string,
+): Promise<EngineFollower> {
   const { cluster } = connection;
   const { snapshots } = requireRepository(connection);
-  const text = await readText(connection.config.file);
-  // Transient failures are retried. Wrong credentials and a missing bucket fail at once.
-  const prepared = await whenReady(cluster, signal, async () => {
-    const guarantees = await snapshots.repository.probe();
-    const repositoryId = await ownRepository(snapshots, await readRequirements(cluster));
-    const config = await recordMembers(connection.config, text, () => snapshots.loadConfig());
-    await snapshots.saveConfig(config);
-    await cluster.metaStore.list();
-    return { guarantees, repositoryId, config };
-  });
-  if (prepared === undefined) return undefined;
-  const { config } = prepared;
+  const guarantees = await probe(snapshots.repository, connection.config.repository);
+  const repositoryId = await ownRepository(snapshots, await readRequirements(cluster));
+  await cluster.metaStore.list();
+  const config = await recordMembers(connection.config, text, () => snapshots.loadConfig());
+  await snapshots.saveConfig(config);
   const options = { ...FOLLOW_DEFAULTS, ...request.options };
-  const follower = new Follower({ cluster, snapshots, options, emit }, prepared.guarantees);
+  const follower = new Follower({ cluster, snapshots, options, emit }, guarantees, alarms);
+  const assessor = { firstAfterMs: 0, everyMs: options.assessMs, assess: () => follower.assess() };
   const counted = new CountedRepository(snapshots.repository);
   const { damage } = counted;
   const listHeld = () => follower.status().logs.flatMap(({ held }) => held ?? []);
   const createInspector = (keeper: PointKeeper | undefined): Inspector =>
     new NativeInspector({ cluster, snapshots, damage, writtenBy, config, listHeld, keeper });
-  return { ...prepared, follower, counted, createInspector };
+  return { guarantees, repositoryId, assessor, follower, counted, createInspector };
 }
 
+/** An assessment of Restate calls every partition and lists the archive, so it runs less often. */
+const RESTATE_ASSESS_MS = 5 * 60_000;
+
 export async function startRestate(
-  { emit, signal }: FollowerHost,
+  { emit, alarms, probe }: FollowerContext,
   connection: RestateConnection,
   { options, hasData, pointsEveryMs }: FollowRequest,
   retention: FollowerRetention,
-): Promise<EngineFollower | undefined> {
+): Promise<EngineFollower> {
   const context = { ...requireBackups(connection), emit };
-  const guarantees = await whenReady(context, signal, () => context.repository.probe());
-  if (guarantees === undefined) return undefined;
+  const guarantees = await probe(context.repository, connection.config.repository);
   const counted = new CountedRepository(context.repository);
   const { damage } = counted;
   const config = textToSave(connection.config);
@@ -114,9 +120,8 @@ export async function startRestate(
   // An explicit --check-every applies to every register.
   const cachedVersions = (): string | undefined =>
     options.checkMs === undefined ? data?.records.archiver.cachedVersions : undefined;
-  const registers = new SetFollower({ ...context, backups, checkMs, cachedVersions }, guarantees);
+  const registers = new SetFollower({ ...context, backups, checkMs, cachedVersions }, guarantees, alarms);
   const startData = (): DataTasks => {
-    const { alarms } = registers;
     const records = new RecordFollower({ ...context, alarms });
     const reporter = { ...silentReporter, warn: (message: string) => context.reporter.warn(message) };
     // Each restore point includes a base. If points are scheduled, a separate base is needed only if a
@@ -132,25 +137,9 @@ export async function startRestate(
   const follower = data === undefined ? registers : new DataFollower({ registers, ...data });
   const createInspector = (keeper: PointKeeper | undefined): Inspector =>
     new RestateInspector({ ...context, config, damage, registers, data, keeper });
-  return { follower, guarantees, repositoryId: null, counted, createInspector };
-}
-
-const PATIENCE_MS = 30_000;
-
-/** Retries `begin` after transient failures. Returns `undefined` if it is interrupted before it succeeds. */
-async function whenReady<T>(
-  context: Pick<Cluster, 'clock' | 'random' | 'reporter'>,
-  signal: AbortSignal,
-  begin: () => Promise<T>,
-): Promise<T | undefined> {
-  for (let failures = 1; !signal.aborted; failures += 1) {
-    try {
-      return await begin();
-    } catch (error) {
-      if (!isPortError(error) || !error.isTransient) throw error;
-      context.reporter.warn(`The backup has not started yet: ${causeOf(error)} Retrying.`);
-      await rest(context.clock, retryPauseMs(context.random, failures, PATIENCE_MS), signal);
-    }
-  }
-  return undefined;
+  const { assessMs = RESTATE_ASSESS_MS } = options;
+  const assess = async () => (await import('../assess/restate/assess.ts')).assessRestate(connection);
+  // A follower that has just started would find its own archive behind.
+  const assessor = { firstAfterMs: assessMs, everyMs: assessMs, assess };
+  return { follower, assessor, guarantees, repositoryId: null, counted, createInspector };
 }

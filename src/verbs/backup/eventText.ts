@@ -19,6 +19,8 @@ export function formatEvent(event: FollowEvent): string {
         ...event.problems.map((one) => `NOT GUARANTEED: ${one}`),
       ].join('\n');
     }
+    case 'reloaded':
+      return `reloaded ${event.file}`;
     case 'following':
       return (
         `log ${event.logId}: ` +
@@ -59,7 +61,7 @@ export function formatEvent(event: FollowEvent): string {
     case 'alarm':
       return `ALARM ${event.kind}: ${event.message}`;
     case 'cleared':
-      return `cleared: ${event.kind}${event.logId === null ? '' : ` of log ${event.logId}`}`;
+      return `cleared: ${event.finding ?? event.kind}${event.logId === null ? '' : ` of log ${event.logId}`}`;
     case 'ended':
       return (
         `ended: ${plural(event.snapshots, 'snapshot')}${event.logs === 0 ? '' : ` of ${plural(event.logs, 'log')}`}, ` +

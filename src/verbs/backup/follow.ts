@@ -45,9 +45,10 @@ export async function follow(
     writtenBy: `vlog-dr ${app.version}`,
     emit: (event) => {
       app.out.line(event, formatEvent(event));
-      if (event.event === 'alarm' || event.event === 'cleared') webhook({ ...event, code: event.kind });
+      if (event.event === 'alarm' || event.event === 'cleared')
+        webhook({ ...event, code: event.finding ?? event.kind });
     },
-    makePoint: () => createPoint(app, connection),
+    makePoint: (current) => createPoint(app, current),
     runTest: (signal) => app.runSelf(testArgs, signal),
     serveMetrics: (status) =>
       openMetrics(app, options, {

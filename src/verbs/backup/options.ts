@@ -15,7 +15,7 @@ export const backup = [
       ['--check-every <SECONDS>', 'how often to poll the registers (default: 1)'],
       [
         '--assess-every <SECONDS>',
-        'how often to assess the cluster for the metrics (default: 60; 0 disables it)',
+        'how often to assess the cluster for alarms and metrics (default: 60, or 300 on Restate; 0 disables it)',
       ],
       ['--metrics-port <PORT>', 'serve /metrics for Prometheus, and /health'],
       ['--metrics-host <HOST>', 'the address for the metrics (default: 127.0.0.1)'],

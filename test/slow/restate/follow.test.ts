@@ -1,14 +1,17 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { appendFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { isPortError } from '../../../src/core/errors.ts';
 import type { FollowEvent } from '../../../src/engines/common/follow/status.ts';
 import type { RegistersBackup } from '../../../src/engines/common/restateReports.ts';
 import { RESULT_SCHEMAS } from '../../../src/schemas.ts';
+import { FollowerProcess } from '../../support/follower.ts';
 import { realClock } from '../../support/realClock.ts';
+import { DataFollowerProcess } from '../../support/restate/dataFollower.ts';
 import { shareSandbox } from '../../support/restate/sharedSandbox.ts';
-import type { RestateSandbox } from '../../support/restate.ts';
+import { eventually, type RestateSandbox } from '../../support/restate.ts';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
 const RECONFIGURATIONS = 20;
@@ -46,8 +49,34 @@ test('the follower backs up every register version that outlasts a poll, across 
   expect(follower.failures).toEqual([]);
 });
 
-test('backup uses the caches of the nodes while the metadata store is down, and reports that source', async () => {
+test('the follower saves an edit of its configuration, and continues its archive', async () => {
+  const { cli } = sandbox;
+  const follower = new DataFollowerProcess(cli.file('vlog-dr.yaml'), '--metrics-port', '0');
+  onTestFinished(async () => void (await follower.stop('SIGKILL')));
+  await follower.until('base');
+  await appendFile(cli.file('vlog-dr.yaml'), 'recoveryTimeObjective: 9h\n');
+  await follower.until('reloaded');
+  expect(await follower.until('history', 2)).toMatchObject({ isNew: false, gaps: [] });
+  await eventually('a complete backup', async () => (await follower.metric('backed_up')) === 1);
+  expect(await follower.stop()).toBe(0);
+  expect(follower.seen('alarm')).toEqual([]);
+  await cli.must(
+    0,
+    'init',
+    '--from-repository',
+    `file://${cli.dir}.repo`,
+    '--out',
+    cli.file('saved.yaml'),
+    '--yes',
+  );
+  expect(await cli.text('saved.yaml')).toContain('recoveryTimeObjective: 9h');
+});
+
+test('while the metadata store is down, the follower reports the finding, and backup uses the caches of the nodes', async () => {
   await sandbox.cli.must(0, 'sandbox', 'lose-metastore', '--stay-down');
+  const follower = new FollowerProcess(sandbox.cli.file('vlog-dr.yaml'), ['--assess-every', '1']);
+  onTestFinished(() => follower.kill());
+  await follower.until('alarm', ({ finding }) => finding === 'METASTORE_UNREACHABLE');
   const { registers } = await sandbox.cli.json<{ registers: RegistersBackup }>(3, 'backup');
   expect(registers.source).toBe('caches');
   expect(Object.keys(registers.versions)).toEqual(

@@ -22,9 +22,15 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
     'The backups stay valid, but a recovery cannot use the bucket as a fence. This alarm does not affect `/health`.',
   twoWriters: 'A document was written twice, so the bucket does not enforce create-if-absent.',
   metaStoreFailing:
-    "The registers cannot be read. The follower retries. On Restate it backs up the nodes' caches instead, which lack the leader epochs and the rules.",
+    "The registers cannot be read, or the endpoints of a native cluster's MetaStore belong to different clusters. The follower retries. On Restate it backs up the nodes' caches instead, which lack the leader epochs and the rules.",
   metaStoreDegraded:
     'The MetaStore of a native cluster is not fully healthy, for example because a member does not answer. This alarm does not affect `/health`.',
+  criticalFinding:
+    'Two consecutive assessments reported the same critical [finding](findings.md), or failed. Run `vlog-dr guide`. ' +
+    'Each code has an alarm of its own, which a webhook receives under that code. This alarm does not affect `/health`.',
+  configNotLoaded:
+    'The follower cannot use [an edit of its configuration](checks.md#editing-the-configuration), and continues with the previous one. ' +
+    'The message gives the reason. This alarm does not affect `/health`.',
   wrongCluster: 'The Restate metadata store belongs to another cluster. Nothing is written.',
   restorePointFailing:
     'A scheduled restore point could not be created. The follower retries within a minute.',

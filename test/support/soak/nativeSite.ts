@@ -112,8 +112,8 @@ export class NativeSite implements SoakSite {
         name: 'add a LogServer',
         act: async () => {
           await this.#addServers(1);
-          // The manual says that these must read the configuration again.
-          await Promise.all([this.#follower.restart(), this.#application.restart()]);
+          // The follower reads the configuration again by itself.
+          await this.#application.restart();
         },
       },
     ];
@@ -121,7 +121,8 @@ export class NativeSite implements SoakSite {
       ...restarts.map((one) => ({ ...one, restartsOwnProcess: true })),
       ...store.listDisturbances({
         mustRaise: ['follower verifyFailing', 'follower restorePointFailing'],
-        mayRaise: ['follower repositoryFailing', 'follower testRestoreFailing'],
+        // The logs require the repository, so they cannot be reconfigured during its outage.
+        mayRaise: ['follower repositoryFailing', 'follower testRestoreFailing', 'follower criticalFinding'],
       }),
       { name: "rotate the repository's keys", act: () => this.#keys.rotate() },
       { name: "renew the LogServers' token", act: () => this.#renewToken() },

@@ -4,6 +4,8 @@ import type { AlarmKind } from './status.ts';
 export interface Alarm<Kind extends string = AlarmKind> {
   readonly kind: Kind;
   readonly logId: LogId | null;
+  /** The code of the finding that the alarm reports. Each code has an alarm of its own. */
+  readonly finding?: string;
   readonly message: string;
 }
 
@@ -37,6 +39,21 @@ export class Alarms<Kind extends string = AlarmKind> {
     this.#standing.set(keyOf(kind, logId), { kind, logId, message });
   }
 
+  /** Makes these the only active alarms of their kind. */
+  replaceAll(kind: Kind, alarms: readonly Omit<Alarm<Kind>, 'kind'>[]): void {
+    const current = new Map(alarms.map((one) => [keyOf(kind, one.logId, one.finding), { kind, ...one }]));
+    for (const [key, alarm] of current) {
+      const isNew = !this.#standing.has(key);
+      this.#standing.set(key, alarm);
+      if (isNew) this.#notify({ event: 'alarm', ...alarm });
+    }
+    for (const [key, alarm] of this.#standing) {
+      if (alarm.kind !== kind || current.has(key)) continue;
+      this.#standing.delete(key);
+      this.#notify({ event: 'cleared', ...alarm });
+    }
+  }
+
   /** Whether this alarm is active for the cluster as a whole. */
   has(kind: Kind): boolean {
     return this.#standing.has(keyOf(kind, null));
@@ -61,6 +78,6 @@ export class Alarms<Kind extends string = AlarmKind> {
   }
 }
 
-function keyOf(kind: string, logId: LogId | null): string {
-  return `${kind} ${logId ?? ''}`;
+function keyOf(kind: string, logId: LogId | null, finding = ''): string {
+  return `${kind} ${logId ?? ''} ${finding}`;
 }

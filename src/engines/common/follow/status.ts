@@ -104,10 +104,23 @@ export const ALARM_KINDS = [
   'lockFailing',
   /** Restate: a standby was promoted in place of this cluster, so the follower has stopped writing. */
   'replaced',
+  /** `assess` reports a critical finding, or fails. */
+  'criticalFinding',
+  /** The configuration file has changed, but the follower cannot use it. */
+  'configNotLoaded',
 ] as const;
 export type AlarmKind = (typeof ALARM_KINDS)[number];
 
-const alarm = { kind: z.enum(ALARM_KINDS), logId: logId.nullable(), message: z.string() };
+/** These alarms say nothing about the backups, so they affect neither `/health` nor the exit code. */
+export const NOT_ABOUT_BACKUPS: readonly AlarmKind[] = ['criticalFinding', 'configNotLoaded'];
+
+const alarm = {
+  kind: z.enum(ALARM_KINDS),
+  logId: logId.nullable(),
+  /** With `criticalFinding`: the code of the finding. */
+  finding: z.string().exactOptional(),
+  message: z.string(),
+};
 
 export const followEventSchema = z.discriminatedUnion('event', [
   z.object({
@@ -124,6 +137,8 @@ export const followEventSchema = z.discriminatedUnion('event', [
     /** Where to scrape; `null` without `--metrics-port`. */
     metrics: z.string().nullable(),
   }),
+  /** The follower has switched to an edited configuration. */
+  z.object({ event: z.literal('reloaded'), file: z.string() }),
   z.object({ event: z.literal('following'), logId, from: z.number().nullable() }),
   z.object({
     event: z.literal('snapshot'),

@@ -5,7 +5,7 @@ import type { RepositoryGuarantees } from '../../../repository/repository.ts';
 import { Alarms } from '../../common/follow/alarms.ts';
 import type { BackupFollower, FollowStatus } from '../../common/follow/follower.ts';
 import { runTask, type TaskContext } from '../../common/follow/loop.ts';
-import type { AlarmKind } from '../../common/follow/status.ts';
+import { type AlarmKind, NOT_ABOUT_BACKUPS } from '../../common/follow/status.ts';
 import { backUpSettings } from '../backup/nodeSettings.ts';
 import { saveSet, type TakenSet, takeSet } from '../backup/registerSets.ts';
 import type { BackedUpRestate } from '../context.ts';
@@ -31,7 +31,13 @@ const SETTINGS_CHECK_MS = 300_000;
 const SETTINGS_RETRY_MS = 10_000;
 
 /** Everything is backed up despite these alarms. */
-const HARMLESS: readonly AlarmKind[] = ['repositoryUnsafe', 'rolledBack', 'clockSkew', 'restoreTooSlow'];
+const HARMLESS: readonly AlarmKind[] = [
+  'repositoryUnsafe',
+  'rolledBack',
+  'clockSkew',
+  'restoreTooSlow',
+  ...NOT_ABOUT_BACKUPS,
+];
 
 /** The alarms that concurrent tasks raise. They do not trigger another backup of the registers. */
 const OF_OTHER_TASKS: readonly AlarmKind[] = [
@@ -66,9 +72,13 @@ export class SetFollower implements BackupFollower {
   #settingsDueAt = 0;
   #metaStore: MetaStoreHealth['health'] | undefined;
 
-  constructor(deps: SetFollowerOptions, { problems }: Pick<RepositoryGuarantees, 'problems'>) {
+  constructor(
+    deps: SetFollowerOptions,
+    { problems }: Pick<RepositoryGuarantees, 'problems'>,
+    alarms: Alarms = new Alarms(deps.emit),
+  ) {
     this.#deps = deps;
-    this.alarms = new Alarms(deps.emit);
+    this.alarms = alarms;
     this.#problems = problems;
   }
 

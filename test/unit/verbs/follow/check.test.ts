@@ -163,3 +163,30 @@ test.for([
   await follower.run(stop.signal, async () => stop.abort());
   expect(follower.alarms.all().map(({ kind }) => kind)).toEqual(expected);
 });
+
+test('a split MetaStore is not healthy, although each of its clusters is', async () => {
+  const metaStore = new MemoryMetaStore();
+  const cluster = operationsOn(await TestCluster.empty(), { metaStore });
+  const repository = new MemoryRepository();
+  const snapshots = new Snapshots({ repository, ...fixedParts });
+  const deps = { cluster, snapshots, options: FOLLOW_DEFAULTS, emit: () => {} };
+  const follower = new Follower(deps, await repository.probe());
+  const check = async (...clusterIds: string[]) => {
+    const members = clusterIds.map((clusterId, at) => ({
+      id: `m${at}`,
+      endpoint: '',
+      state: 'ok' as const,
+      clusterId,
+    }));
+    metaStore.health = async () => ({ health: 'ok', members });
+    const stop = new AbortController();
+    await follower.run(stop.signal, async () => stop.abort());
+    return follower.status();
+  };
+  expect(await check('1', '2', '2')).toMatchObject({
+    isBackedUp: false,
+    metaStore: 'lost',
+    alarms: [{ kind: 'metaStoreFailing' }],
+  });
+  expect(await check('1', '1', '1')).toMatchObject({ isBackedUp: true, metaStore: 'ok', alarms: [] });
+});
