@@ -158,7 +158,12 @@ function manPage(commands: readonly CommandSpec[], version: string): string {
     '.SH ENVIRONMENT',
     ...items(Object.values(ENVIRONMENT)),
     '.SH FILES',
-    ...items([['./vlog-dr.yaml, ~/.config/vlog-dr/config.yaml', 'the default configuration files']]),
+    ...items([
+      [
+        './vlog-dr.yaml, ~/.config/vlog-dr/config.yaml, /etc/vlog-dr/vlog-dr.yaml',
+        'the default configuration files',
+      ],
+    ]),
     '.SH EXIT STATUS',
     plain(exitCodesText()),
   ];

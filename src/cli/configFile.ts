@@ -67,10 +67,13 @@ function setting(name: keyof typeof ENVIRONMENT, flags: Flags, env: Environment)
   return typeof given === 'string' ? given : env[ENVIRONMENT[name][0]] || undefined;
 }
 
+/** The configuration that the units of the Debian package use. */
+const SYSTEM_FILE = '/etc/vlog-dr/vlog-dr.yaml';
+
 async function findFile(given: string | undefined, env: Environment, cwd: string): Promise<string> {
   if (given !== undefined) return resolvePath(cwd, given, env);
   const home = directoryIn(env, 'XDG_CONFIG_HOME') || join(findHome(env), '.config');
-  const candidates = [join(cwd, 'vlog-dr.yaml'), join(home, 'vlog-dr', 'config.yaml')];
+  const candidates = [join(cwd, 'vlog-dr.yaml'), join(home, 'vlog-dr', 'config.yaml'), SYSTEM_FILE];
   for (const candidate of candidates.flatMap((path) => [path, path.replace(/yaml$/, 'yml')])) {
     if (await isThere(candidate)) return candidate;
   }

@@ -3,11 +3,12 @@ import { DrError } from '../core/errors.ts';
 import { type AnyConfig, type Config, type ConfigProblem, ENVIRONMENT } from './config.ts';
 import { type ConfigOverrides, type ConfigPaths, normalize, normalizeRestate } from './normalize.ts';
 import { findPathsWithScheme } from './paths.ts';
-import { configError, parseYaml, toProblems } from './problems.ts';
+import { configError, parseYaml, problemLine } from './problems.ts';
 import { ruleProblems } from './rules.ts';
 import { clusterConfigSchema } from './schema/native.ts';
 import { restateConfigSchema } from './schema/restate.ts';
 import { namedClustersSchema } from './schema.ts';
+import { findPastedCharacters, parseLeniently } from './spelling.ts';
 
 interface ParseRequest {
   readonly text: string;
@@ -21,7 +22,23 @@ interface ParseRequest {
  * Parses a configuration file and returns the requested cluster. Throws `E_CONFIG` with a list of all
  * problems.
  */
-export function parseConfig({ text, context, overrides, cluster }: ParseRequest): AnyConfig {
+export function parseConfig(request: ParseRequest): AnyConfig {
+  try {
+    return parseCluster(request);
+  } catch (error) {
+    const pasted = findPastedCharacters(request.text);
+    if (!(error instanceof DrError) || pasted.length === 0) throw error;
+    const { problems = [] } = error.context as { readonly problems?: readonly ConfigProblem[] };
+    throw new DrError(error.code, {
+      message: [error.message, 'The text seems to be pasted:', ...pasted.map(problemLine)].join('\n'),
+      hint: error.hint,
+      context: { ...error.context, problems: [...problems, ...pasted] },
+      cause: error,
+    });
+  }
+}
+
+function parseCluster({ text, context, overrides, cluster }: ParseRequest): AnyConfig {
   const { file } = context;
   const chosen = chooseCluster(readYaml(text, file), cluster, file);
   refuseNativeObjective(chosen, file);
@@ -61,9 +78,9 @@ function describeSource(path: string, overrides: ConfigOverrides): string {
 }
 
 function shaped<T>(schema: z.ZodType<T>, document: unknown, file: string): T {
-  const parsed = schema.safeParse(document);
-  if (parsed.success) return parsed.data;
-  throw configError(file, toProblems(parsed.error, document));
+  const parsed = parseLeniently(schema, document);
+  if ('value' in parsed) return parsed.value;
+  throw configError(file, parsed.problems);
 }
 
 function refuseNativeObjective(document: unknown, file: string): void {
@@ -77,7 +94,7 @@ function refuseNativeObjective(document: unknown, file: string): void {
 /** The `driver` key is optional for native clusters. */
 function detectDriver(document: unknown): unknown {
   if (typeof document !== 'object' || document === null || !('driver' in document)) return 'native';
-  return document.driver;
+  return typeof document.driver === 'string' ? document.driver.trim().toLowerCase() : document.driver;
 }
 
 function readYaml(text: string, file: string): unknown {
@@ -112,8 +129,8 @@ function chooseCluster(document: unknown, wanted: string | undefined, file: stri
 
 function theOnlyCluster(document: object, wanted: string | undefined, file: string): unknown {
   const schema = detectDriver(document) === 'native' ? clusterConfigSchema : restateConfigSchema;
-  const shaped = schema.safeParse(document);
-  const name = shaped.success ? shaped.data.cluster.name : undefined;
+  const shaped = parseLeniently<{ cluster: { name: string } }>(schema, document);
+  const name = 'value' in shaped ? shaped.value.cluster.name : undefined;
   // A wrong `--cluster` must not be ignored, or the command would run against a cluster that the user did not
   // intend.
   if (wanted === undefined || name === undefined || name === wanted) return document;

@@ -86,7 +86,7 @@ function dotted(path: readonly PropertyKey[]): string {
   return text === '' ? '(the whole file)' : text;
 }
 
-function valueAt(input: unknown, path: readonly PropertyKey[]): unknown {
+export function valueAt(input: unknown, path: readonly PropertyKey[]): unknown {
   let value = input;
   for (const part of path) {
     if (value === null || typeof value !== 'object') return undefined;

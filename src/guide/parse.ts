@@ -1,6 +1,7 @@
 import type { z } from 'zod';
 import type { ConfigProblem } from '../config/config.ts';
-import { parseYaml, problemLine, toProblems } from '../config/problems.ts';
+import { parseYaml, problemLine } from '../config/problems.ts';
+import { findPastedCharacters, parseLeniently } from '../config/spelling.ts';
 import { RISK_KINDS } from '../core/consent.ts';
 import { DrError, messageOf } from '../core/errors.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
@@ -60,10 +61,12 @@ function shapedAs<T>(
       throw new Error('The file contains control characters.');
   } catch (error) {
     const received = messageOf(error).split('\n')[0] ?? '';
-    return { problems: [{ path: '(the whole file)', expected: 'YAML', received }] };
+    return {
+      problems: [{ path: '(the whole file)', expected: 'YAML', received }, ...findPastedCharacters(text)],
+    };
   }
-  const shaped = schema.safeParse(document);
-  return shaped.success ? { value: shaped.data } : { problems: toProblems(shaped.error, document) };
+  const shaped = parseLeniently(schema, document);
+  return 'value' in shaped ? shaped : { problems: [...shaped.problems, ...findPastedCharacters(text)] };
 }
 
 /** Collects all strings, both keys and values. */
