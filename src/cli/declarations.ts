@@ -1,8 +1,15 @@
 import type { CommandPath, Declarations } from '../core/commandPaths.ts';
 /** Derives the names and kinds of each command's options from the command's declaration. */
 
-/** An option in commander's syntax, its description, and `repeat` if it may be given several times. */
-export type OptionSpec = readonly [flags: string, text: string, repeat?: 'repeat'];
+/**
+ * An option in commander's syntax, and its description. `repeat` follows if it may be given several times,
+ * and then an engine if it applies only to clusters of that engine.
+ */
+export type OptionSpec =
+  | readonly [flags: string, text: string, engine?: Engine]
+  | readonly [flags: string, text: string, repeat: 'repeat', engine?: Engine];
+
+export type Engine = 'native' | 'restate';
 
 /** The commands that declare an option. */
 export type Declaring<Name extends string> = {
@@ -34,10 +41,10 @@ type Listed<Declaration> =
   | (Declaration extends { hiddenOptions: readonly (infer Spec extends OptionSpec)[] } ? Spec : never);
 
 type KindOf<Spec> = Spec extends
-  | readonly [string, string, 'repeat']
-  | readonly [`${string}...${string}`, string]
+  | readonly [string, string, 'repeat', Engine?]
+  | readonly [`${string}...${string}`, string, Engine?]
   ? 'list'
-  : Spec extends readonly [`${string} ${string}`, string]
+  : Spec extends readonly [`${string} ${string}`, string, Engine?]
     ? 'value'
     : 'flag';
 

@@ -3,6 +3,7 @@ import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError, usageError } from '../core/errors.ts';
 import type { CommandSpec, CommandTable } from './app.ts';
 import { Options, toFlag } from './options.ts';
+import { type KnowsEngine, warnOfOtherEngine } from './otherEngine.ts';
 
 /** Flags that every command accepts, before or after its name. */
 export const GLOBAL_OPTIONS = [
@@ -79,15 +80,17 @@ export function parseCommandLine<A>(
   return invocation === undefined ? { printed } : { printed, invocation };
 }
 
-export async function runInvocation<A>(
+export async function runInvocation<A extends KnowsEngine>(
   app: A,
   { spec, args, options, values }: Invocation<A>,
 ): Promise<ExitCode> {
   // This module loads the parser of the configuration, which `--help` does not need.
   const { assertKnownScheme } = await import('./schemes.ts');
-  for (const [flags] of [...GLOBAL_OPTIONS, ...(spec.options ?? []), ...(spec.hiddenOptions ?? [])])
+  const declared = [...GLOBAL_OPTIONS, ...(spec.options ?? []), ...(spec.hiddenOptions ?? [])];
+  for (const [flags] of declared)
     assertKnownScheme(flags, [values[new Option(flags).attributeName()]].flat());
   assertKnownScheme(spec.args ?? '', args);
+  await warnOfOtherEngine(app, declared, values);
   const command = await spec.load();
   return await command(app, args, options);
 }

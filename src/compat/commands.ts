@@ -15,10 +15,11 @@ interface Extension<Path extends CommandPath> {
   readonly load: () => Promise<(current: Command<App>) => Command<App, Path>>;
 }
 
-const LOST = ['--lost <NODE>', 'Restate: a node that is permanently lost', 'repeat'] as const;
+const LOST = ['--lost <NODE>', 'Restate: a node that is permanently lost', 'repeat', 'restate'] as const;
 const ASK_FOR_LOST = [
   OFFER_LOST,
   'Restate: if the log cannot be sealed, plan to give up the unreachable nodes',
+  'restate',
 ] as const;
 
 const TWO_PERSON = ['--two-person', 'a second person approves every plan'] as const;
@@ -32,7 +33,12 @@ const HIDDEN_OPTIONS = [
     path: 'reconfigure',
     options: [
       LOST,
-      ['--accept-loss <LOG>', 'Restate: continue without records that only lost nodes may have', 'repeat'],
+      [
+        '--accept-loss <LOG>',
+        'Restate: continue without records that only lost nodes may have',
+        'repeat',
+        'restate',
+      ],
       ASK_FOR_LOST,
     ],
   },

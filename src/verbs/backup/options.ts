@@ -8,9 +8,13 @@ export const backup = [
       'the options from --check-every on apply only to --follow.',
     examples: ['vlog-dr backup --data', 'vlog-dr backup --follow --restore-points 15m --metrics-port 9464'],
     options: [
-      ['--log <LOG>', 'back up only this log; may be repeated', 'repeat'],
+      ['--log <LOG>', 'back up only this log; may be repeated', 'repeat', 'native'],
       ['--data', 'also back up the committed entries; on Restate, --follow archives them continuously'],
-      ['--stop-following', 'with --data on Restate: record that the follower was stopped permanently'],
+      [
+        '--stop-following',
+        'with --data on Restate: record that the follower was stopped permanently',
+        'restate',
+      ],
       ['--follow', 'keep running, and save every version of every chain'],
       ['--check-every <SECONDS>', 'how often to poll the registers (default: 1)'],
       [
@@ -21,7 +25,7 @@ export const backup = [
       ['--metrics-host <HOST>', 'the address for the metrics (default: 127.0.0.1)'],
       ['--heartbeat-url <URL>', 'request this URL after every check that finds all logs backed up'],
       ['--webhook-file <FILE>', 'post raised and cleared alarms to the URL in this file'],
-      ['--no-verify-after-upload', 'do not read each snapshot back'],
+      ['--no-verify-after-upload', 'do not read each snapshot back', 'native'],
       ['--restore-points <TIME>', 'create a restore point at this interval, such as 15m, 2h or 1d'],
       ['--keep-points <N>', 'keep the newest N unnamed restore points (default: as stored, else 100)'],
       [

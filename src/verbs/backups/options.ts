@@ -7,7 +7,7 @@ export const backups = [
       'On Restate, it also shows the time ranges that can be restored. ' +
       'The backups from before a restore are listed as earlier branches.',
     examples: ['vlog-dr backups list --log orders'],
-    options: [['--log <LOG>', 'list only this log; may be repeated', 'repeat']],
+    options: [['--log <LOG>', 'list only this log; may be repeated', 'repeat', 'native']],
     load: async () => (await import('./list.ts')).backupsListCommand,
   },
   {
@@ -37,7 +37,7 @@ export const backups = [
     examples: ['vlog-dr backups verify --data'],
     options: [
       ['--data', 'also read the backed-up entries, and check their digests'],
-      ['--log <LOG>', 'check only this log; may be repeated', 'repeat'],
+      ['--log <LOG>', 'check only this log; may be repeated', 'repeat', 'native'],
     ],
     load: async () => (await import('./verify.ts')).backupsVerifyCommand,
   },
@@ -79,7 +79,7 @@ export const backups = [
     options: [
       ['--keep <N>', 'the number of snapshots to keep for each log (default: 100, or more if stored)'],
       ['--older-than <DAYS>', 'delete only snapshots older than this'],
-      ['--data', 'also delete entries that are duplicated, or trimmed in every remaining chain'],
+      ['--data', 'also delete entries that are duplicated, or trimmed in every remaining chain', 'native'],
       ['--confirm', 'delete them'],
     ],
     load: async () => (await import('./prune.ts')).backupsPruneCommand,

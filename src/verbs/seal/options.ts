@@ -11,9 +11,13 @@ export const seal = [
       'Without --apply, it only prints the plan.',
     examples: ['vlog-dr seal orders --apply'],
     options: [
-      ['--all', 'seal every log for which `assess` recommends it'],
-      ['--loglet <ID>', 'seal this loglet instead of the last one'],
-      ['--metastore-down', 'seal even if the MetaStore is down; the log then stops until it returns'],
+      ['--all', 'seal every log for which `assess` recommends it', 'native'],
+      ['--loglet <ID>', 'seal this loglet instead of the last one', 'native'],
+      [
+        '--metastore-down',
+        'seal even if the MetaStore is down; the log then stops until it returns',
+        'native',
+      ],
       [
         '--accept-loss <LOG>',
         'give up entries that only unreachable servers may have, in this log or in `all`',

@@ -8,9 +8,17 @@ export const verify = [
       'that lack acknowledged entries. After a recovery, --apply also allows trimming again.',
     examples: ['vlog-dr verify', 'vlog-dr verify --apply --accept-loss orders'],
     options: [
-      ['--probe', 'Restate: also add a segment to every log, to prove that this is possible'],
-      ['--apply', 'complete short copies; after a recovery, allow trimming again if no loss is outstanding'],
-      ['--accept-loss <LOG...>', 'with --apply: accept the lost entries of these logs, or of `all`'],
+      ['--probe', 'Restate: also add a segment to every log, to prove that this is possible', 'restate'],
+      [
+        '--apply',
+        'complete short copies; after a recovery, allow trimming again if no loss is outstanding',
+        'native',
+      ],
+      [
+        '--accept-loss <LOG...>',
+        'with --apply: accept the lost entries of these logs, or of `all`',
+        'native',
+      ],
       ['--acked <FILE>', 'check only the entries that `sandbox load` recorded in this file'],
     ],
     load: async () => (await import('./command.ts')).verifyCommand,
