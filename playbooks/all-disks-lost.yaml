@@ -58,3 +58,4 @@ afterwards:
     Start the LogServers and the MetaStore on empty directories with the new id.
     `vlog-dr guide --config new.yaml` admits the servers, and then proposes the restore.
   - Restore the point with `vlog-dr playbook run cluster-lost --config new.yaml`, or directly with `vlog-dr restore --to latest --apply --config new.yaml`.
+  - With the Debian package, follow docs/native/total-loss.md, which gives the cluster its new id.

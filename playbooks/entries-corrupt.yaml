@@ -109,6 +109,8 @@ steps:
     why: A newly formatted store is empty, and refuses all requests until it is admitted.
     instruction: |
       Stop ${server}, replace its disk, and start it with its usual command plus `--format`, this one time only.
+      With the Debian package, start it on its host with:
+        sudo systemctl start vlog-dr-format vlog-dr-logserver
       Keep the old disk until the final check reports no problems.
     check: { servers: { ids: ["${server}"], state: [unadmitted] } }
     ifItFails: The old disk is still valid. Start the server with it again.

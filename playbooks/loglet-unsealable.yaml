@@ -58,6 +58,18 @@ steps:
     ifItFails: Nothing was changed. The log still accepts no appends.
     undo: There is nothing to undo.
   - do: run
+    id: admit
+    phase: recovery
+    title: Admit the servers that have new disks
+    when: { finding: SERVER_UNADMITTED, needsNewDisks: true, answer: { wait-or-lose: accept-loss } }
+    why: Too few of the other servers are left for a new loglet. A new disk takes no entries until it is admitted.
+    command: admit ${server}
+    each: { of: server, finding: SERVER_UNADMITTED }
+    needs: { finding: SERVER_UNADMITTED }
+    verify: { needsNewDisks: false }
+    ifItFails: No entry was changed. Keep the old disks, if they still exist.
+    undo: There is no need to undo this. The new disk is never counted as a copy of the old one.
+  - do: run
     id: accept
     phase: recovery
     title: Seal with the survivors, and accept the loss

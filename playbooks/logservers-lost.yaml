@@ -62,6 +62,18 @@ steps:
     ifItFails: No entry is lost. `vlog-dr assess` says which server to stop before the log is reconfigured.
     undo: There is nothing to undo, because this step only adds missing entries.
   - do: run
+    id: admit
+    phase: recovery
+    title: Admit the servers that have new disks
+    when: { finding: SERVER_UNADMITTED, needsNewDisks: true, answer: { back-soon: move } }
+    why: Too few of the other servers are left for a new loglet. A new disk takes no entries until it is admitted.
+    command: admit ${server}
+    each: { of: server, finding: SERVER_UNADMITTED }
+    needs: { finding: SERVER_UNADMITTED }
+    verify: { needsNewDisks: false }
+    ifItFails: No entry was changed. Keep the old disks, if they still exist.
+    undo: There is no need to undo this. The new disk is never counted as a copy of the old one.
+  - do: run
     id: move
     phase: recovery
     title: Move the logs to reachable servers

@@ -54,6 +54,7 @@ steps:
       Otherwise start an empty one on the machine that has this address:
       `vlog-dr serve metastore --dir new-metastore --host ${metastore-host} --port ${metastore-port}`
       To serve other machines, add the old MetaStore's --tls-cert, --tls-key and --tokens.
+      If the old one ran as a service, start that service on an empty directory instead.
     check: { not: { finding: METASTORE_UNREACHABLE } }
     ifItFails: Nothing was changed.
     undo: Stop the empty MetaStore.

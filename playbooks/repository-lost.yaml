@@ -47,7 +47,7 @@ steps:
     when: { answer: { fate: back } }
     why: The logs can be reconfigured again as soon as the repository responds.
     instruction: |
-      vlog-dr doctor
+      Run `vlog-dr doctor` in another terminal.
       Fix the problem that it reports: the address, the credentials, the bucket or the mount.
     check: { not: { finding: [REPOSITORY_UNREACHABLE, WRONG_REPOSITORY] } }
     ifItFails: Nothing was changed.
@@ -135,5 +135,6 @@ steps:
 afterwards:
   - when: { finding: SNAPSHOT_BROKEN }
     text: A snapshot is still damaged. Reconfigure its log once, so that an intact snapshot becomes the newest.
+  - If the repository has a new address, put it into the configuration of the follower and of every client.
   - If you also back up entries, run `vlog-dr backup --data` to write them to the new repository.
   - Run `vlog-dr backups test-restore` once a month, or use the playbook test-restore.

@@ -56,7 +56,9 @@ steps:
       Nodes crash if etcd is unreachable. The old etcd data cannot be used, because it dates from a different moment than
       the restore point.
     instruction: |
-      On each host, move the old data directory away and keep it. Start etcd with an empty directory
+      Stop etcd on every host first, including any member that has survived.
+      On each host, move the old data directory away and keep it.
+      Start etcd on all hosts at once, with an empty directory that its user owns
       and the same client and peer addresses, as a new cluster (--initial-cluster-state new).
     check: { not: { finding: METASTORE_UNREACHABLE } }
     ifItFails: Nothing was changed.

@@ -42,7 +42,12 @@ steps:
         title: No, the data is permanently lost
         consequence: >-
           You start an empty etcd at the same addresses, and the metadata is copied into it from the nodes' memory. No node
-          is restarted, and calls are not interrupted.
+          is restarted, and calls are not interrupted. The keys of other applications are not restored.
+      - id: survivor
+        title: No, but keep the data of a surviving member or a snapshot
+        consequence: >-
+          vlog-dr creates a new etcd from a copy of that data, with the keys of other applications, and installs it on the
+          hosts. The configuration must list `metaStore.members`.
     recommended: gone
   - do: manual
     id: started
@@ -63,12 +68,27 @@ steps:
       The nodes try each configured address in turn, and fail if one is unreachable. An empty etcd must therefore respond at
       every address before anything is written.
     instruction: |
-      On each host, move the old data directory away and keep it. Start etcd with an empty directory
+      Stop etcd on every host first, including any member that has survived.
+      On each host, move the old data directory away and keep it.
+      Start etcd on all hosts at once, with an empty directory that its user owns
       and the same client and peer addresses, as a new cluster (--initial-cluster-state new).
       Do not run restatectl provision, and do not restart any node.
     check: { not: { finding: METASTORE_UNREACHABLE } }
     ifItFails: Nothing was changed. Calls continue.
     undo: Stop the empty etcd.
+  - do: run
+    id: force
+    phase: recovery
+    title: Create a new etcd from the surviving data
+    when: { finding: METASTORE_UNREACHABLE, answer: { members: survivor } }
+    why: >-
+      The best copy is restored as a new cluster that old members cannot take over, and is completed from the nodes. If
+      vlog-dr cannot start the members itself, it prints the commands for each host and waits until they take effect.
+    command: force-new-cluster
+    needs: { finding: METASTORE_UNREACHABLE, not: { finding: WRONG_CLUSTER } }
+    verify: { not: { finding: METASTORE_LOST }, writable: true }
+    ifItFails: Running nodes keep serving calls. Old directories are moved aside and never deleted. Resume the playbook.
+    undo: The old directories are kept next to the new ones, with the suffix `.old`.
   - do: ask
     id: replication
     phase: recovery

@@ -58,7 +58,7 @@ steps:
       and start the node there with its original advertised address.
       Restate stops a node that `vlog-dr assess` reports with STORAGE_DATA_LOSS.
       If such a node has the directory that it last ran with, start it with:
-        vlog-dr repair --readmit NAME --apply
+        $ vlog-dr repair --readmit NAME --apply
     check: { not: { finding: [SERVER_UNREACHABLE, LOGLET_UNSEALABLE] } }
     ifItFails: Nothing was changed. The logs are still waiting for the nodes.
     undo: There is nothing to undo.
@@ -102,9 +102,9 @@ steps:
     instruction: |
       Start new nodes with new names, empty directories, and the same cluster-name and metadata settings.
       Then run this command with the names of the lost nodes, which `vlog-dr assess` shows:
-        vlog-dr repair --replace NAME --apply
+        $ vlog-dr repair --replace NAME --apply
       If a new node must have the name of a lost one, run this command instead:
-        vlog-dr repair --rejoin NAME --apply
+        $ vlog-dr repair --rejoin NAME --apply
     check: { not: { finding: SERVER_UNREACHABLE } }
     ifItFails: No data is lost. Calls continue with fewer copies.
     undo: This cannot be undone. A disabled node stays out of the logs.

@@ -88,6 +88,18 @@ steps:
     ifItFails: Servers that were already fenced stay fenced. The others are unchanged.
     undo: This cannot be undone, but it is harmless. No entry is changed.
   - do: run
+    id: admit
+    phase: recovery
+    title: Admit the servers that have new disks
+    when: { finding: SERVER_UNADMITTED, needsNewDisks: true, answer: { disks: [restore, destroyed] } }
+    why: Too few of the other servers are left for a new loglet. A new disk takes no entries until it is admitted.
+    command: admit ${server}
+    each: { of: server, finding: SERVER_UNADMITTED }
+    needs: { finding: SERVER_UNADMITTED }
+    verify: { needsNewDisks: false }
+    ifItFails: No entry was changed. Keep the old disks, if they still exist.
+    undo: There is no need to undo this. The new disk is never counted as a copy of the old one.
+  - do: run
     id: restore
     phase: recovery
     title: Read the positions from the repository

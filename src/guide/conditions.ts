@@ -129,6 +129,14 @@ const CHECKS: {
     );
   },
 
+  needsNewDisks: (wanted, { assessment }) =>
+    asWanted(
+      wanted,
+      needsNewDisks(assessment),
+      'Too few servers are usable without the new disks.',
+      'No new disk has to be admitted first.',
+    ),
+
   lastLogletSilent: (wanted, { assessment: { logs } }) => {
     const lasts = logs.map(({ segments }) => segments.at(-1));
     return asWanted(
@@ -235,11 +243,22 @@ function asWanted(wanted: boolean, isSo: boolean, so: string, notSo: string): st
  * The zones (from `region/zone/rack`) whose servers are all unreachable, provided that some other zone is
  * reachable.
  */
-function lostZones({ logServers }: Assessment): string[] {
-  const inService = logServers.filter(({ state, kind }) => state !== 'retired' && kind === undefined);
-  const zones = grouped(inService, ({ location }) => location.split('/').slice(0, 2).join('/'));
+function lostZones(assessment: Assessment): string[] {
+  const zones = groupByZone(assessment);
   const lost = [...zones].filter(([, servers]) => servers.every(({ state }) => state === 'unreachable'));
   return lost.length < zones.size ? lost.map(([zone]) => zone).sort() : [];
+}
+
+function needsNewDisks(assessment: Assessment): boolean {
+  const zones = [...groupByZone(assessment).values()].map((servers) => servers.map(({ state }) => state));
+  const states = zones.flat();
+  const hasMajority = states.filter((state) => state === 'ok').length > states.length / 2;
+  return zones.some((zone) => zone.includes('unadmitted') && !(hasMajority && zone.includes('ok')));
+}
+
+function groupByZone({ logServers }: Assessment) {
+  const inService = logServers.filter(({ state, kind }) => state !== 'retired' && kind === undefined);
+  return grouped(inService, ({ location }) => location.split('/').slice(0, 2).join('/'));
 }
 
 /** Returns the condition and all conditions nested in it. */

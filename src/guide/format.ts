@@ -48,6 +48,8 @@ const atomsSchema = z.strictObject({
   writable: z.boolean().optional(),
   /** Whether all servers of some zone are unreachable while other servers are reachable. */
   zoneLost: z.boolean().optional(),
+  /** Whether half of the servers, or a whole zone, can be used only after new disks have been admitted. */
+  needsNewDisks: z.boolean().optional(),
   /** Whether some log cannot be sealed and has no reachable member in its last loglet. */
   lastLogletSilent: z.boolean().optional(),
   /** Whether the repository holds entries of a log that has positions which no reachable server stores. */

@@ -3,19 +3,21 @@ import type { Options } from '../cli/options.ts';
 import type { AnyConfig } from '../config/config.ts';
 import { nextCommand } from '../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
-import { refusal } from '../core/errors.ts';
+import { ignoreDrError, refusal } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { groupByCause } from '../core/findings/causes.ts';
 import { inflect, listOf, momentText, plural } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
 import { chooseExit } from '../verbs/assess/command.ts';
+import { adviseBeforePlaybook, adviseWithoutPlaybook } from './advice.ts';
 import { comesBefore, fitting, reasonsFor } from './choose.ts';
 import { type CliRunner, createRunner } from './commandRunner.ts';
 import type { Playbook } from './format.ts';
 import { loadPlaybooks } from './library.ts';
+import { Progress } from './progress.ts';
 import type { Guidance } from './results.ts';
-import { runCommand } from './session.ts';
+import { eventsIn, loadRun, runCommand } from './session.ts';
 import { findStandbyConfig } from './standby.ts';
 import { continuePlaybook, startPlaybook } from './start.ts';
 import { summarize } from './summary.ts';
@@ -47,8 +49,9 @@ export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
   const standby = await findStandbyConfig(app, config, assessment);
   if (standby !== undefined) return await offerPromotion(guide, assessment, standby);
   const guidance = await guidanceFor(guide, assessment);
+  const warning = guidance.proposals.length > 0 ? adviseBeforePlaybook(playbooks, assessment) : undefined;
   if (!app.prompter.interactive || app.flags.json) {
-    app.out.result(guidance, () => guidanceText(guidance, config));
+    app.out.result(guidance, () => guidanceText(guidance, assessment, config, warning));
     return chooseExit(assessment);
   }
   guide.runner.say(situationText(guidance));
@@ -58,12 +61,13 @@ export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
       hint: whereNothingAnswers(config),
     });
   const [unfinished] = guidance.open;
-  if (unfinished && isNext(guide, assessment, guidance) && (await askToResume(guide, unfinished)))
+  if (unfinished && (await isNext(guide, assessment, guidance)) && (await askToResume(guide, unfinished)))
     return continuePlaybook(app, options, { ...guide, runId: unfinished.runId });
   if (assessment.verdict === 'ok') return offerPractice(guide, assessment, guidance);
   const { proposals, next } = guidance;
+  if (warning !== undefined) guide.runner.say(warning);
   if (proposals.length > 0) return proposed(guide, guidance, await choose(guide, guidance));
-  app.out.result({ proposals, next }, () => noPlaybook(next));
+  app.out.result({ proposals, next }, () => adviseWithoutPlaybook(assessment));
   return chooseExit(assessment);
 };
 
@@ -84,20 +88,35 @@ async function offerPromotion(guide: Guide, assessment: Assessment, file: string
 }
 
 /** An unfinished run is offered first, unless something worse has happened since. */
-function isNext(
-  { runner, playbooks }: Guide,
+async function isNext(
+  { app, runner, playbooks }: Guide,
   assessment: Assessment,
   { open, proposals }: Guidance,
-): boolean {
+): Promise<boolean> {
   const [run] = open;
   const old = playbooks.find(({ id }) => run?.command === runCommand(id));
   const worst = playbooks.find(({ id }) => id === proposals[0]?.playbook);
   if (run === undefined || old === undefined || worst === undefined) return true;
-  if (!comesBefore(worst, old, assessment)) return true;
+  // The final checks of a run keep failing for as long as another critical problem remains.
+  const isCritical =
+    worst !== old && reasonsFor(worst, assessment).some(({ severity }) => severity === 'critical');
+  const mustWait =
+    comesBefore(worst, old, assessment) || (isCritical && (await isPastRecovery(app, run.runId)));
+  if (!mustWait) return true;
   runner.say(
     `\`${run.command}\` was not finished. To resume it later, run \`vlog-dr playbook resume ${run.runId}\`\n`,
   );
   return false;
+}
+
+async function isPastRecovery(app: App, runId: string): Promise<boolean> {
+  const open = await ignoreDrError(async () => {
+    const { planJson, records } = await app.playbookRuns(await app.anyConfig()).show(runId);
+    const { playbook } = loadRun(runId, planJson);
+    const progress = new Progress(playbook, eventsIn(records));
+    return playbook.steps.find(({ id }) => !progress.isFinished(id));
+  });
+  return open?.phase === 'reconstitution';
 }
 
 async function guidanceFor({ app, playbooks }: Guide, assessment: Assessment): Promise<Guidance> {
@@ -259,12 +278,9 @@ function whereNothingAnswers({ driver, repository }: AnyConfig): string {
     driver === 'restate'
       ? '`vlog-dr playbook run restate-cluster-lost` restores it from copies of the nodes’ volumes, ' +
         'and `vlog-dr playbook run restate-point-in-time` from the repository alone.'
-      : '`vlog-dr restore-point list` shows the restore points.';
+      : '`vlog-dr restore-point list` shows the restore points. ' +
+        'Start empty servers and an empty MetaStore, and run the guide again.';
   return `${check} If everything is lost, ${lost}`;
-}
-
-function noPlaybook(next: Guidance['next']): string {
-  return `No playbook fits. ${next === null ? '`vlog-dr assess` shows everything.' : `Next: \`${next}\``}`;
 }
 
 type Proposal = Guidance['proposals'][number];
@@ -291,22 +307,28 @@ function minutesText({ least, most }: Proposal['minutes']): string {
 }
 
 /** The complete guidance as one text, for when the tool cannot prompt. */
-function guidanceText(guidance: Guidance, config: AnyConfig): string {
+function guidanceText(
+  guidance: Guidance,
+  assessment: Assessment,
+  config: AnyConfig,
+  warning?: string,
+): string {
   const { proposals, open } = guidance;
   const [first, ...others] = proposals;
   return listOf(
     situationText(guidance).trim(),
     '',
-    first === undefined ? withoutProposal(guidance, config) : proposalText(first).trimEnd(),
+    warning,
+    first === undefined ? withoutProposal(guidance, assessment, config) : proposalText(first).trimEnd(),
     first !== undefined && `Next: \`vlog-dr playbook run ${first.playbook}\``,
     ...others.map(({ playbook, title }) => `Also fits: ${playbook} (${title})`),
     ...open.map(({ runId, command }) => `Not finished: ${command}; \`vlog-dr playbook resume ${runId}\``),
   ).join('\n');
 }
 
-function withoutProposal({ verdict, practice, next }: Guidance, config: AnyConfig): string {
+function withoutProposal({ verdict, practice }: Guidance, assessment: Assessment, config: AnyConfig): string {
   if (verdict === 'unreachable') return whereNothingAnswers(config);
-  if (verdict !== 'ok') return noPlaybook(next);
+  if (verdict !== 'ok') return adviseWithoutPlaybook(assessment);
   return (
     'Nothing needs to be done. ' +
     `Next: practise on a temporary cluster with \`vlog-dr drill run ${practice}\``

@@ -4,10 +4,11 @@ import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { usageError } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import type { App } from '../verbs/app.ts';
+import { adviseAfterPlaybook } from './advice.ts';
 import { answerKey } from './ask.ts';
 import { assertFits, NO_ANSWERS } from './choose.ts';
 import { holds } from './conditions.ts';
-import type { Context, Runner } from './context.ts';
+import type { Context } from './context.ts';
 import type { Playbook, Step } from './format.ts';
 import { parseAnswers } from './parse.ts';
 import { type PlaybookEvent, stepEvents } from './progress.ts';
@@ -31,7 +32,7 @@ export async function startPlaybook(
   runner.say(isVerbose || dryRun ? introText(playbook) : shortIntroText(playbook));
   const request = { answers, yes: app.flags.yes, dryRun, twoPerson, isVerbose };
   const result = await beginPlaybook(app, { runner, playbook, playbooks, options: request });
-  return conclude(app, runner, playbook, result);
+  return conclude(app, { runner, playbooks }, playbook, result);
 }
 
 /** Resumes a run at the step where it stopped. */
@@ -48,7 +49,7 @@ export async function continuePlaybook(
   const { records } = await store.show(runId);
   const session = { runner, playbook, playbooks, options: request };
   const result = await walkJournaled(app, session, await store.resume(runId), records);
-  return conclude(app, runner, playbook, result);
+  return conclude(app, { runner, playbooks }, playbook, result);
 }
 
 /**
@@ -66,7 +67,12 @@ async function answersFor(app: App, options: Options<Declaring<'answers'>>, play
  * Reports how a playbook run ended, and what is still wrong. Exit code 0 means that every step is complete
  * and the cluster is healthy.
  */
-async function conclude(app: App, runner: Runner, playbook: Playbook, result: Ended): Promise<ExitCode> {
+async function conclude(
+  app: App,
+  { runner, playbooks }: Given,
+  playbook: Playbook,
+  result: Ended,
+): Promise<ExitCode> {
   const assessment = await runner.observe();
   const { outcome, because, runId, events } = result;
   const isDry = runId === undefined;
@@ -88,6 +94,7 @@ async function conclude(app: App, runner: Runner, playbook: Playbook, result: En
   const text = concludedText(playbook, document, {
     afterwards: afterwardsNow(playbook, assessment),
     service: hasRecovered ? describeServiceBack(assessment) : undefined,
+    next: adviseAfterPlaybook(playbook, playbooks, assessment),
     isInFull: isDry || app.out.isVerbose,
   });
   await runner.read(text);

@@ -205,6 +205,8 @@ interface Conclusion {
   readonly afterwards: readonly string[];
   /** Present if clients can work again. */
   readonly service: string | undefined;
+  /** The advice for the findings that remain. */
+  readonly next: string;
   readonly isInFull: boolean;
 }
 
@@ -212,7 +214,7 @@ interface Conclusion {
 export function concludedText(
   playbook: Playbook,
   result: PlaybookRunResult,
-  { afterwards, service, isInFull }: Conclusion,
+  { afterwards, service, next, isInFull }: Conclusion,
 ): string {
   const { steps, because, findings, runId } = result;
   const wrong = groupByCause(findings.filter((finding) => finding.severity !== 'info'));
@@ -239,11 +241,11 @@ export function concludedText(
         ? 'The assessment finds nothing wrong, but read the output of the incomplete steps.'
         : 'The cluster is healthy again.',
     ...wrong.flatMap((one) => paragraph(`${one.code}: ${one.message}`, '  ')),
-    ...listOf(wrong.length > 0 && because === undefined && 'Run `vlog-dr guide` again for these findings.'),
     // These lines are wrapped only when they are shown, because flags may be added to their commands before
     // then.
     ...(because === undefined ? afterwards.map((one) => `- ${one.trim().replace(/\s+/g, ' ')}`) : []),
     '',
     `For a report of this run: \`vlog-dr playbook report ${runId}\``,
+    ...listOf(wrong.length > 0 && because === undefined && `Next: ${next}`),
   ].join('\n');
 }

@@ -62,13 +62,13 @@ export class Operator {
     for (let n = 0; n < MOST_LOOKS; n += 1) {
       const looked = await this.#run('assess');
       // This operator plans again after a kill. The one in `obedient/` resumes the run.
-      const next =
-        this.#fromPlaybook(looked) ?? nextIn(looked).filter((line) => !line.includes(' runs resume '));
+      const next = nextIn(looked).filter((line) => !line.includes(' runs resume '));
       if (next.length === 0 || !this.#isGone(next[0])) return;
       unchanged = looked.stdout === before ? unchanged + 1 : 0;
       if (unchanged >= PATIENCE) throw new Error(`the same again: ${next}\n${looked.stdout}`);
       before = looked.stdout;
-      if (!(await this.#type(next, isAll))) return;
+      const playbook = this.#findPlaybook(looked);
+      if (!(await (playbook === undefined ? this.#type(next, isAll) : this.#play(playbook, isAll)))) return;
     }
     throw new Error(`no end after ${MOST_LOOKS} looks`);
   }
@@ -118,23 +118,40 @@ export class Operator {
     const said = `${result.stdout}\n${result.stderr}`;
     if (result.code === 1 || /E_UNEXPECTED|report it/.test(said))
       throw new Error(`vlog-dr ${line}: exit ${result.code}\n${said}`);
-    if (isApplied && result.code !== null && !isDone(result))
+    if ((isApplied || words[0] === 'playbook') && result.code !== null && !isDone(result))
       this.story.push(said.split('\n').slice(-8).join(' | '));
     return result;
   }
 
-  /**
-   * Some playbooks first ask for facts that only the operator knows. This returns the commands that they
-   * would then run.
-   */
-  #fromPlaybook({ stdout }: CliResult): string[] | undefined {
-    const { known } = this;
+  /** Returns the proposed playbook, if it asks about a disaster that only the operator knows of. */
+  #findPlaybook({ stdout }: CliResult): string | undefined {
     const [, playbook] = /\(playbook ([a-z-]+)\)\s*$/.exec(stdout) ?? [];
-    if (known.majorityGone && playbook === 'metastore-majority-lost') return ['vlog-dr force-new-cluster'];
-    if (known.repositoryGone === undefined || playbook !== 'repository-lost') return undefined;
-    const release =
-      known.repositoryGone === 'required' ? ['vlog-dr rebuild-metastore --repository-destroyed'] : [];
-    return [...release, 'vlog-dr backup'];
+    const isKnown =
+      (playbook === 'metastore-majority-lost' && this.known.majorityGone) ||
+      (playbook === 'repository-lost' && this.known.repositoryGone !== undefined);
+    return isKnown ? playbook : undefined;
+  }
+
+  /**
+   * Runs a playbook, and resumes it with each consent that it asks for. Returns false if the operator cannot
+   * continue until a server returns.
+   */
+  async #play(playbook: string, isAll: boolean): Promise<boolean> {
+    const file = this.#sandbox.file('answers.yaml');
+    const answers: Record<string, string> = { members: 'gone', fate: 'gone', place: 'ready' };
+    for (let line = `playbook run ${playbook}`; ; ) {
+      await writeFile(file, JSON.stringify({ schemaVersion: 1, playbook, answers }));
+      const result = await this.#run(`${line} --answers ${file} --yes`);
+      const [, key, word = ''] = /set `(\S+)` (?:in it )?to "([^"]+)"/.exec(result.stderr) ?? [];
+      const { metaStore, findings } = await this.observe();
+      if (metaStore.health !== 'lost') this.known.majorityGone = false;
+      if (findings.every(({ code }) => !code.includes('REPOSITORY'))) this.known.repositoryGone = undefined;
+      if (key === undefined) return isAll || isDone(result);
+      if (!(isAll || this.#accepts || this.#isTrue(`--${word}`))) return false;
+      if (key in answers) throw new Error(`${key} was asked twice:\n${result.stderr}`);
+      answers[key] = word;
+      line = /playbook resume \w{26}/.exec(result.stderr)?.[0] ?? line;
+    }
   }
 
   /** Runs `assess` and records the losses that it reports. */

@@ -1,5 +1,6 @@
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { CUT_OFF } from '../../core/findings/native/lastLoglet.ts';
+import { findRemedy, isDiagnostic } from '../../core/findings/remedies.ts';
 import { describeService } from '../../core/findings/service.ts';
 import { capital, folded, listOf, logsText } from '../../core/text.ts';
 import { MOST_IN_FULL, SEVERITY_WORD } from '../../plans/text.ts';
@@ -140,6 +141,8 @@ export function nextAfterAssess(assessment: Assessment): string {
   if (next === null) return withoutCommand(assessment);
   const playbook = next.playbook === null ? '' : ` (playbook ${next.playbook})`;
   const command = `\`${next.command}\`${playbook}`;
+  const remedy = next.playbook === null && isDiagnostic(next.command) ? findRemedy(next.because) : undefined;
+  if (remedy !== undefined) return `${command} shows the details. ${remedy}`;
   // Making more copies of the surviving data helps, but does not fix a problem that needs the unreachable
   // servers back.
   const isSecond =
@@ -160,7 +163,7 @@ function ifAllIsLost({ restorePoint, archive }: Assessment): string {
  */
 function withoutCommand({ logServers, cluster, findings }: Assessment): string {
   const silent = logServers.find(({ state }) => state === 'unreachable');
-  if (silent === undefined) return 'no command can improve the situation at present.';
+  if (silent === undefined) return adviseRemedy(findings);
   const playbook = findings.find((one) => one.playbook !== null)?.playbook ?? null;
   const leads = playbook === null ? '' : ` (playbook ${playbook})`;
   const retire =
@@ -168,4 +171,14 @@ function withoutCommand({ logServers, cluster, findings }: Assessment): string {
       ? ` If ${silent.id} is permanently lost, run \`vlog-dr retire ${silent.id}\`.`
       : '';
   return `bring back the servers named above, and assess again${leads}.${retire}`;
+}
+
+function adviseRemedy(findings: Assessment['findings']): string {
+  for (const { code, severity, playbook } of findings) {
+    if (severity === 'info') continue;
+    const remedy = findRemedy(code);
+    if (remedy !== undefined) return `resolve ${code}. ${remedy}`;
+    if (playbook !== null) return `\`vlog-dr playbook run ${playbook}\``;
+  }
+  return 'no command can improve the situation at present.';
 }

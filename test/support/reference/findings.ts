@@ -1,5 +1,6 @@
 import { commandFor } from '../../../src/core/findings/causes.ts';
 import { EXPLAINED, type FindingCode } from '../../../src/core/findings/finding.ts';
+import { findRemedy } from '../../../src/core/findings/remedies.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import { code, page, table } from './markdown.ts';
 
@@ -189,7 +190,7 @@ export function findingsPage(): string {
   const codes = Object.keys(EXPLAINED) as FindingCode[];
   return page('Findings', 'src/core/findings/finding.ts and test/support/reference/findings.ts', [
     INTRODUCTION,
-    table(['Code', 'Severity', 'Meaning', 'Playbook', 'Next command'], codes.map(row)),
+    table(['Code', 'Severity', 'Meaning and remedy', 'Playbook', 'Next command'], codes.map(row)),
   ]);
 }
 
@@ -204,5 +205,11 @@ function row(finding: FindingCode): string[] {
   const meaning: string | undefined = MEANINGS[finding];
   if (meaning === undefined)
     throw new Error(`Describe ${finding} in test/support/reference/findings.ts, then run \`npm run docs\`.`);
-  return [code(finding), severity, meaning, playbook ? code(playbook) : '', next ? code(next) : ''];
+  return [
+    code(finding),
+    severity,
+    `${meaning} ${findRemedy(finding) ?? ''}`.trim(),
+    playbook ? code(playbook) : '',
+    next ? code(next) : '',
+  ];
 }

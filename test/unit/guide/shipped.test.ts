@@ -30,6 +30,11 @@ describe.each(shipped)('%s', (file, playbook) => {
     expect(wide).toEqual([]);
   });
 
+  it('marks every command in an instruction, so that it is printed with the flags that select the cluster', () => {
+    const instructions = playbook.steps.flatMap((step) => (step.do === 'manual' ? step.instruction : []));
+    expect(instructions.join('\n')).not.toMatch(/^\s*vlog-dr |sandbox/m);
+  });
+
   it('verifies the result of every rebuild, force, fence, admit and reconfigure step that it applies', () => {
     const applied = playbook.steps.filter((step) => step.do === 'run' && step.review === undefined);
     const unchecked = applied.filter(

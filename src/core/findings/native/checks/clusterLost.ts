@@ -36,7 +36,8 @@ export function reportTotalLoss({ unheard, point, later, url }: TotalLoss): Find
       message:
         `${lost} The repository has restore point ${point.name ?? point.id}. ` +
         'If the old disks are gone, give the cluster a new id with ' +
-        `\`vlog-dr init --from-repository ${url} --new --out new.yaml\`, ` +
+        `\`vlog-dr init --from-repository ${url} --new --out new.yaml\` ` +
+        '(with --repo-endpoint, --repo-key and --repo-identity, if the repository has them), ' +
         'start the servers with that id, and restore the point: ' +
         `\`vlog-dr restore --to ${point.id} --config new.yaml\`. ` +
         'Entries appended after the point are not in it.',

@@ -1,0 +1,43 @@
+import type { Assessment } from '../core/findings/assessment.ts';
+import { groupByCause } from '../core/findings/causes.ts';
+import { findRemedy, isDiagnostic } from '../core/findings/remedies.ts';
+import { nextAfterAssess } from '../verbs/assess/text.ts';
+import { fitting, reasonsFor } from './choose.ts';
+import type { Playbook } from './format.ts';
+
+/** Shows the problems and their remedy, for a cluster that no playbook fits. */
+export function adviseWithoutPlaybook(assessment: Assessment): string {
+  const problems = groupByCause(assessment.findings.filter(({ severity }) => severity !== 'info'));
+  return [
+    ...problems.map(({ code, message }) => `  - ${code}: ${message}`),
+    'No playbook fits.',
+    `Next: ${nextAfterAssess(assessment)}`,
+  ].join('\n');
+}
+
+/** Warns if the playbooks that fit are all for lesser problems than the worst one. */
+export function adviseBeforePlaybook(
+  playbooks: readonly Playbook[],
+  assessment: Assessment,
+): string | undefined {
+  const [worst] = assessment.findings;
+  if (worst?.severity !== 'critical' || worst.playbook !== null) return undefined;
+  if (fitting(playbooks, assessment).some((one) => reasonsFor(one, assessment).includes(worst)))
+    return undefined;
+  const command = worst.next === null ? '' : ` Run \`${worst.next}\`.`;
+  return `No playbook covers ${worst.code}, so deal with that first. ${worst.message}${command}\n`;
+}
+
+/** The guide is not advised if it would only propose the playbook that has just left these findings. */
+export function adviseAfterPlaybook(
+  finished: Playbook,
+  playbooks: readonly Playbook[],
+  assessment: Assessment,
+): string {
+  const proposed = fitting(playbooks, assessment).find(({ severity }) => severity !== 'planned');
+  if (proposed !== undefined && proposed.id !== finished.id) return '`vlog-dr guide`';
+  const { next } = assessment;
+  if (next?.playbook !== finished.id) return nextAfterAssess(assessment);
+  const remedy = isDiagnostic(next.command) ? findRemedy(next.because) : undefined;
+  return remedy ?? nextAfterAssess({ ...assessment, next: { ...next, playbook: null } });
+}
