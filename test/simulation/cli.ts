@@ -2,6 +2,7 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import Table from 'cli-table3';
+import { BACKUP_PROFILE, runBackupSeed } from './backups/run.ts';
 import { minimise, readable } from './minimise.ts';
 import { runSeed } from './run.ts';
 import { count, emptyTally, profilesNamed, type RunReport, type Tally } from './tally.ts';
@@ -33,7 +34,10 @@ const off = values.off.split(',').filter((one) => one !== '');
 const options = { off: new Set(off), ...(values.advised && { change: advised }) };
 
 async function replay(profile: string, seed: number): Promise<number> {
-  const result = await runSeed(profile, seed, { ...options, told: true });
+  const result =
+    profile === BACKUP_PROFILE
+      ? await runBackupSeed(seed, { told: true })
+      : await runSeed(profile, seed, { ...options, told: true });
   for (const line of values.full ? result.story : readable(result.story)) console.log(line);
   console.log(
     `\nevents ${result.events}, fingerprint ${result.fingerprint}, ` +
@@ -97,6 +101,7 @@ async function simulate(): Promise<number> {
         failed,
       }),
     );
+  else if (values.profile === BACKUP_PROFILE) showBackups(tally, seconds);
   else show(tally, perProfile, seconds);
   const [first] = failed;
   if (first !== undefined && !values['no-story']) await tellStory(first);
@@ -160,11 +165,19 @@ function show(all: Tally, perProfile: ReadonlyMap<string, Tally>, seconds: numbe
   if (all.violated > 0) console.log(`violated: ${JSON.stringify(all.invariants)}`);
 }
 
+function showBackups({ verdicts, runs, violated, invariants }: Tally, seconds: number): void {
+  for (const [outcome, times] of Object.entries(verdicts).sort()) console.log(`${outcome}: ${times}`);
+  console.log(`${runs} seeds in ${seconds.toFixed(1)} s, ${violated} violated`);
+  if (violated > 0) console.log(JSON.stringify(invariants));
+}
+
 function share(part: number, whole: number): string {
   return `${part} of ${whole} (${((100 * part) / Math.max(1, whole)).toFixed(2)} %)`;
 }
 
 async function tellStory({ profile, seed }: RunReport): Promise<void> {
+  if (profile === BACKUP_PROFILE)
+    return console.error(`\nAgain: npm run simulate -- --profile ${profile} --replay ${seed}`);
   const small = await minimise(profile, seed, options);
   if (small === undefined) return;
   console.error(`\nThe story of ${profile} ${seed}, without ${small.off.join(', ') || 'anything left out'}:`);

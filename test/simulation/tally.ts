@@ -1,3 +1,4 @@
+import { BACKUP_PROFILE } from './backups/run.ts';
 import { PROFILES } from './profiles.ts';
 
 /** The totals for a set of runs, summed across workers. */
@@ -83,9 +84,10 @@ function addAll(sums: Record<string, number>, more: Readonly<Record<string, numb
 export function profilesNamed(name: string): string[] {
   if (name === 'all') return Object.keys(PROFILES);
   if (name === 'striped') return Object.keys(PROFILES).filter((one) => one.startsWith('striped-'));
+  if (name === BACKUP_PROFILE) return [name];
   const names = name.split(',');
   for (const one of names)
     if (PROFILES[one] === undefined)
-      throw new Error(`no profile ${one}: ${Object.keys(PROFILES).join(', ')}, striped, all`);
+      throw new Error(`no profile ${one}: ${Object.keys(PROFILES).join(', ')}, striped, backups, all`);
   return names;
 }

@@ -1,0 +1,110 @@
+import type { Span } from '../../../src/core/archive.ts';
+import type { LogId } from '../../../src/core/ids.ts';
+import { ensureRepositoryIdentity } from '../../../src/repository/identity.ts';
+import { objectOfKey } from '../../../src/repository/native/data/format.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
+import { failure } from '../sim/network.ts';
+import type { SimProcess } from '../sim/simProcess.ts';
+import type { BackupWorld } from './world.ts';
+
+/** A `rotten` object has other bytes than the store's checksum says. Every download of an `aborted` one fails. */
+export type DamageKind = 'deleted' | 'rotten' | 'aborted';
+
+export interface Damage extends Span {
+  readonly kind: DamageKind;
+  readonly logId: LogId;
+  /** When a backup could first know of the damage without downloading the object. */
+  knownAt: number;
+}
+
+const NAME = 'repository';
+
+/** An object store whose data objects can be damaged. Writing an object again heals it. */
+export class Bucket {
+  readonly repositoryId: string;
+  readonly damage = new Map<string, Damage>();
+  /** The longest time that the upload of a data object takes. */
+  uploadMs = 0;
+  readonly #world: BackupWorld;
+  readonly #objects = new Map<string, { readonly bytes: Uint8Array; readonly storedAt: number }>();
+
+  private constructor(world: BackupWorld, repositoryId: string) {
+    this.#world = world;
+    this.repositoryId = repositoryId;
+  }
+
+  static async create(world: BackupWorld): Promise<Bucket> {
+    const repositoryId = world.process('bucket').random.uuid();
+    const bucket = new Bucket(world, repositoryId);
+    await ensureRepositoryIdentity(bucket.open(), { repositoryId, now: world.scheduler.now });
+    return bucket;
+  }
+
+  copy(): Bucket {
+    const copy = new Bucket(this.#world, this.repositoryId);
+    for (const [key, object] of this.#objects) copy.#objects.set(key, object);
+    for (const [key, damage] of this.damage) copy.damage.set(key, damage);
+    return copy;
+  }
+
+  damageOne(kind: DamageKind): void {
+    const { rng, scheduler } = this.#world;
+    const intact = this.#list('').filter((key) => objectOfKey(key) && !this.damage.has(key));
+    const [key = ''] = rng.some(intact, 1);
+    const object = objectOfKey(key);
+    if (object === undefined) return;
+    if (kind === 'deleted') this.#objects.delete(key);
+    const knownAt = kind === 'deleted' ? scheduler.elapsed : Number.POSITIVE_INFINITY;
+    this.damage.set(key, { ...object, kind, logId: key.split('/')[3] as LogId, knownAt });
+    this.#world.note('object damaged', `${kind} ${key}`);
+  }
+
+  /** The calls of a process go through the network. Without a process, they are direct. */
+  open(from?: SimProcess): Repository {
+    const { network, rng } = this.#world;
+    const call = async <T>(what: string, run: () => T): Promise<T> =>
+      from === undefined ? run() : network.call(from, NAME, { what, timeoutMs: 1_500 }, async () => run());
+    const list = (prefix: string) => call(`list ${prefix}`, () => this.#list(prefix));
+    return {
+      url: `memory:${this.repositoryId}`,
+      putIfAbsent: async (key, bytes) => {
+        const sent = new Uint8Array(bytes);
+        if (objectOfKey(key)) await from?.clock.sleep(rng.next() * this.uploadMs);
+        return await call(`putIfAbsent ${key}`, () => {
+          if (this.#objects.has(key)) return 'exists';
+          this.#put(key, sent);
+          return 'created';
+        });
+      },
+      put: (key, bytes) => {
+        const sent = new Uint8Array(bytes);
+        return call(`put ${key}`, () => this.#put(key, sent));
+      },
+      get: (key) => call(`get ${key}`, () => this.#get(key)),
+      async *list(prefix) {
+        yield* await list(prefix);
+      },
+      delete: (key) => call(`delete ${key}`, () => void this.#objects.delete(key)),
+      storedAt: async (key) => this.#objects.get(key)?.storedAt,
+      storedDigest: async (key) => this.#objects.get(key) && objectOfKey(key)?.sha256,
+      probe: async () => ({ createIfAbsent: true, readAfterWrite: true, listAfterWrite: true, problems: [] }),
+      close: async () => {},
+    };
+  }
+
+  #put(key: string, bytes: Uint8Array): void {
+    this.#objects.set(key, { bytes, storedAt: this.#world.scheduler.now });
+    this.damage.delete(key);
+  }
+
+  #get(key: string): Uint8Array | undefined {
+    const bytes = this.#objects.get(key)?.bytes.slice();
+    const kind = bytes && this.damage.get(key)?.kind;
+    if (kind === 'aborted') throw failure(NAME, `get ${key}`, 'unavailable', 'the download was aborted');
+    return kind === 'rotten' ? bytes?.fill(0xff, -2) : bytes;
+  }
+
+  #list(prefix: string): string[] {
+    return [...this.#objects.keys()].filter((key) => key.startsWith(prefix)).sort();
+  }
+}

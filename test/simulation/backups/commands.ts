@@ -1,0 +1,109 @@
+import { type LogId, recoveryId, type ServerId } from '../../../src/core/ids.ts';
+import { backupNow } from '../../../src/engines/native/backup/backupChains.ts';
+import { backupData } from '../../../src/engines/native/backup/backupData.ts';
+import { createNativePoint } from '../../../src/engines/native/backup/createPoint.ts';
+import { requireNative } from '../../../src/engines/native/backup/points.ts';
+import { applyPrune, planPruneBackups } from '../../../src/engines/native/backup/prune.ts';
+import { prepareDataBackup } from '../../../src/engines/native/backup/repairData.ts';
+import type { BackedUpCluster, Cluster } from '../../../src/engines/native/cluster.ts';
+import { observeCluster } from '../../../src/engines/native/observe/clusterState.ts';
+import { observe } from '../../../src/engines/native/observe/observe.ts';
+import { observePoint } from '../../../src/engines/native/observe/observePoint.ts';
+import { assertCurrent } from '../../../src/engines/native/registers/currentRegister.ts';
+import { observeSeal } from '../../../src/engines/native/registers/seal.ts';
+import { RestorePoints } from '../../../src/repository/restorePoints.ts';
+import { applyAdmit, observeAdmit, planAdmit } from '../../../src/verbs/admit/apply.ts';
+import { applyRebuild, planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
+import { applyRepair, planRepair } from '../../../src/verbs/repair/native/apply.ts';
+import { applyRestore, observeAndPlan } from '../../../src/verbs/restore/native/log/apply.ts';
+import { applyRestorePoint, planRestorePoint } from '../../../src/verbs/restore/native/point/apply.ts';
+import { applyRetire, observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
+import { applySeal, planSeal } from '../../../src/verbs/seal/native/apply.ts';
+import { memoryJournal } from '../../support/memoryJournal.ts';
+
+/** The operator's commands, composed as in `src/verbs`. A boolean result says whether the command succeeded. */
+
+function toRun(cluster: Cluster) {
+  return { cluster, journal: memoryJournal({ runId: cluster.random.ulid(), clock: cluster.clock }).journal };
+}
+
+const identify = ({ clusterId, name }: Cluster) => ({ id: clusterId, name });
+
+export async function backUp(cluster: BackedUpCluster): Promise<boolean> {
+  await assertCurrent(cluster);
+  const chains = await backupNow(cluster);
+  const logIds = chains.logs.map(({ logId }) => logId as LogId);
+  const data = await backupData(await prepareDataBackup(cluster), logIds);
+  for (const { problem } of [...chains.logs, ...data]) if (problem) cluster.reporter.warn(problem.message);
+  return chains.ok && data.every(({ outcome }) => outcome === 'done');
+}
+
+export async function createPoint(cluster: BackedUpCluster): Promise<{ id: string; at: number }> {
+  const points = new RestorePoints(cluster.archive.repository);
+  const data = await prepareDataBackup(cluster);
+  return (await createNativePoint({ ...data, points, writtenBy: 'a simulation' })).point;
+}
+
+export async function prune(cluster: BackedUpCluster, keep: number, review: () => Promise<void>) {
+  const plan = await planPruneBackups(cluster, { keep }, cluster.archive);
+  await review();
+  await applyPrune(cluster, plan, cluster.archive);
+}
+
+export async function restorePoint(cluster: BackedUpCluster, wanted: string): Promise<boolean> {
+  const { repository } = cluster.archive;
+  const point = requireNative(await new RestorePoints(repository).find(wanted));
+  const plan = planRestorePoint(await observePoint(cluster, repository, point));
+  if (plan.decision === 'apply') await applyRestorePoint({ ...toRun(cluster), repository, point, plan });
+  for (const problem of plan.problems) cluster.reporter.warn(problem);
+  return plan.decision !== 'refuse';
+}
+
+export async function restoreLog(cluster: BackedUpCluster, logId: LogId, acceptsLoss: boolean) {
+  const { archive } = cluster;
+  const plan = await observeAndPlan({ cluster, archive }, logId, new Set(acceptsLoss ? [logId] : []));
+  if (plan.decision === 'apply') await applyRestore({ ...toRun(cluster), archive, plan });
+  for (const problem of plan.problems) cluster.reporter.warn(problem);
+}
+
+export async function rebuildWithLoss(cluster: Cluster, logIds: readonly LogId[]): Promise<void> {
+  const all = new Set(logIds);
+  const plan = planRebuild({
+    observation: await observe(cluster),
+    clusterName: cluster.name,
+    consent: { acceptLoss: all, acceptUnproven: all, oldMetaStoreDestroyed: true },
+    recoveryId: recoveryId(cluster.random.ulid()),
+    reconfigure: false,
+  });
+  await applyRebuild({ ...toRun(cluster), plan, into: cluster.metaStore, extra: {} });
+}
+
+export async function sealWithLoss(cluster: Cluster, logId: LogId): Promise<void> {
+  const consent = { acceptLoss: new Set([logId]), metaStoreDown: false };
+  const plan = planSeal({
+    cluster: identify(cluster),
+    state: await observeSeal(cluster, { logId }),
+    consent,
+  });
+  if (plan.decision === 'apply') await applySeal({ ...toRun(cluster), plan });
+}
+
+export async function admit(cluster: Cluster, server: ServerId): Promise<void> {
+  const plan = planAdmit(await observeAdmit(cluster, server));
+  if (plan.decision === 'apply') await applyAdmit({ ...toRun(cluster), plan });
+}
+
+export async function repair(cluster: Cluster): Promise<void> {
+  const plan = planRepair({
+    cluster: identify(cluster),
+    observed: await observeCluster(cluster),
+    replace: [],
+  });
+  if (plan.decision === 'apply') await applyRepair({ ...toRun(cluster), plan });
+}
+
+export async function retire(cluster: Cluster, server: ServerId): Promise<boolean> {
+  const plan = planRetire(await observeRetire(cluster, server, { acceptLoss: new Set(), destroyed: false }));
+  if (plan.decision === 'apply') await applyRetire({ ...toRun(cluster), plan });
+  return plan.decision === 'apply';
+}

@@ -1,0 +1,118 @@
+import { verifyPoint } from '../../../src/engines/native/observe/observePoint.ts';
+import { RestorePoints } from '../../../src/repository/restorePoints.ts';
+import type { Bucket, Damage } from './bucket.ts';
+import { admit, rebuildWithLoss, restoreLog, restorePoint } from './commands.ts';
+import {
+  type ClientRecord,
+  includes,
+  type KnownEntry,
+  outside,
+  readAll,
+  type Trim,
+  withoutTrimmed,
+} from './record.ts';
+import { Site } from './site.ts';
+import type { BackupWorld } from './world.ts';
+
+/** What a command that reported success owes the clients. */
+export interface Claim {
+  readonly beganAt: number;
+  /** The entries that were acknowledged before the command began. */
+  readonly entries: readonly KnownEntry[];
+}
+
+export interface PointClaim extends Claim {
+  readonly id: string;
+  /** The trims that were requested before the point's moment. */
+  readonly trims: readonly Trim[];
+}
+
+/** The state that the steps of a run share. */
+export interface History {
+  readonly world: BackupWorld;
+  readonly record: ClientRecord;
+  site: Site;
+  /** The last successful data backup of this cluster in the current repository. */
+  backup: Claim | undefined;
+  /** The points in the current repository, oldest first. */
+  points: PointClaim[];
+}
+
+export function beginClaim({ world, record }: History): Claim {
+  return { beganAt: world.scheduler.elapsed, entries: [...record.entries] };
+}
+
+export function requireEntries(
+  world: BackupWorld,
+  invariant: string,
+  { owed, found }: { readonly owed: readonly KnownEntry[]; readonly found: readonly KnownEntry[] },
+): void {
+  const missing = owed.filter((entry) => !includes(found, entry));
+  const names = missing.map(({ logId, position }) => `${logId}@${position}`);
+  world.require(invariant, missing.length === 0, `these entries are missing: ${names.join(' ')}`);
+}
+
+/** Damage that was already known when a command began does not excuse that command. */
+function listLaterDamage({ damage }: Bucket, { beganAt }: Claim): Damage[] {
+  return [...damage.values()].filter(({ knownAt }) => knownAt > beganAt);
+}
+
+/** Checks that a site on which the logs were restored has everything that the last data backup owes. */
+export async function checkBackup({ world, record, backup }: History, site: Site): Promise<void> {
+  if (backup === undefined) return;
+  const untrimmed = withoutTrimmed(backup.entries, record.trims);
+  const owed = outside(untrimmed, listLaterDamage(site.bucket, backup));
+  requireEntries(world, 'a data backup holds what was acknowledged', { owed, found: await readAll(site) });
+  world.note('backup restored');
+}
+
+/** Runs the playbook `restore-in-place` on empty disks, and checks the result. */
+export async function restoreInPlace(history: History, bucket: Bucket): Promise<Site> {
+  const { world } = history;
+  const site = new Site(world, bucket, history.site.clusterId);
+  for (const id of site.servers.keys()) await admit(site.open(), id);
+  await rebuildWithLoss(site.open(), world.logIds);
+  for (const logId of world.logIds) await world.attempt(restoreLog(site.open(), logId, true));
+  await checkBackup(history, site);
+  return site;
+}
+
+/** Restores a point into a new cluster, and checks the result. Returns `undefined` if the restore fails. */
+export async function restoreCluster(
+  world: BackupWorld,
+  bucket: Bucket,
+  { claim, wanted = claim.id }: { readonly claim: PointClaim; readonly wanted?: string },
+): Promise<Site | undefined> {
+  const site = new Site(world, bucket);
+  if (world.rng.chance(0.15)) {
+    const killed = world.process('restore');
+    killed.killAtCall(world.rng.between(20, 80), true);
+    await killed.whileAlive(world.attempt(restorePoint(site.open(killed), wanted)));
+    await world.sleep(20);
+  }
+  if ((await world.attempt(restorePoint(site.open(), wanted))) !== true) {
+    const isExcused = listLaterDamage(bucket, claim).length > 0 && (await isReported(site, claim));
+    world.require('a restore point can be restored', isExcused, `${claim.id} cannot be restored`);
+    world.note('damaged point refused');
+    return undefined;
+  }
+  const found = await readAll(site);
+  // A trim follows its checkpoint. If the log ends before the checkpoint, the trim came after the moment.
+  const trims: Trim[] = [];
+  for (const trim of claim.trims) {
+    const { logId, position } = trim.checkpoint;
+    const isGivenUp = trim.requestedAt < claim.beganAt && !includes(claim.entries, trim.checkpoint);
+    if (isGivenUp || position < (await site.client(logId).checkTail()).tail) trims.push(trim);
+  }
+  const owed = withoutTrimmed(claim.entries, trims);
+  requireEntries(world, 'a restore point holds what was acknowledged', { owed, found });
+  world.note('point restored');
+  return site;
+}
+
+async function isReported(site: Site, { id }: PointClaim): Promise<boolean> {
+  const { archive, reporter } = site.open();
+  const points = new RestorePoints(archive.repository);
+  const ref = (await points.list()).find((one) => one.id === id);
+  return ref !== undefined && (await verifyPoint(points, ref, reporter)).problems.length > 0;
+}

@@ -1,0 +1,80 @@
+import { Stuck } from '../sim/scheduler.ts';
+import type { RunReport } from '../tally.ts';
+import { Bucket } from './bucket.ts';
+import { acceptLosses, INCIDENTS, scrub } from './incidents.ts';
+import { type History, restoreCluster, restoreInPlace } from './oracle.ts';
+import { appendToAll, runRoutine, takeBackup, takePoint } from './routine.ts';
+import { Site } from './site.ts';
+import { BackupWorld } from './world.ts';
+
+export const BACKUP_PROFILE = 'backups';
+const EVENT_LIMIT = 200_000;
+
+interface BackupRun extends RunReport {
+  readonly story: readonly string[];
+  readonly fingerprint: number;
+}
+
+/** Runs one history of backups and disasters. Its `verdicts` count what happened in it. */
+export async function runBackupSeed(seed: number, { told = false } = {}): Promise<BackupRun> {
+  const world = new BackupWorld(seed, told);
+  const { scheduler, outcomes, violations, story } = world;
+  try {
+    await scheduler.drive(() => live(world), EVENT_LIMIT);
+  } catch (error) {
+    const invariant =
+      error instanceof Stuck ? 'the run comes to an end' : 'no bug shows itself as an exception';
+    world.require(invariant, false, (error instanceof Error && error.stack) || String(error));
+  }
+  return {
+    profile: BACKUP_PROFILE,
+    seed,
+    violations,
+    verdicts: outcomes,
+    acked: outcomes['entry acknowledged'] ?? 0,
+    events: scheduler.events,
+    elapsedMs: scheduler.elapsed,
+    fingerprint: scheduler.fingerprint,
+    story: story.lines,
+    errors: {},
+    oneChain: 0,
+    overCautious: {},
+    returned: 0,
+    returnedRefused: 0,
+  };
+}
+
+async function live(world: BackupWorld): Promise<void> {
+  const { rng } = world;
+  const site = new Site(world, await Bucket.create(world));
+  const history: History = { world, site, record: { entries: [], trims: [] }, backup: undefined, points: [] };
+  for (const logId of world.logIds) await site.client(logId).create({ clusterId: site.clusterId });
+  for (let rounds = rng.between(1, 3); rounds > 0; rounds -= 1) {
+    await appendToAll(history);
+    await runRoutine(history);
+    for (const incident of rng.some(INCIDENTS, rng.between(1, 2))) {
+      if (world.violations.length > 0) return;
+      world.story.tell(() => `== ${incident.name}`);
+      await incident(history);
+      await world.sleep(100);
+    }
+  }
+  if (world.violations.length === 0) await finish(history);
+}
+
+/** A backup that always refused would break no other rule, so it must succeed once the faults are over. */
+async function finish(history: History): Promise<void> {
+  const { world, site } = history;
+  world.story.tell(() => '== finish');
+  for (const claim of world.rng.some(history.points, 1))
+    await restoreCluster(world, site.bucket.copy(), { claim });
+  await appendToAll(history);
+  await scrub(history);
+  await acceptLosses(history);
+  const take = world.rng.pick([takeBackup, takePoint, takePoint]);
+  const isDone = await take(history);
+  world.require('a healthy cluster can be backed up', isDone, `${take.name} failed`);
+  if (!isDone) return;
+  const claim = take === takePoint ? history.points.at(-1) : undefined;
+  await (claim ? restoreCluster(world, site.bucket, { claim }) : restoreInPlace(history, site.bucket));
+}

@@ -1,0 +1,111 @@
+import { FIRST_GENERATION } from '../../../src/core/generation.ts';
+import { type ClusterId, clusterId, type LogId, type ServerId, serverId } from '../../../src/core/ids.ts';
+import { type BackedUpCluster, clientPorts } from '../../../src/engines/native/cluster.ts';
+import { VirtualLog } from '../../../src/log/client/virtualLog.ts';
+import type { LogServer } from '../../../src/log/logServer.ts';
+import { LogArchive } from '../../../src/repository/native/data/logArchive.ts';
+import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
+import { MemoryLogServer } from '../../support/memory/logServer.ts';
+import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
+import { logServerSeenBy, type ServerWatch } from '../sim/logServer.ts';
+import { SimMetaStore } from '../sim/metaStore.ts';
+import type { SimProcess } from '../sim/simProcess.ts';
+import type { Bucket } from './bucket.ts';
+import type { BackupWorld } from './world.ts';
+
+/** The oracle knows only what the clients saw, so it does not watch the servers. */
+const UNWATCHED: ServerWatch = {
+  stored: () => {},
+  appended: () => {},
+  sealedOnQuorum: () => false,
+  trimPoint: () => 0n,
+};
+
+/** The servers and the MetaStore of one cluster. A total loss replaces the whole site. */
+export class Site {
+  readonly world: BackupWorld;
+  readonly clusterId: ClusterId;
+  readonly servers = new Map<ServerId, MemoryLogServer>();
+  readonly metaStore = new SimMetaStore('metastore', new MemoryMetaStore(), () => {});
+  bucket: Bucket;
+
+  /** A site that takes the id of a lost cluster starts with disks that must be admitted. */
+  constructor(world: BackupWorld, bucket: Bucket, lostId?: ClusterId) {
+    this.world = world;
+    this.bucket = bucket;
+    this.clusterId = lostId ?? clusterId(world.process('init').random.uuid());
+    for (let index = 1; index <= world.servers; index += 1) {
+      const id = serverId(`s${index}`);
+      const process = world.process(id);
+      const server = new MemoryLogServer({
+        serverId: id,
+        clusterId: this.clusterId,
+        location: `r1/z${index}`,
+        ...(lostId === undefined && { generation: FIRST_GENERATION }),
+        clock: process.clock,
+        random: process.random,
+        appendTimeoutMs: 2_000,
+        connect: (peer) => {
+          const target = this.servers.get(peer);
+          return target && this.#seenBy(process, target);
+        },
+      });
+      this.servers.set(id, server);
+    }
+  }
+
+  /** The calls of a process go through the network. Direct calls, without a process, cost much less. */
+  open(from?: SimProcess): BackedUpCluster {
+    const { clusterId, world, servers, metaStore, bucket } = this;
+    const { durability, objectBytes, story, network } = world;
+    const { clock, random, name } = from ?? world.process('operator');
+    const repository = bucket.open(from);
+    const tell = (message: string) => story.tell(() => `${name}: ${message}`);
+    return {
+      clusterId,
+      name: 'simulated',
+      logServers: from ? new Map([...servers].map(([id, one]) => [id, this.#seenBy(from, one)])) : servers,
+      locations: new Map([...servers].map(([id, { disk }]) => [id, disk.server.location])),
+      metaStore: from ? metaStore.seenBy(from, network) : metaStore.registers,
+      snapshots: new Snapshots({ repository, clusterId, clock, random, writtenBy: name }),
+      archive: new LogArchive({ repository, clusterId, objectBytes }),
+      policy: {
+        durability,
+        nodesetSize: durability.kind === 'all' ? 2 : 3,
+        nextRules: [{ durability, minNodesetSize: 2, minZones: 0 }],
+        snapshots: { mode: 'best-effort', repositoryId: bucket.repositoryId },
+      },
+      clock,
+      random,
+      reporter: {
+        stage: () => ({ update: () => {}, done: () => {}, failed: () => {} }),
+        text: () => {},
+        note: tell,
+        warn: tell,
+      },
+    };
+  }
+
+  client(logId: LogId, from?: SimProcess): VirtualLog {
+    return new VirtualLog({
+      ...clientPorts(this.open(from)),
+      logId,
+      patience: { appendTimeoutMs: 3_000, suspectMs: 500, installTimeoutMs: 2_000 },
+      append: { retryUnknown: false },
+    });
+  }
+
+  startAll(): void {
+    for (const server of this.servers.values()) if (!server.running) server.restart();
+  }
+
+  killAll(): void {
+    for (const server of this.servers.values()) server.kill();
+  }
+
+  #seenBy(from: SimProcess, server: LogServer): LogServer {
+    const { network, scheduler } = this.world;
+    const parts = { network, watch: UNWATCHED, cutStreams: () => false, elapsed: () => scheduler.elapsed };
+    return logServerSeenBy(from, server, parts);
+  }
+}

@@ -1,0 +1,69 @@
+import type { Durability } from '../../../src/core/durability.ts';
+import { isFailure } from '../../../src/core/errors.ts';
+import { type LogId, logId } from '../../../src/core/ids.ts';
+import type { Violation } from '../checkers/checkers.ts';
+import { Network } from '../sim/network.ts';
+import { Rng } from '../sim/rng.ts';
+import { Scheduler } from '../sim/scheduler.ts';
+import { SimProcess } from '../sim/simProcess.ts';
+import { Story } from '../sim/story.ts';
+
+/** The parts of a run that outlive its clusters and repositories. */
+export class BackupWorld {
+  readonly scheduler: Scheduler;
+  readonly story: Story;
+  readonly network: Network;
+  readonly rng: Rng;
+  readonly logIds: readonly LogId[];
+  readonly servers: number;
+  readonly durability: Durability;
+  readonly objectBytes: number;
+  readonly violations: Violation[] = [];
+  /** How often each outcome occurred. It shows whether the histories reach what they are meant to test. */
+  readonly outcomes: Record<string, number> = {};
+  readonly #seed: number;
+  #processes = 0;
+
+  constructor(seed: number, told: boolean) {
+    this.#seed = seed;
+    this.scheduler = new Scheduler(new Rng(seed, 'order'));
+    this.story = new Story(this.scheduler, told);
+    this.network = new Network(this.scheduler, new Rng(seed, 'network'), this.story);
+    this.rng = new Rng(seed, 'backups');
+    this.logIds = (this.rng.chance(0.2) ? ['log1', 'log2'] : ['log1']).map(logId);
+    this.servers = this.rng.between(3, 5);
+    this.durability = { kind: this.rng.pick(['all', 'majority'] as const) };
+    this.objectBytes = this.rng.pick([30, 80, 1_000]);
+  }
+
+  process(name: string): SimProcess {
+    this.#processes += 1;
+    return new SimProcess(`${name}.${this.#processes}`, this.scheduler, this.#seed);
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.scheduler.after(ms, resolve));
+  }
+
+  note(outcome: string, detail = ''): void {
+    this.outcomes[outcome] = (this.outcomes[outcome] ?? 0) + 1;
+    this.story.tell(() => `== ${outcome} ${detail}`);
+  }
+
+  require(invariant: string, holds: boolean, message: string): void {
+    if (holds) return;
+    this.violations.push({ invariant, message });
+    this.story.tell(() => `== violated: ${message}`);
+  }
+
+  /** Returns `undefined` if the work fails with an error that a user would be shown. Any other is a bug. */
+  async attempt<T>(work: Promise<T>): Promise<T | undefined> {
+    try {
+      return await work;
+    } catch (error) {
+      if (!isFailure(error)) throw error;
+      this.story.tell(() => `== failed: ${error.message}`);
+      return undefined;
+    }
+  }
+}
