@@ -1,4 +1,4 @@
-import { pauseLogs } from '../src/engines/native/backup/createPoint.ts';
+import { pauseLogs } from '../src/engines/native/backup/moment.ts';
 import type { Benchmark, Line } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { interleaved, type Work } from './harness/measure.ts';

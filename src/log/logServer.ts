@@ -1,4 +1,5 @@
 import type { z } from 'zod';
+import type { Span } from '../core/archive.ts';
 import type { Entry } from '../core/chain.ts';
 import type { Frozen } from '../core/codec/common.ts';
 import type { Descriptor } from '../core/descriptor.ts';
@@ -115,8 +116,14 @@ export interface LogServer {
    * Writes the descriptor. The call is refused if this store is not in the nodeset, or holds a different
    * descriptor for the loglet. If a copy's descriptor was damaged, the call restores the descriptor and the
    * copy returns to its previous state.
+   *
+   * Only the loglet of a restore point may have `lost` entries, which the copy treats as in `provisionCopy`.
    */
-  provision(generation: Generation, descriptor: Descriptor): Promise<Answer<LogletState>>;
+  provision(
+    generation: Generation,
+    descriptor: Descriptor,
+    lost?: readonly Span[],
+  ): Promise<Answer<LogletState>>;
 
   /**
    * Creates an additional copy of a loglet whose end is final, on a store outside its nodeset. The copy

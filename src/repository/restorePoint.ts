@@ -10,6 +10,7 @@ import {
   logletIdSchema,
   pointIdSchema,
   positionSchema,
+  spanSchema,
   versionSchema,
 } from '../core/codec/common.ts';
 import { LIMITS } from '../core/limits.ts';
@@ -48,14 +49,13 @@ const nativePointSchema = z.strictObject({
   logs: z.array(
     z.strictObject({
       ...logEnd,
-      /**
-       * The first position in the point: the trim point, or the position after a range that an operator gave
-       * up.
-       */
+      /** The trim point at that moment. Releases up to 0.5.0 may have recorded a later position. */
       from: positionSchema,
+      /** The positions that the log lacked, because an operator had given them up. Ascending. */
+      gaps: z.array(spanSchema).max(LIMITS.corruptPerCopy).exactOptional(),
       /** The chain at that moment. */
       chain: z.strictObject({ generation: generationSchema, version: versionSchema }),
-      /** Ascending. Together, the segments cover [from, end). */
+      /** Ascending. Together, the segments and the gaps cover [from, end). */
       segments: z
         .array(
           z.strictObject({

@@ -1,5 +1,6 @@
 import { ABSENCE_MUTATIONS } from './absenceMutations.ts';
 import { ADVICE_MUTATIONS } from './adviceMutations.ts';
+import { BACKUP_MUTATIONS } from './backups/mutations.ts';
 import { CONFIGURATION_MUTATIONS } from './configurationMutations.ts';
 import type { Mutation } from './mutation.ts';
 import { STRIPED_MUTATIONS } from './stripedMutations.ts';
@@ -420,4 +421,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...ABSENCE_MUTATIONS,
   ...ADVICE_MUTATIONS,
   ...CONFIGURATION_MUTATIONS,
+  ...BACKUP_MUTATIONS,
 ];

@@ -1,5 +1,5 @@
 import type { LogId, Position } from '../../src/core/ids.ts';
-import { pauseLogs } from '../../src/engines/native/backup/createPoint.ts';
+import { pauseLogs } from '../../src/engines/native/backup/moment.ts';
 import type { World } from './sim/world.ts';
 import { type Actor, act, expected, type Plane, pause, recordAppend } from './workload.ts';
 

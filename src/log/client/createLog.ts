@@ -1,3 +1,4 @@
+import type { Span } from '../../core/archive.ts';
 import { sha256 } from '../../core/canonical.ts';
 import type { Chain } from '../../core/chain.ts';
 import { type Descriptor, toSegment } from '../../core/descriptor.ts';
@@ -135,8 +136,12 @@ export function firstDescriptor(
 }
 
 /** Provisions the first loglet. It fails unless every store of the nodeset succeeds. */
-export async function provisionFirst(ctx: LogContext, descriptor: Descriptor): Promise<void> {
-  const replies = await provision(ctx.logServers, descriptor.generation, descriptor);
+export async function provisionFirst(
+  ctx: LogContext,
+  descriptor: Descriptor,
+  lost?: readonly Span[],
+): Promise<void> {
+  const replies = await provision(ctx.logServers, descriptor.generation, descriptor, lost);
   if (agreed(replies).size === descriptor.nodeset.length) return;
   throw new DrError('E_UNREACHABLE', {
     message:

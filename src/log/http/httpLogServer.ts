@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { Span } from '../../core/archive.ts';
 import type { Entry } from '../../core/chain.ts';
 import { crc32c, toJson } from '../../core/codec/common.ts';
 import { Descriptors } from '../../core/codec/descriptor.ts';
@@ -150,8 +151,12 @@ export class HttpLogServer implements LogServer {
     return this.#inventories.read(query);
   }
 
-  provision(generation: Generation, descriptor: Descriptor): Promise<Answer<LogletState>> {
-    return this.#json('provision', { generation, descriptor });
+  provision(
+    generation: Generation,
+    descriptor: Descriptor,
+    lost?: readonly Span[],
+  ): Promise<Answer<LogletState>> {
+    return this.#json('provision', { generation, descriptor, ...(lost && { lost: [...lost] }) });
   }
 
   provisionCopy(...[generation, copy]: Parameters<LogServer['provisionCopy']>): Promise<Answer<LogletState>> {

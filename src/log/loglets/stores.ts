@@ -1,3 +1,4 @@
+import type { Span } from '../../core/archive.ts';
 import type { Segment } from '../../core/chain.ts';
 import { type Descriptor, descriptorDigest, knownKind } from '../../core/descriptor.ts';
 import { sameDurability } from '../../core/durability.ts';
@@ -288,9 +289,10 @@ export async function provision(
   servers: Servers,
   generation: Generation,
   descriptor: Descriptor,
+  lost?: readonly Span[],
 ): Promise<Reply<LogletState>[]> {
   const members = descriptor.nodeset.map((member) => member.serverId);
-  const replies = await askAll(servers, members, (server) => server.provision(generation, descriptor));
+  const replies = await askAll(servers, members, (server) => server.provision(generation, descriptor, lost));
   stopIfFenced(generation, replies);
   return replies;
 }

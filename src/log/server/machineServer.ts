@@ -1,3 +1,4 @@
+import type { Span } from '../../core/archive.ts';
 import type { Entry } from '../../core/chain.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
@@ -36,8 +37,12 @@ export abstract class MachineServer {
     return this.#withStatus(this.run('retire', { generation, storeId, ...omitUndefined({ pledged }) }));
   }
 
-  provision(generation: Generation, descriptor: Descriptor): Promise<Replies['provision']> {
-    return this.run('provision', { generation, descriptor });
+  provision(
+    generation: Generation,
+    descriptor: Descriptor,
+    lost?: readonly Span[],
+  ): Promise<Replies['provision']> {
+    return this.run('provision', { generation, descriptor, ...(lost && { lost: [...lost] }) });
   }
 
   activate(generation: Generation, logletId: LogletId, chainVersion: number): Promise<Replies['activate']> {

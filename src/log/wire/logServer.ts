@@ -161,7 +161,11 @@ export const JSON_CALLS = {
   provision: {
     role: 'operate',
     summary: 'Write a loglet’s descriptor.',
-    body: z.strictObject({ generation, descriptor: descriptorSchema }),
+    body: z.strictObject({
+      generation,
+      descriptor: descriptorSchema,
+      lost: z.array(spanSchema).max(LIMITS.corruptPerCopy).exactOptional(),
+    }),
     reply: logletStateSchema,
   },
   provisionCopy: {

@@ -4,6 +4,7 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import { describeGaps } from '../../core/restate/restore/archiveReport.ts';
+import { describeLogGaps } from '../../core/restorePoint.ts';
 import { inflect, listOf, momentText, plural, ranges, truncateLines } from '../../core/text.ts';
 import { extendLocks } from '../../engines/clusters/locks.ts';
 import { recordMembers } from '../../engines/metastore/memberList/recorded.ts';
@@ -178,5 +179,6 @@ function dataText(out: Output, data: readonly LogDataBackup[]): string {
       ? (log.problem?.message ?? '')
       : `missing: ${ranges(log.missing)}. ${log.problem?.message ?? ''}`,
   ]);
-  return `\n${out.table(['log', 'entries', 'complete segments', 'objects sent', ''], rows)}`;
+  const table = out.table(['log', 'entries', 'complete segments', 'objects sent', ''], rows);
+  return ['', table, ...truncateLines(describeLogGaps(data))].join('\n');
 }

@@ -1,14 +1,16 @@
 import { z } from 'zod';
 import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
-import { sumBy } from '../../core/compare.ts';
+import { nextCommand } from '../../core/commandLine.ts';
+import { omitUndefined, sumBy } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { FIRST_GENERATION } from '../../core/generation.ts';
 import { clusterId } from '../../core/ids.ts';
 import { formatTime } from '../../core/moment.ts';
-import { findPointObstacles } from '../../core/restorePoint.ts';
-import { durationText, plural } from '../../core/text.ts';
+import { describeLogGaps, findPointDoubt, findPointObstacles } from '../../core/restorePoint.ts';
+import { durationText, listOf, plural, truncateLines } from '../../core/text.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
+import { comparePoint } from '../../engines/native/backup/compareLive.ts';
 import { requireNative } from '../../engines/native/backup/points.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { Connection } from '../../engines/native/connection.ts';
@@ -31,10 +33,19 @@ export const pointTestedSchema = z.object({
   startedAt: z.number(),
   durationMs: z.number(),
   logs: z.array(
-    z.object({ logId: z.string(), from: positionSchema, end: positionSchema, bytes: z.number() }),
+    z.object({
+      logId: z.string(),
+      from: positionSchema,
+      end: positionSchema,
+      bytes: z.number(),
+      /** How far the live log is known to reach. Absent if the log could not be compared. */
+      liveEnd: positionSchema.exactOptional(),
+    }),
   ),
   /** Complete sentences. Empty if every entry was restored and read back. */
   problems: z.array(z.string()),
+  /** The limits of the test and of the point. None of them prevents a restore. */
+  warnings: z.array(z.string()).exactOptional(),
 });
 type PointTested = z.infer<typeof pointTestedSchema>;
 
@@ -49,7 +60,9 @@ export async function testPoint(
   const point = requireNative(await points.find(wanted, connection.cluster.clusterId));
   const { cluster, url } = await throwAwayCluster(app, connection);
   const restored = await testRestorePoint(points, point, cluster);
-  const problems = [...restored.problems];
+  const live = await comparePoint(connection.cluster, point);
+  const problems = [...restored.problems, ...live.problems];
+  const warnings = listOf(findPointDoubt(point), ...describeLogGaps(point.logs), ...live.warnings);
   if (restored.ok && check !== undefined) {
     const env = {
       VLOG_DR_CONFIG: await writeConfig(app, cluster, url),
@@ -57,8 +70,19 @@ export async function testPoint(
     };
     problems.push(...(await runCheck(app, check, env)));
   }
-  const tested = { ...restored, ok: problems.length === 0, problems };
-  app.out.result(tested, () => pointTestedText(tested, restored.ok));
+  const logs = restored.logs.map((log) => ({
+    ...log,
+    ...omitUndefined({ liveEnd: live.ends.get(log.logId) }),
+  }));
+  const tested = {
+    ...restored,
+    ok: problems.length === 0,
+    logs,
+    problems,
+    ...(warnings.length > 0 && { warnings }),
+  };
+  const next = live.problems.length > 0 ? nextCommand('restore-point create') : undefined;
+  app.out.result(tested, () => pointTestedText(tested, restored.ok && live.problems.length === 0), next);
   return { exit: tested.ok ? EXIT.done : EXIT.refused, problems, restoredAt: point.at };
 }
 
@@ -90,7 +114,9 @@ export async function testRestorePoint(
   const problems = findPointObstacles(observed);
   if (problems.length === 0 && point.logs.length > 0) {
     await refillLogs({ cluster: into, repository, point }, point.logs, ({ logId }, refill) => refill(logId));
-    problems.push(...(await verify(into)).problems.map(({ message }) => message));
+    // The gaps that the point carries are reported as notes.
+    const found = (await verify(into)).problems.filter(({ weighs }) => weighs !== 'note');
+    problems.push(...found.map(({ message }) => message));
   }
   return {
     ok: problems.length === 0,
@@ -142,17 +168,20 @@ async function throwAwayCluster(
 }
 
 function pointTestedText(
-  { ok, point, logs, problems, durationMs }: PointTested,
+  { ok, point, logs, problems, warnings = [], durationMs }: PointTested,
   isRestored: boolean,
 ): string {
   const bytes = sumBy(logs, (log) => log.bytes);
-  return [
+  const later = sumBy(logs, ({ end, liveEnd = end }) => Math.max(0, Number(liveEnd - end)));
+  return listOf(
     ok
       ? `OK: ${pointTitle(point)} was restored into a temporary cluster, and every entry was read back.`
       : isRestored
         ? `FAILED: ${pointTitle(point)} was restored, but did not pass the check.`
         : `DAMAGED: ${pointTitle(point)} cannot be restored completely.`,
     ...problems.map((problem) => `  ${problem}`),
+    ...truncateLines(warnings.map((warning) => `WARN: ${warning}`)),
+    later > 0 && `The live logs have ${plural(later, 'entry')} after the point.`,
     `${plural(logs.length, 'log')}, ${bytes} bytes, ${durationText(durationMs)}`,
-  ].join('\n');
+  ).join('\n');
 }

@@ -1,6 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
+import { truncateLines } from '../../core/text.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { type TestRestoreResult, testRestore } from '../../engines/native/backup/testSnapshots.ts';
 import type { Connection } from '../../engines/native/connection.ts';
@@ -82,8 +83,16 @@ function toText(app: App, { logs, durationMs, repository }: TestRestoreResult): 
     `${log.durationMs} ms`,
   ]);
   const problems = logs.flatMap((log) => log.problems.map(({ message }) => message));
-  const head = ['log', 'snapshot', 'restored', 'register', 'segments found', 'took'];
-  return [app.out.table(head, rows), ...problems, `restored in ${(durationMs / 1000).toFixed(1)} s`].join(
-    '\n',
+  const backedUp = logs.flatMap(({ logId, entries }) =>
+    entries === undefined
+      ? []
+      : `The backed-up entries of log ${logId} end at ${entries.to}; the live log has reached at least ${entries.liveEnd}.`,
   );
+  const head = ['log', 'snapshot', 'restored', 'register', 'segments found', 'took'];
+  return [
+    app.out.table(head, rows),
+    ...truncateLines(backedUp),
+    ...problems,
+    `restored in ${(durationMs / 1000).toFixed(1)} s`,
+  ].join('\n');
 }

@@ -1,13 +1,15 @@
 import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { nextCommand } from '../../core/commandLine.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { isFailure, usageError } from '../../core/errors.ts';
 import { secondsSince } from '../../core/quantities.ts';
+import { findPointDoubt } from '../../core/restorePoint.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import type { Connection } from '../../engines/native/connection.ts';
-import { type VerifiedPoint, verifyPoint } from '../../engines/native/observe/observePoint.ts';
+import { mapLimit, type VerifiedPoint, verifyPoint } from '../../engines/native/observe/observePoint.ts';
 import { resumeLogs } from '../../engines/restate/backup/barrier.ts';
 import { verifyRestatePoint } from '../../engines/restate/backup/pointVolumes.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
@@ -111,7 +113,12 @@ export const restorePointShowCommand: Command<App> = async (app, [wanted = '']) 
     pauseMs,
     repository: held.repository.url,
     ...(name !== undefined && { name }),
-    logs: logs.map((log) => ({ logId: log.logId, end: log.end, ...('from' in log && { from: log.from }) })),
+    logs: logs.map((log) => ({
+      logId: log.logId,
+      end: log.end,
+      ...('from' in log && { from: log.from }),
+      ...('gaps' in log && { gaps: [...log.gaps] }),
+    })),
   };
   app.out.result(shown, () => pointShownText(shown, app.out.table));
   return EXIT.done;
@@ -125,11 +132,13 @@ export const restorePointVerifyCommand: Command<App> = async (app, names) => {
   const points = await (connection.engine === 'restate'
     ? verifyOfRestate(await followSuccessor(connection), names)
     : verifyNative(connection, names));
+  const doubtful = connection.engine === 'restate' ? [] : await listDoubtful(connection, names, points);
   const ok = points.length > 0 && points.every((point) => statusOf(point) === 'ok');
   const result = {
     ok,
     repository: openPoints(connection).repository.url,
     points: points.map((point) => ({ ...point, status: statusOf(point), problems: [...point.problems] })),
+    ...(doubtful.length > 0 && { doubtful }),
   };
   app.out.result(result, () => pointsVerifiedText(result));
   return ok ? EXIT.done : EXIT.attention;
@@ -156,6 +165,31 @@ async function verifyNative(connection: Connection, names: readonly string[]): P
   const points: VerifiedPoint[] = [];
   for (const ref of wanted) points.push(await verifyPoint(held, ref, cluster.reporter));
   return points;
+}
+
+/**
+ * Lists the points of earlier releases that may be incomplete: among the named points, or else among all of the
+ * cluster. They do not fail the command, because a recovery must be able to use the only point that there is.
+ */
+async function listDoubtful(
+  connection: Connection,
+  names: readonly string[],
+  verified: readonly PointVerdict[],
+) {
+  const held = openPoints(connection);
+  const refs = (await held.list()).filter(
+    ({ id, cluster }) =>
+      verified.some((one) => one.id === id) ||
+      (names.length === 0 && cluster === connection.cluster.clusterId),
+  );
+  const found = await mapLimit(refs, async (ref) => {
+    const item = await held.read(ref);
+    const reason = 'point' in item && item.point.engine === 'native' ? findPointDoubt(item.point) : undefined;
+    return reason === undefined
+      ? []
+      : [{ id: ref.id, at: ref.at, ...omitUndefined({ name: ref.name }), reason }];
+  });
+  return found.flat();
 }
 
 /** Reads each point's data in the repository. A point without any is checked against the reachable nodes. */

@@ -1,7 +1,8 @@
 import { z } from 'zod';
 import type { Output } from '../../cli/app.ts';
-import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
-import { durationText, inflect, listOf, momentText, plural } from '../../core/text.ts';
+import { pointIdSchema, positionSchema, spanSchema } from '../../core/codec/common.ts';
+import { describeLogGaps } from '../../core/restorePoint.ts';
+import { durationText, inflect, listOf, momentText, plural, truncateLines } from '../../core/text.ts';
 import { pointTitle } from '../../plans/text.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 
@@ -48,7 +49,14 @@ export const pointShownSchema = z.object({
    * `from` is the first position in the repository. It is absent if the entries are on the nodes' own
    * volumes.
    */
-  logs: z.array(z.object({ logId: z.string(), from: positionSchema.exactOptional(), end: positionSchema })),
+  logs: z.array(
+    z.object({
+      logId: z.string(),
+      from: positionSchema.exactOptional(),
+      end: positionSchema,
+      gaps: z.array(spanSchema).exactOptional(),
+    }),
+  ),
 });
 type PointShown = z.infer<typeof pointShownSchema>;
 
@@ -66,6 +74,8 @@ export const pointsVerifiedSchema = z.object({
       unchecked: z.string().exactOptional(),
     }),
   ),
+  /** Native points of earlier releases that can be restored, but may never have held all entries. */
+  doubtful: z.array(z.object({ ...named, reason: z.string() })).exactOptional(),
 });
 type PointsVerified = z.infer<typeof pointsVerifiedSchema>;
 
@@ -88,14 +98,24 @@ export function pointShownText(point: PointShown, table: Output['table']): strin
     `${pointTitle(point)}, ${momentText(at)}`,
     `cluster ${cluster.name} (${engine}), appends paused for ${durationText(pauseMs)}`,
     table(['log', 'from', 'end'], rows),
+    ...describeLogGaps(logs),
   ].join('\n');
 }
 
-export function pointsVerifiedText({ points, repository }: PointsVerified): string {
+export function pointsVerifiedText({ points, repository, doubtful = [] }: PointsVerified): string {
   if (points.length === 0) return `${repository} holds no restore point of this cluster.`;
-  return points
-    .flatMap((point) => [statusText(point), ...point.problems.map((problem) => `  ${problem}`)])
-    .join('\n');
+  const certain = points.filter(
+    ({ id, status }) => status !== 'ok' || !doubtful.some((one) => one.id === id),
+  );
+  return listOf(
+    ...certain.flatMap((point) => [statusText(point), ...point.problems.map((problem) => `  ${problem}`)]),
+    ...points
+      .filter((point) => !certain.includes(point))
+      .map((point) => `The objects of ${pointTitle(point)} are intact.`),
+    ...truncateLines(doubtful.toReversed().map((point) => `WARN: ${pointTitle(point)}: ${point.reason}`)),
+    certain.length < points.length &&
+      'If the cluster still runs, create a new point with `vlog-dr restore-point create`.',
+  ).join('\n');
 }
 
 function statusText(point: PointsVerified['points'][number]): string {

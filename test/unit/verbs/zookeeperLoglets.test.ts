@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { lastSegment } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { EnsembleSplit } from '../../../src/core/ensemble.ts';
-import { pauseLogs } from '../../../src/engines/native/backup/createPoint.ts';
+import { pauseLogs } from '../../../src/engines/native/backup/moment.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { applyRetire, observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';

@@ -1,26 +1,25 @@
 import { z } from 'zod';
-import { type DataObject, type Span, without } from '../../../core/archive.ts';
-import { type Chain, endOfSegment, type Segment } from '../../../core/chain.ts';
+import { type DataObject, type Span, union, without } from '../../../core/archive.ts';
+import type { Chain, Segment } from '../../../core/chain.ts';
 import { positionSchema } from '../../../core/codec/common.ts';
-import { grouped, largest } from '../../../core/compare.ts';
-import { DrError, ignorePortError, messageOf } from '../../../core/errors.ts';
-import type { LogId, LogletId, Position } from '../../../core/ids.ts';
-import { joined } from '../../../core/reconstruct/segments.ts';
+import { grouped } from '../../../core/compare.ts';
+import { DrError, messageOf } from '../../../core/errors.ts';
+import type { LogId, LogletId } from '../../../core/ids.ts';
 import { plural } from '../../../core/text.ts';
 import { describeReplies } from '../../../log/askAll.ts';
-import type { LogContext } from '../../../log/client/context.ts';
-import { commitBound, endIsFinal, isKnownActive } from '../../../log/client/finality.ts';
-import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
-import type { Loglet } from '../../../log/loglets/loglet.ts';
 import type { SegmentRef } from '../../../repository/native/data/format.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { type DataBackup, logContext } from '../cluster.ts';
+import { type Extent, observeExtents } from '../observe/extents.ts';
+import { findLogGaps } from '../observe/gaps.ts';
 import { backupSegment, type SegmentOutcome } from './backupSegment.ts';
 
 /** The number of concurrent uploads. A backup holds each of these objects in memory twice. */
 const UPLOADS = 4;
 /** The number of segments processed concurrently, so that the round trips for many small segments overlap. */
 const SEGMENTS = 4;
+/** Limits the restarts for a log that is trimmed faster than it can be uploaded. */
+const MOST_ROUNDS = 3;
 
 /**
  * Backs up the entries of these logs, as far as they are determined. A failed log does not stop the other
@@ -59,86 +58,67 @@ const NOTHING = {
   missing: [],
 };
 
+/** A trim deletes entries that a backup was about to read, so the backup starts again with the new chain. */
 async function backupLog(
-  { cluster, archive }: DataBackup,
+  deps: DataBackup,
   logId: LogId,
   report: (detail: string) => void,
 ): Promise<LogDataBackup> {
-  const ctx = logContext(cluster, logId);
-  const chain = await ctx.view.fromRegister();
-  const held = grouped(await archive.segments(logId), ({ logletId }) => logletId);
-  const segments = await wantedSegments(ctx, chain);
+  const { view } = logContext(deps.cluster, logId);
+  const sent = { sentObjects: 0, sentBytes: 0 };
+  const progress = ({ index }: Segment, { sizeBytes }: DataObject): void => {
+    sent.sentObjects += 1;
+    sent.sentBytes += sizeBytes;
+    report(`segment ${index}, ${sent.sentBytes} bytes sent`);
+  };
+  let chain = await view.fromRegister();
+  for (let round = 1; ; round += 1) {
+    const result = { ...(await backupChain(deps, chain, progress)), ...sent };
+    const [first] = result.missing;
+    if (first === undefined || round === MOST_ROUNDS) return result;
+    chain = await view.refreshed();
+    if (chain.trimPoint <= first.from) return result;
+  }
+}
+
+async function backupChain(
+  deps: DataBackup,
+  chain: Chain,
+  progress: (segment: Segment, object: DataObject) => void,
+): Promise<ChainOutcome> {
+  const { cluster, archive } = deps;
+  const held = grouped(await archive.segments(chain.logId), ({ logletId }) => logletId);
+  const extents = await observeExtents(cluster.logServers, chain);
+  const gaps = await findLogGaps(cluster, chain);
   const uploads = new TaskPool(UPLOADS);
   const pool = new TaskPool(SEGMENTS);
   const done: SegmentOutcome[] = [];
-  const sent = { sentObjects: 0, sentBytes: 0 };
-  for (const { segment, wanted, final } of segments) {
-    if (isHeld(held, segment, wanted)) {
-      done.push({ ...segment, wanted, gaps: [], unread: [], whole: true });
+  const doubts: Doubt[] = [];
+  for (const { segment, determined: wanted, final, doubt } of extents) {
+    const { index, end } = segment;
+    if (end !== undefined && end <= wanted.from) continue;
+    if (end !== undefined && isHeld(held, segment, wanted)) {
+      done.push({ index, wanted: { ...wanted, to: end }, missing: [], unread: [], whole: true });
       continue;
     }
-    const progress = ({ sizeBytes }: DataObject): void => {
-      sent.sentObjects += 1;
-      sent.sentBytes += sizeBytes;
-      report(`segment ${segment.index}, ${sent.sentBytes} bytes sent`);
-    };
+    if (doubt !== undefined) doubts.push(doubt);
+    // Even a segment that seems empty is compared with its backup, because it may have lost its entries.
     await pool.begin(async () => {
-      const loglet = openLoglet(segment, cluster.logServers);
-      done.push(await backupSegment({ cluster, archive, chain, wanted, final, uploads, loglet, progress }));
+      done.push(await backupSegment({ ...deps, chain, segment, wanted, gaps, final, uploads, progress }));
     });
   }
   await pool.end();
-  return toResult(chain, done, sent);
+  return toResult(chain, done, { gaps, doubts });
 }
 
-interface BackupScope {
-  readonly segment: Segment;
-  readonly wanted: Span;
-  readonly final: boolean;
-}
+type Doubt = NonNullable<Extent['doubt']>;
+type ChainOutcome = Omit<LogDataBackup, 'sentObjects' | 'sentBytes'>;
 
-/**
- * Finds the range of each segment that this client itself observes to be determined. Nothing else is ever
- * reported as backed up.
- */
-async function wantedSegments(ctx: LogContext, chain: Chain): Promise<BackupScope[]> {
-  const wanted: BackupScope[] = [];
-  for (const segment of chain.segments) {
-    const from = largest(segment.start, chain.trimPoint);
-    // An archived segment is already in the repository, and no server holds it.
-    if (segment.kind === 'archive') continue;
-    const final = await endIsFinal(ctx, chain, segment);
-    const to = final && segment.end !== undefined ? segment.end : await determined(ctx, segment);
-    // The last segment is compared with its backup even if it seems empty, because it may have lost its
-    // entries.
-    if (from < to || segment.end === undefined)
-      wanted.push({ segment, wanted: { from, to: largest(from, to) }, final });
-  }
-  return wanted;
-}
-
-/**
- * Returns the position below which entries are determined: they were acknowledged, a commit quorum holds
- * them, or a store was told that they are committed. It never includes entries whose outcome is still open.
- */
-async function determined(ctx: LogContext, segment: Segment): Promise<Position> {
-  const loglet = openLoglet(segment, ctx.logServers);
-  const end = endOfSegment(segment);
-  const [answers, acknowledged] = await Promise.all([
-    storesOf(segment, ctx.logServers).states(),
-    end === undefined ? acknowledgedBy(loglet) : undefined,
-  ]);
-  // If one member is down, the others may not yet have been told of the acknowledgement.
-  const reported = largest(acknowledged ?? 0n, segment.start);
-  if (!(await isKnownActive(ctx, segment, answers))) return reported;
-  const known = answers.copies.map(({ state }) => state.knownCommitted);
-  const bound = known.reduce(largest, largest(reported, commitBound(segment, answers.copies)));
-  return end !== undefined && bound > end ? end : bound;
-}
-
-async function acknowledgedBy(loglet: Loglet): Promise<Position | undefined> {
-  const answer = await ignorePortError(() => loglet.tail());
-  return answer?.ok ? answer.value.tail : undefined;
+function describeDoubt(logId: LogId, { from, because }: Doubt): string {
+  return (
+    `Entries from position ${from} on may have been acknowledged, but cannot be confirmed: ${because}. ` +
+    `Start any stopped servers or run \`vlog-dr reconfigure ${logId}\`, and then repeat the backup.`
+  );
 }
 
 function isHeld(held: Map<LogletId, SegmentRef[]>, { logletId, end }: Segment, { from }: Span): boolean {
@@ -148,26 +128,28 @@ function isHeld(held: Map<LogletId, SegmentRef[]>, { logletId, end }: Segment, {
 function toResult(
   chain: Chain,
   done: readonly SegmentOutcome[],
-  sent: { readonly sentObjects: number; readonly sentBytes: number },
-): LogDataBackup {
+  { gaps, doubts }: { readonly gaps: Span[]; readonly doubts: readonly Doubt[] },
+): ChainOutcome {
   const ordered = [...done].sort((a, b) => a.index - b.index);
-  const missing = ordered.flatMap((one) => one.gaps);
-  const held = ordered.flatMap(({ wanted, gaps }) => without(wanted, gaps));
-  const [first] = joined(held);
+  const missing = ordered.flatMap((one) => one.missing);
+  const [first] = union(ordered.flatMap((one) => without(one.wanted, one.missing)));
   const unread = ordered.flatMap((one) => one.unread);
   const conflicts = ordered.flatMap(({ conflict }) => conflict ?? []);
-  const message = unread
-    .map(({ from, replies }) => `No server returned position ${from}: ${describeReplies(replies)}.`)
-    .join(' ');
+  const [doubt] = doubts;
+  const message = [
+    ...unread.map(({ from, replies }) => `No server returned position ${from}: ${describeReplies(replies)}.`),
+    ...(doubt === undefined ? [] : [describeDoubt(chain.logId, doubt)]),
+  ].join(' ');
   return {
     logId: chain.logId,
-    outcome: missing.length > 0 ? 'partly' : 'done',
+    outcome: missing.length > 0 || doubt !== undefined ? 'partly' : 'done',
     from: first?.from ?? chain.trimPoint,
     upTo: first?.to ?? chain.trimPoint,
     determined: ordered.findLast(({ wanted }) => wanted.from < wanted.to)?.wanted.to ?? chain.trimPoint,
     segments: chain.segments.length,
     whole: ordered.filter((one) => one.whole).length,
-    ...sent,
+    ...(gaps.length > 0 && { gaps }),
+    ...(doubt !== undefined && { unknownFrom: doubt.from }),
     missing: missing.map(({ from, to }) => ({ from, to })),
     ...(message !== '' && { problem: { code: 'E_UNREACHABLE', message } }),
     ...(conflicts.length > 0 && {
@@ -185,11 +167,12 @@ function toResult(
 export const logDataBackupSchema = z.object({
   logId: z.string(),
   /**
-   * `partly` means that no server returns the entries in `missing`, or that they contradict an earlier
-   * backup. `refused` means that nothing of this log was written, and `problem` gives the reason.
+   * `partly` means that no server returns the entries in `missing`, that they contradict an earlier backup,
+   * or that the log's tail is unknown. `refused` means that nothing of this log was written, and
+   * `problem` gives the reason.
    */
   outcome: z.enum(['done', 'partly', 'refused']),
-  /** The backup has no gaps from this position to `upTo`. */
+  /** The backup has every entry from this position to `upTo`, except for those in `gaps`. */
   from: positionSchema,
   upTo: positionSchema.nullable(),
   /** The position up to which entries were known to be determined. A backup may not go beyond it. */
@@ -201,6 +184,10 @@ export const logDataBackupSchema = z.object({
   sentObjects: z.number(),
   sentBytes: z.number(),
   missing: z.array(z.object({ from: positionSchema, to: positionSchema })),
+  /** The positions that the log itself lacks, because an operator gave them up. */
+  gaps: z.array(z.object({ from: positionSchema, to: positionSchema })).exactOptional(),
+  /** Entries from this position on may have been acknowledged, but too few servers answer to confirm them. */
+  unknownFrom: positionSchema.exactOptional(),
   problem: z.object({ code: z.string(), message: z.string() }).exactOptional(),
 });
 

@@ -1,32 +1,34 @@
-import { coverageOf, type DataObject, type Span } from '../../../core/archive.ts';
-import type { Chain, Entry } from '../../../core/chain.ts';
-import { largest, sumBy } from '../../../core/compare.ts';
+import { coverageOf, coverageOfAll, type DataObject, type Span, without } from '../../../core/archive.ts';
+import type { Chain, Entry, Segment } from '../../../core/chain.ts';
+import { largest } from '../../../core/compare.ts';
 import { LOGLET_TRAITS } from '../../../core/logletKinds.ts';
-import type { Loglet } from '../../../log/loglets/loglet.ts';
+import { storesOf } from '../../../log/loglets/kinds.ts';
 import { DataObjectBuilder, entryBytes } from '../../../repository/native/data/dataObject.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { TaskPool } from '../../../system/concurrency.ts';
-import { discardTransferred } from '../../../system/garbage.ts';
 import { readSpan, type Unread } from '../client/readSpan.ts';
 import type { DataBackup } from '../cluster.ts';
-import { compareWithBackup } from '../observe/compareBackup.ts';
+import { type Comparison, compareWithBackup } from '../observe/compareBackup.ts';
+import { findAbsent } from '../observe/gaps.ts';
 
 interface SegmentWork extends DataBackup {
   readonly chain: Chain;
-  readonly loglet: Loglet;
+  readonly segment: Segment;
   /** The range of the segment that is determined and not trimmed. */
   readonly wanted: Span;
+  /** The gaps of the log. They are neither read nor reported as missing. */
+  readonly gaps: readonly Span[];
   /** True if the segment's end can no longer move, so a manifest may declare the segment complete. */
   readonly final: boolean;
   /** The upload pool that all segments share. */
   readonly uploads: TaskPool;
-  readonly progress: (object: DataObject) => void;
+  readonly progress: (segment: Segment, object: DataObject) => void;
 }
 
 export interface SegmentOutcome {
   readonly index: number;
   readonly wanted: Span;
-  readonly gaps: readonly Span[];
+  readonly missing: readonly Span[];
   readonly unread: readonly Unread[];
   /** True if a manifest declares the segment complete. */
   readonly whole: boolean;
@@ -43,36 +45,41 @@ export interface SegmentOutcome {
  * compared first.
  */
 export async function backupSegment(work: SegmentWork): Promise<SegmentOutcome> {
-  const { archive, chain, wanted, loglet } = work;
+  const { archive, chain, wanted, segment } = work;
   const { logId } = chain;
-  const { segment } = loglet;
   const { index } = segment;
   const objects = await archive.objects(logId, segment.logletId);
-  const compared = await compareWithBackup(work, chain, { segment, objects, depth: 'held' });
+  // Readers get an archived segment from the repository, so its objects are the log's own entries.
+  const compared: Comparison =
+    segment.kind === 'archive'
+      ? { isComplete: true }
+      : await compareWithBackup(work, chain, { segment, objects, depth: 'held' });
   const refused = { index, wanted, unread: [], whole: false };
   if (compared.difference !== undefined) {
     const { from } = compared.difference;
     const conflict =
       `The repository holds different entries of segment ${index} than the servers, ` +
       `starting at position ${from}.`;
-    const gaps = [{ from, to: largest(wanted.to, from + 1n) }];
-    return { ...refused, gaps, conflict };
+    const missing = [{ from, to: largest(wanted.to, from + 1n) }];
+    return { ...refused, missing, conflict };
   }
   if (compared.rolledBack !== undefined) {
     const { from, to } = compared.rolledBack;
     const conflict =
       `Segment ${index} ends at ${from} on its servers, ` +
       `but the repository holds its entries up to ${to}.`;
-    return { ...refused, gaps: [compared.rolledBack], conflict };
+    return { ...refused, missing: [compared.rolledBack], conflict };
   }
-  const there = mergeable(archive, objects, wanted);
+  const there = segment.kind === 'archive' ? objects : mergeable(archive, objects, wanted);
   const added: DataObject[] = [];
   const unread: Unread[] = [];
-  for (const gap of coverageOf(there, wanted).gaps) {
-    const left = await fill(work, gap, added);
+  for (const span of coverageOfAll(there, without(wanted, work.gaps)).gaps) {
+    const left = await fillAround(work, span, added);
     if (left !== undefined) unread.push(left);
   }
-  const { used, gaps } = coverageOf([...there, ...added], wanted);
+  // If small objects could not be rewritten, they still count.
+  const { used, gaps } = coverageOf([...(unread.length > 0 ? objects : there), ...added], wanted);
+  const missing = gaps.flatMap((span) => without(span, work.gaps));
   const end = segment.end;
   // A segment with a manifest is not compared again, so the manifest waits for the comparison if entries can
   // differ.
@@ -82,7 +89,7 @@ export async function backupSegment(work: SegmentWork): Promise<SegmentOutcome> 
     const held = { spans: [wanted], objects: used };
     await archive.putManifest(logId, { ...segment, end }, held);
   }
-  return { index, wanted, gaps, unread, whole };
+  return { index, wanted, missing, unread: missing.length > 0 ? unread : [], whole };
 }
 
 /**
@@ -109,7 +116,16 @@ function mergeable(archive: LogArchive, there: readonly DataObject[], wanted: Sp
   return there.filter(({ from, to }) => from < first.from || to > (small.at(-1)?.to ?? 0n));
 }
 
-/** Uploads a gap as one or more objects, and resolves when all of them are durable. */
+/** Like `fill`, but continues after unreadable entries with those that the servers still hold. */
+async function fillAround(work: SegmentWork, span: Span, added: DataObject[]): Promise<Unread | undefined> {
+  const unread = await fill(work, span, added);
+  if (unread === undefined) return undefined;
+  const { absent } = await findAbsent(work.cluster, work.segment, unread);
+  for (const rest of without(unread, absent)) await fill(work, rest, added);
+  return unread;
+}
+
+/** Uploads a span as one or more objects, and resolves when all of them are durable. */
 async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<Unread | undefined> {
   const pending: Promise<void>[] = [];
   /** The builders whose objects are durable, and whose memory can be reused. */
@@ -120,7 +136,7 @@ async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<
       const sent = archive.putEncoded(builder.finish()).then((object) => {
         added.push(object);
         spare.push(builder);
-        progress(object);
+        progress(work.segment, object);
       });
       // The error is thrown below, where the uploads are awaited. Until then it must not count as an
       // unhandled rejection.
@@ -129,7 +145,7 @@ async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<
       return sent;
     });
   };
-  const reading = readSpan(work.loglet, gap, work.cluster.clock);
+  const reading = readSpan(storesOf(work.segment, work.cluster.logServers), gap, work.cluster.clock);
   let builder: DataObjectBuilder | undefined;
   for (;;) {
     const read = await reading.next();
@@ -145,20 +161,18 @@ async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<
       await send(builder);
       builder = undefined;
     }
-    // Each response was received in pieces, and then joined.
-    discardTransferred(2 * sumBy(read.value, entryBytes));
   }
 }
 
 /** A follower writes many small objects, so the size is estimated from the first entry. */
 function startObject(
-  { archive, chain, loglet }: SegmentWork,
+  { archive, chain, segment }: SegmentWork,
   first: Entry,
   gap: Span,
   previous?: DataObjectBuilder,
 ): DataObjectBuilder {
   const { clusterId, objectBytes } = archive;
-  const head = { clusterId, logId: chain.logId, logletId: loglet.segment.logletId, from: first.position };
+  const head = { clusterId, logId: chain.logId, logletId: segment.logletId, from: first.position };
   const remainingBytes = entryBytes(first) * Number(gap.to - first.position);
   // The last entry usually ends beyond the target size.
   return new DataObjectBuilder(

@@ -1,89 +1,77 @@
-import { coverageOf, type Span } from '../../../core/archive.ts';
-import { type Chain, endOfSegment, lastSegment, type Segment } from '../../../core/chain.ts';
-import { attempt, DrError, isPortError, NotOffered } from '../../../core/errors.ts';
+import { coverageOf, type Span, within, without } from '../../../core/archive.ts';
+import type { Chain, Segment } from '../../../core/chain.ts';
+import { largest } from '../../../core/compare.ts';
+import { DrError } from '../../../core/errors.ts';
 import { listLoglets, type Observation } from '../../../core/evidence.ts';
-import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
-import { findCut, listSuccessors, type StateAfter } from '../../../core/restorePoint.ts';
-import { logsText, plural } from '../../../core/text.ts';
-import { askAll, valuesIn } from '../../../log/askAll.ts';
-import { metaStoreFailed } from '../../../log/client/chainView.ts';
-import { probeServers } from '../../../log/client/reconfigure/provision.ts';
-import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
-import { storesOf } from '../../../log/loglets/kinds.ts';
-import type { LogServer, PausedLoglet } from '../../../log/logServer.ts';
+import type { LogId } from '../../../core/ids.ts';
+import { LIMITS } from '../../../core/limits.ts';
+import { describeLogGaps } from '../../../core/restorePoint.ts';
+import { logsText } from '../../../core/text.ts';
 import { type SegmentRef, segmentKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import type { CreatedPoint, NewPoint, RestorePoints } from '../../../repository/restorePoints.ts';
-import { backOffMs } from '../../../system/retry.ts';
-import { type Cluster, type DataBackup, logContext, requireRegister } from '../cluster.ts';
+import { type Cluster, type DataBackup, requireRegister } from '../cluster.ts';
+import { findLogGaps } from '../observe/gaps.ts';
 import { observe } from '../observe/observe.ts';
-import { mapLimit, readAllRegisters } from '../observe/observePoint.ts';
+import { mapLimit } from '../observe/observePoint.ts';
 import { assertCurrent } from '../registers/currentRegister.ts';
 import { backupData } from './backupData.ts';
+import { findMoment, type LogAtMoment } from './moment.ts';
 
 interface PointSource extends DataBackup {
   readonly points: RestorePoints;
-  /** The program that creates the point. It is only informational. */
+  /** The program that creates the point, and its version. */
   readonly writtenBy: string;
 }
 
-const MOST_TRIES = 5;
-/** The delay before the first retry, which lets concurrent reconfigurations finish. It doubles each time. */
-const FIRST_PAUSE_MS = 100;
+type PointLog = NativePoint['logs'][number];
+type Created = CreatedPoint<NewPoint<NativePoint>>;
 
-/** A moment at which no log accepted an append. */
-interface Moment {
-  /** The end of each log at this moment. The entries before the end belong to the restore point. */
-  readonly ends: ReadonlyMap<LogId, Position>;
-  readonly at: number;
-  readonly pauseMs: number;
-  readonly tries: number;
+/** A log was trimmed after the moment, and the repository may lack the trimmed entries. */
+interface Overtaken {
+  readonly trimmed: LogId;
 }
+
+/** Each further moment needs only the entries since the previous one, so a trim has less time to overtake it. */
+const MOST_MOMENTS = 5;
 
 /**
  * Creates a restore point. If the process is killed at any stage, it leaves only entries that the next backup
  * needs anyway.
  *
  *   1. Find a moment at which all logs are provably paused. The logs have resumed by the time it is proven.
- *   2. Back up the entries before that moment.
+ *   2. Back up the entries before that moment. If a trim deletes some of them first, find a new moment.
  *   3. Write the point. This comes last, so that any point that can be read can also be restored.
  */
-export async function createNativePoint(
-  deps: PointSource,
-  name?: string,
-): Promise<CreatedPoint<NewPoint<NativePoint>>> {
-  const { cluster, points, writtenBy } = deps;
+export async function createNativePoint(deps: PointSource, name?: string): Promise<Created> {
+  const { cluster } = deps;
   const seen = await observe(cluster, { useRepository: false });
   await assertCurrent(cluster, { seen });
   assertAllRegisters(seen);
-  const { ends, at, pauseMs, tries } = await findMoment(cluster);
-  const logIds = [...ends.keys()];
-  const copied = await backupData(deps, logIds);
-  // The objects of such a log cover its positions, but with other entries than the log has now.
-  const conflict = copied.find(({ problem }) => problem?.code === 'E_CONTRADICTION');
-  if (conflict?.problem !== undefined)
-    throw new DrError('E_CONTRADICTION', {
-      message:
-        `No restore point was created, because log ${conflict.logId} contradicts its backup. ` +
-        `${conflict.problem.message}`,
-    });
-  const warnings: string[] = [];
-  const logs: NativePoint['logs'][number][] = [];
-  for (const [logId, end] of ends) {
-    const chain = await requireRegister(cluster, logId);
-    const held = await heldBefore(deps.archive, chain, end);
-    const hole = held.missing;
-    if (hole !== undefined && hole.loss === undefined)
-      throw notHeld(logId, copied.find((one) => one.logId === logId)?.problem?.message);
-    if (hole !== undefined)
-      warnings.push(
-        `Log ${logId} begins at ${held.from} in this restore point: ` +
-          'an operator gave up entries before that position.',
-      );
-    const { generation, version } = chain;
-    logs.push({ logId, end, from: held.from, chain: { generation, version }, segments: held.segments });
+  for (let moments = 1; ; moments += 1) {
+    const outcome = await saveMoment(deps, name);
+    if ('point' in outcome) return outcome;
+    const because = `log ${outcome.trimmed} was trimmed before its entries were saved`;
+    if (moments === MOST_MOMENTS)
+      throw new DrError('E_TRIMMED', {
+        message:
+          `No restore point was created in ${moments} attempts: ${because}. ` +
+          'All logs accept appends; no entry was changed.',
+        hint: 'Let the application keep its entries for longer than a backup takes, and run the command again.',
+      });
+    cluster.reporter.note(`Choosing a new moment, because ${because}.`);
   }
+}
+
+async function saveMoment(deps: PointSource, name: string | undefined): Promise<Created | Overtaken> {
+  const { cluster, points, writtenBy } = deps;
+  const { at, pauseMs, tries, ...moment } = await findMoment(cluster);
+  const logs = await saveLogs(deps, moment.logs);
+  if ('trimmed' in logs) return logs;
+  // Object Lock may prevent the removal of a point, so the check below is also made before the write.
+  const pruned = await findPruned(cluster, logs);
+  if (pruned !== undefined) return pruned;
   const point = await points.write<NewPoint<NativePoint>>({
     schemaVersion: 1,
     kind: 'restore-point',
@@ -96,7 +84,72 @@ export async function createNativePoint(
     ...(name !== undefined && { name }),
     cluster: { id: cluster.clusterId, name: cluster.name },
   });
-  return { point, tries, warnings };
+  const prunedSince = await findPruned(cluster, logs);
+  if (prunedSince === undefined) return { point, tries, warnings: describeLogGaps(logs) };
+  for (const ref of await points.list(cluster.clusterId)) if (ref.id === point.id) await points.remove(ref);
+  return prunedSince;
+}
+
+async function saveLogs(deps: DataBackup, moment: readonly LogAtMoment[]): Promise<PointLog[] | Overtaken> {
+  const copied = await backupData(
+    deps,
+    moment.map(({ chain }) => chain.logId),
+  );
+  // The objects of such a log cover its positions, but with other entries than the log has now.
+  const conflict = copied.find(({ problem }) => problem?.code === 'E_CONTRADICTION');
+  if (conflict?.problem !== undefined)
+    throw new DrError('E_CONTRADICTION', {
+      message:
+        `No restore point was created, because log ${conflict.logId} contradicts its backup. ` +
+        `${conflict.problem.message}`,
+    });
+  const logs: PointLog[] = [];
+  for (const { chain, end } of moment) {
+    const { logId } = chain;
+    const log = await describeLog(deps, { chain, end });
+    if (log !== undefined) logs.push(log);
+    else if ((await requireRegister(deps.cluster, logId)).trimPoint > chain.trimPoint)
+      return { trimmed: logId };
+    else throw notHeld(logId, copied.find((one) => one.logId === logId)?.problem?.message);
+  }
+  return logs;
+}
+
+/** Names a manifest for every entry that the log had at the moment. Returns `undefined` if one is missing. */
+async function describeLog(
+  { cluster, archive }: DataBackup,
+  { chain, end }: LogAtMoment,
+): Promise<PointLog | undefined> {
+  const { logId, generation, version, trimPoint: from } = chain;
+  const gaps = within({ from, to: end }, await findLogGaps(cluster, chain));
+  if (gaps.length > LIMITS.corruptPerCopy) throw tooManyGaps(logId, gaps);
+  const refs = await archive.segments(logId);
+  const segments: PointLog['segments'][number][] = [];
+  for (const segment of chain.segments) {
+    for (const span of without({ from: largest(segment.start, from), to: segment.end ?? end }, gaps)) {
+      const manifest = await ensureManifest(archive, chain, segment, span, refs);
+      if (manifest === undefined) return undefined;
+      segments.push({ logletId: segment.logletId, ...span, manifest });
+    }
+  }
+  return { logId, from, end, chain: { generation, version }, segments, ...(gaps.length > 0 && { gaps }) };
+}
+
+/**
+ * Finds a log whose trimmed entries a prune may delete without knowing of this point. A prune first deletes the
+ * snapshots from before the trim, then lists the points, and only then deletes entries. If such a snapshot
+ * still exists after the point was written, every prune therefore sees the point in time.
+ */
+async function findPruned(cluster: Cluster, logs: readonly PointLog[]): Promise<Overtaken | undefined> {
+  const { snapshots } = cluster;
+  if (snapshots === undefined) return undefined;
+  const found = await mapLimit(logs, async ({ logId, from }) => {
+    if ((await requireRegister(cluster, logId)).trimPoint <= from) return [];
+    for await (const item of snapshots.list(logId))
+      if ('document' in item) return item.document.chain.trimPoint > from ? [{ trimmed: logId }] : [];
+    return [];
+  });
+  return found.flat()[0];
 }
 
 /**
@@ -118,56 +171,6 @@ function assertAllRegisters({ registers, servers }: Observation): void {
   });
 }
 
-async function findMoment(cluster: Cluster): Promise<Moment> {
-  const stage = cluster.reporter.stage('pausing all logs');
-  let refused: ReadonlySet<LogletId> = new Set();
-  for (let tries = 1; ; tries += 1) {
-    const { cut, pauseMs, ...barrier } = await pauseLogs(cluster, refused);
-    refused = barrier.refused;
-    const at = cluster.clock.now();
-    if (cut.shown) {
-      stage.done(plural(cut.ends.size, 'log'));
-      return { ends: cut.ends, at, pauseMs, tries };
-    }
-    if (tries === MOST_TRIES) {
-      stage.failed(cut.because);
-      throw new DrError('E_NO_INSTANT', {
-        message:
-          `No restore point was created: in ${tries} attempts, no moment was found at which all logs ` +
-          `were provably paused (${cut.because}). All logs accept appends; no entry was changed.`,
-      });
-    }
-    stage.update(`retrying: ${cut.because}`);
-    await cluster.clock.sleep(
-      backOffMs({ firstMs: FIRST_PAUSE_MS }, tries - 1) + cluster.random.below(FIRST_PAUSE_MS),
-    );
-  }
-}
-
-interface HeldRange {
-  readonly from: Position;
-  readonly segments: NativePoint['logs'][number]['segments'];
-  /** The nearest segment before `from` that is incomplete in the repository. */
-  readonly missing?: Segment;
-}
-
-/** Finds the longest range without gaps that the repository holds and that ends at `end`. */
-async function heldBefore(archive: LogArchive, chain: Chain, end: Position): Promise<HeldRange> {
-  const { logId, trimPoint } = chain;
-  const refs = await archive.segments(logId);
-  const segments: HeldRange['segments'][number][] = [];
-  let from = end;
-  for (const segment of chain.segments.toReversed()) {
-    const first = segment.start > trimPoint ? segment.start : trimPoint;
-    if (first >= from) continue;
-    const manifest = await ensureManifest(archive, chain, segment, { from: first, to: from }, refs);
-    if (manifest === undefined) return { from, segments, missing: segment };
-    segments.unshift({ logletId: segment.logletId, from: first, to: from, manifest });
-    from = first;
-  }
-  return { from, segments };
-}
-
 /**
  * Returns the manifest of the whole segment if there is one. Otherwise it writes a partial manifest for the
  * point, because the last segment of a log has no end yet.
@@ -178,7 +181,7 @@ async function ensureManifest(
   segment: Segment,
   span: Span,
   refs: readonly SegmentRef[],
-): Promise<HeldRange['segments'][number]['manifest'] | undefined> {
+): Promise<PointLog['segments'][number]['manifest'] | undefined> {
   const { logletId, end } = segment;
   const whole = refs.find((ref) => ref.logletId === logletId && ref.end === end && ref.from <= span.from);
   if (whole !== undefined) return { key: segmentKey(archive.clusterId, logId, whole), digest: whole.digest };
@@ -191,104 +194,17 @@ function notHeld(logId: LogId, problem = 'Its entries are not in the repository.
     message:
       `No restore point was created: not all entries of log ${logId} could be copied. ` +
       `${problem} All logs accept appends; no entry was changed.`,
-    hint: `\`vlog-dr backup --data --log ${logId}\` shows what is missing.`,
+    hint: `\`vlog-dr backup --data --log ${logId}\` shows what is missing, and \`vlog-dr assess\` how to recover it.`,
   });
 }
 
-/** Long enough for a busy cluster, but short enough that no client considers a paused sequencer dead. */
-const LONGEST_PAUSE_MS = 1_500;
-
-/**
- * Pauses all logs at one instant (protocol §10):
- *
- *   1. Pause the sequencers of all logs, with one request to each server. The instant is when the last one
- *      replies.
- *   2. Resume them. Each reports whether it stayed paused until then. If this process is killed first, the
- *      pauses expire by themselves.
- *   3. Read all registers, to check whether any log had continued in another loglet by then.
- *
- * `refused` holds the loglets that refused to pause in the previous attempt. Their logs are reconfigured
- * first, as they would be on their next append.
- */
-export async function pauseLogs(cluster: Cluster, refused: ReadonlySet<LogletId> = new Set()) {
-  const chains = await withSequencers(cluster, refused);
-  const { tails, ...barrier } = await pauseAll(cluster, chains.map(lastSegment));
-  const after = await observeAfter(cluster, chains);
-  const paused = chains.map((chain) => ({ chain, tail: tails.get(idOf(lastSegment(chain))) }));
-  return { cut: findCut(paused, after), ...barrier };
-}
-
-/**
- * Returns all chains, after reconfiguring each log that has no running sequencer or that refused to pause.
- */
-async function withSequencers(cluster: Cluster, refused: ReadonlySet<LogletId>): Promise<Chain[]> {
-  const [registers, live] = await Promise.all([
-    readRegisters(cluster),
-    probeServers(cluster, cluster.clusterId),
-  ]);
-  const running = new Set(live.candidates.map(({ incarnation }) => incarnation));
-  const chains = [...registers.values()].filter((chain) => chain !== undefined);
-  return await mapLimit(chains, async (chain) => {
-    const last = lastSegment(chain);
-    const { logletId, sequencer } = last;
-    const hasEnded = endOfSegment(last) !== undefined;
-    const isRunning = !hasEnded && sequencer !== undefined && running.has(sequencer.incarnation);
-    if (isRunning && !refused.has(logletId)) return chain;
-    return (await reconfigure(logContext(cluster, chain.logId), { suspect: logletId })).chain;
+/** A restored log is one loglet, and a LogServer lists only so many gaps for each. */
+function tooManyGaps(logId: LogId, gaps: readonly Span[]): DrError {
+  const most = LIMITS.corruptPerCopy;
+  return new DrError('E_NOT_RESTORABLE', {
+    message:
+      `No restore point was created: log ${logId} has ${gaps.length} gaps, but a point can hold at most ${most}. ` +
+      'Its entries were backed up; no entry was changed.',
+    hint: `Use \`vlog-dr backup --data\` until the log has been trimmed to ${gaps.at(-most - 1)?.to}.`,
   });
-}
-
-/** The returned `tails` covers only the loglets that were paused from before the instant until after it. */
-async function pauseAll({ clock, logServers, random }: Cluster, loglets: readonly Segment[]) {
-  const pauseId = random.ulid();
-  const askEach = async (ask: (server: LogServer, own: LogletId[]) => Promise<PausedLoglet[]>) => {
-    const replies = await askAll(logServers, logServers.keys(), async (server) => {
-      const own = loglets.filter(({ sequencer }) => sequencer?.serverId === server.serverId);
-      return { ok: true, value: own.length === 0 ? [] : await ask(server, own.map(idOf)) };
-    });
-    // Retrying cannot help if a server is too old to pause.
-    for (const reply of replies)
-      if (reply.kind === 'nothing' && reply.error instanceof NotOffered) throw reply.error;
-    return valuesIn(replies).flat();
-  };
-  const startedAt = clock.now();
-  const paused = await askEach((server, own) => server.pause(pauseId, own, LONGEST_PAUSE_MS));
-  const resumed = await askEach((server, own) => server.resume(pauseId, own));
-  // The pause lasts from the first request until the last sequencer has resumed.
-  const pauseMs = clock.now() - startedAt;
-  const lasted = new Set(resumed.filter(({ answer }) => answer.ok).map(idOf));
-  const tails = new Map<LogletId, Position>();
-  const refused = new Set<LogletId>();
-  for (const { logletId, answer } of paused) {
-    if (answer.ok && lasted.has(logletId)) tails.set(logletId, answer.value.tail);
-    // `notPaused` is transient: the sequencer is busy, or another process is creating a restore point.
-    if (!answer.ok && answer.refusal.code !== 'notPaused') refused.add(logletId);
-  }
-  return { tails, refused, pauseMs };
-}
-
-async function observeAfter(cluster: Cluster, chains: readonly Chain[]): Promise<StateAfter> {
-  const registers = await readRegisters(cluster);
-  const successors = chains.flatMap((chain) => {
-    const register = registers.get(chain.logId);
-    return (register && listSuccessors(register, idOf(lastSegment(chain)))) ?? [];
-  });
-  const idle = await Promise.all(
-    successors.map(async (segment): Promise<[LogletId, Set<ServerId>]> => {
-      const { copies } = await storesOf(segment, cluster.logServers).states();
-      const sleeping = copies.filter(({ state }) => state.activatedAt === undefined);
-      return [segment.logletId, new Set(sleeping.map(({ serverId }) => serverId))];
-    }),
-  );
-  return { registers, idle: new Map(idle) };
-}
-
-async function readRegisters(cluster: Cluster): Promise<ReadonlyMap<LogId, Chain | undefined>> {
-  const registers = await attempt(() => readAllRegisters(cluster));
-  if (isPortError(registers)) throw metaStoreFailed(registers, 'No restore point was created.');
-  return registers;
-}
-
-function idOf({ logletId }: { readonly logletId: LogletId }): LogletId {
-  return logletId;
 }

@@ -1,11 +1,11 @@
 import { z } from 'zod';
 import { type Chain, chainDigest, registerState, type Segment, versionsBehind } from '../../../core/chain.ts';
-import { generationSchema } from '../../../core/codec/common.ts';
+import { generationSchema, positionSchema, spanSchema } from '../../../core/codec/common.ts';
 import { descriptorDigest, isDescribedBy } from '../../../core/descriptor.ts';
 import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
 import type { LogletState } from '../../../core/logletState.ts';
-import { plural } from '../../../core/text.ts';
+import { plural, ranges } from '../../../core/text.ts';
 import { valuesIn } from '../../../log/askAll.ts';
 import { askStates } from '../../../log/loglets/stores.ts';
 import type { LogServer } from '../../../log/logServer.ts';
@@ -14,6 +14,7 @@ import type { SnapshotDocument } from '../../../repository/native/snapshots/form
 import { describeRef, type SnapshotItem } from '../../../repository/native/snapshots/read.ts';
 import type { Clock } from '../../../system/ports.ts';
 import type { BackedUpCluster } from '../cluster.ts';
+import { compareEntries } from './compareLive.ts';
 import { findSnapshot, formatId } from './snapshots.ts';
 import { REPORTED } from './verifyBackups.ts';
 
@@ -41,6 +42,13 @@ export const testRestoreResultSchema = z.object({
        * The number of segments for which a reachable server holds exactly the loglet that the snapshot names.
        */
       confirmed: z.number(),
+      /**
+       * The range of backed-up entries, how far the live log is known to reach, and the positions in that range
+       * that only the live log has. Absent if the log has no backed-up entries, or could not be compared.
+       */
+      entries: z
+        .object({ ...spanSchema.shape, liveEnd: positionSchema, missing: z.array(spanSchema) })
+        .exactOptional(),
       problems: z.array(
         z.object({
           /**
@@ -76,7 +84,9 @@ export async function testRestore(run: TestRestore, ids: readonly string[] = [])
   const logs: RestoredLog[] = [];
   if (ids.length === 0)
     for (const logId of await knownLogs(run))
-      logs.push(await restoreLog(run, logId, () => run.deps.snapshots.newest(logId)));
+      logs.push(
+        await withEntries(run, logId, await restoreLog(run, logId, () => run.deps.snapshots.newest(logId))),
+      );
   for (const id of ids) {
     const ref = await findSnapshot(run.deps, id);
     logs.push(await restoreLog(run, ref.logId, () => run.deps.snapshots.find(ref)));
@@ -91,6 +101,19 @@ export async function testRestore(run: TestRestore, ids: readonly string[] = [])
     durationMs: Math.max(0, run.clock.now() - begun),
     logs,
   };
+}
+
+/** Entries after the last backup are expected, but a hole before them would surprise a restore. */
+async function withEntries({ deps }: TestRestore, logId: LogId, log: RestoredLog): Promise<RestoredLog> {
+  if (log.register !== 'same' && log.register !== 'behind') return log;
+  const chain = await deps.metaStore.get(logId);
+  const entries = chain && (await compareEntries({ cluster: deps, archive: deps.archive }, chain));
+  if (entries === undefined) return log;
+  if (entries.missing.length === 0) return { ...log, entries };
+  const message =
+    `The live log ${logId} has positions ${ranges(entries.missing)}, but its backup lacks them. ` +
+    'Run `vlog-dr backup --data`.';
+  return { ...log, entries, problems: [...log.problems, { kind: 'mismatch', message }] };
 }
 
 /** Includes the logs that only the MetaStore knows, because the test must report that they have no backup. */

@@ -1,5 +1,6 @@
+import { coverageOf } from '../../../core/archive.ts';
 import type { Chain, Entry } from '../../../core/chain.ts';
-import { smallest, sumBy } from '../../../core/compare.ts';
+import { largest, smallest, sumBy } from '../../../core/compare.ts';
 import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId, Position, ServerId } from '../../../core/ids.ts';
@@ -82,7 +83,7 @@ export async function refillLogs<Item>(
  *
  *   1. Create a first loglet and seal it while it is empty, so that no client can append to it.
  *   2. Write the entries to every store of its nodeset. A resumed run finds the loglet by its name and
- *      continues.
+ *      continues. The stores skip the gaps, and the chain records them as given up.
  *   3. Only then write the register, so that a visible log is always complete.
  *   4. Continue the log in a second loglet. If the run is killed first, the next client that appends does
  *      this.
@@ -98,7 +99,9 @@ async function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
   );
   if (copies.length < descriptor.nodeset.length) throw notEverywhere(log.logId, describeReplies(replies));
   await fill(refill, descriptor, copies);
-  const to = firstChain(descriptor);
+  const first = firstChain(descriptor);
+  const lost = log.gaps;
+  const to = { ...first, segments: first.segments.map((segment) => ({ ...segment, ...(lost && { lost }) })) };
   const effect = 'Its entries are on the servers; the log does not exist yet.';
   const { current } = await replaceChain(ctx, { from: undefined, to, effect });
   return await continueLog(ctx, assertRestoredFrom(current, pointId), log.end);
@@ -120,7 +123,7 @@ async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promis
     const restored = { point: pointId, end: log.end };
     const request = { clusterId, start: log.from, logletId, restored };
     const descriptor = held ?? firstDescriptor(ctx, live, request);
-    await provisionFirst(ctx, descriptor);
+    await provisionFirst(ctx, descriptor, log.gaps);
     return descriptor;
   }
   throw notEverywhere(log.logId, live.complaints);
@@ -154,11 +157,11 @@ const CHUNK = { bytes: 4 * 1024 * 1024, entries: 8_192 };
  */
 async function* readChunks({ archive, log }: Refill, from: Position): AsyncGenerator<readonly Entry[]> {
   let next = from;
-  for (const { logletId, to, manifest } of log.segments) {
+  for (const { logletId, from: start, to, manifest } of log.segments) {
+    next = largest(next, start);
     if (to <= next) continue;
     const { objects } = await archive.manifest(manifest.key, manifest.digest);
-    for (const object of objects) {
-      if (object.to <= next || object.from >= to) continue;
+    for (const object of coverageOf(objects, { from: next, to }).used) {
       const entries = await archive.readObject(log.logId, logletId, object);
       const wanted = entries.filter(({ position }) => position >= next && position < to);
       yield* toPieces(wanted);

@@ -171,7 +171,7 @@ const CALLS: Calls = {
   admit: (node, { generation, storeId }) => node.admit(generation, storeId),
   pledge: (node, { generation }) => node.pledge(generation),
   retire: (node, { generation, storeId, pledged }) => node.retire(generation, storeId, pledged),
-  provision: (node, { generation, descriptor }) => node.provision(generation, descriptor),
+  provision: (node, { generation, descriptor, lost }) => node.provision(generation, descriptor, lost),
   provisionCopy: (node, { generation, ...copy }) => node.provisionCopy(generation, copy),
   activate: (node, { generation, logletId, chainVersion }) =>
     node.activate(generation, logletId, chainVersion),

@@ -112,8 +112,8 @@ function place(
   return { writes, localTail, healed };
 }
 
-/** The next position that a copy can accept. A later copy skips the spans that are lost on every store. */
-function behind(position: Position, lost: readonly Span[] = []): Position {
+/** The next position that a copy can accept. It skips the spans that are lost on every store. */
+export function behind(position: Position, lost: readonly Span[] = []): Position {
   return lost.find((span) => holds([span], position))?.to ?? position;
 }
 

@@ -1,4 +1,4 @@
-import { without } from '../../../core/archive.ts';
+import { union, without } from '../../../core/archive.ts';
 import { type Descriptor, descriptorDigest } from '../../../core/descriptor.ts';
 import { ignoreCorruption } from '../../../core/errors.ts';
 import { compareGenerations, type Generation, sameGeneration } from '../../../core/generation.ts';
@@ -24,7 +24,7 @@ import {
   stateOf,
   toBareState,
 } from './commands.ts';
-import { noteCorrupt, provisionCopy, repair, store } from './data.ts';
+import { behind, noteCorrupt, provisionCopy, repair, store } from './data.ts';
 import { servedLimit } from './read.ts';
 
 type Handlers = { [Kind in CommandKind]: (view: View, command: Commands[Kind]) => Step<Replies[Kind]> };
@@ -196,7 +196,10 @@ function provision(view: View, command: Commands['provision']): Step<Replies['pr
   // promises.
   const member = descriptor.nodeset.find((one) => one.serverId === server.serverId);
   if (member?.storeId !== server.storeId) return refuse({ code: 'wrongStore', held: server.storeId }, writes);
-  const { start } = descriptor;
+  const { start, restored } = descriptor;
+  const lost = union(command.lost ?? []);
+  const outside = lost.find(({ from, to }) => from < start || to > (restored?.end ?? start));
+  if (outside !== undefined) return refuse({ code: 'conflict', position: outside.from }, writes);
   const stripe = storedStripes(descriptor.nodeset).find((one) => one?.index === member.stripe);
   return createCopy(server, descriptor, {
     ...(stripe && { stripe }),
@@ -205,6 +208,13 @@ function provision(view: View, command: Commands['provision']): Step<Replies['pr
     localTail: start,
     sealed: false,
     knownCommitted: start,
+    // A copy with holes must never take appends, and nothing that it skips may count as stored.
+    ...(lost.length > 0 && {
+      corrupt: lost,
+      localTail: behind(start, lost),
+      sealed: true,
+      tailAtSeal: start,
+    }),
   });
 }
 

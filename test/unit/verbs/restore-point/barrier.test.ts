@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Durability } from '../../../../src/core/durability.ts';
 import { DrError, PortError } from '../../../../src/core/errors.ts';
 import { type LogId, type LogletId, logId, type Position } from '../../../../src/core/ids.ts';
-import { pauseLogs } from '../../../../src/engines/native/backup/createPoint.ts';
+import { pauseLogs } from '../../../../src/engines/native/backup/moment.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import type { VirtualLog } from '../../../../src/log/client/virtualLog.ts';
 import { uncaused } from '../../../support/causes.ts';

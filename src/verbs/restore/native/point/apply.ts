@@ -2,6 +2,7 @@ import type { Output } from '../../../../cli/app.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { encodeLogStep } from '../../../../core/logSteps.ts';
+import { describeLogGaps } from '../../../../core/restorePoint.ts';
 import { listOf, momentText, plural, truncateLines } from '../../../../core/text.ts';
 import { requireNative } from '../../../../engines/native/backup/points.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
@@ -82,6 +83,7 @@ function restorePointText(plan: RestorePointPlan, { table }: Output): string {
     titleOf(plan, `restore ${point.cluster.name} to ${pointTitle(point)}`),
     `The restore point was created on ${momentText(point.at)}. Entries appended after that are not restored.`,
     table(['log', 'from', 'end', 'bytes', 'later than the point'], rows),
+    ...truncateLines(describeLogGaps(logs)),
     createdLater.length > 0 && `GONE: logs created after the point: ${createdLater.join(', ')}`,
     ...endingText({ ...plan, actions: [], problems: truncateLines(plan.problems) }),
   ).join('\n');

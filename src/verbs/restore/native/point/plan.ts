@@ -6,10 +6,12 @@ import {
   pointIdSchema,
   positionSchema,
   serverIdSchema,
+  spanSchema,
 } from '../../../../core/codec/common.ts';
 import type { LogId } from '../../../../core/ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../../core/quorum.ts';
-import { findPointObstacles, isRestoredFrom } from '../../../../core/restorePoint.ts';
+import { findPointDoubt, findPointObstacles, isRestoredFrom } from '../../../../core/restorePoint.ts';
+import { listOf } from '../../../../core/text.ts';
 import type { HeldLog, PointState } from '../../../../engines/native/observe/observePoint.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
@@ -19,6 +21,8 @@ const plannedLogSchema = z.strictObject({
   logId: logIdSchema,
   from: positionSchema,
   end: positionSchema,
+  /** The positions that the log already lacked at the point. */
+  gaps: z.array(spanSchema).exactOptional(),
   objects: z.number().int().min(0),
   bytes: z.number().int().min(0),
   /**
@@ -74,7 +78,10 @@ export function draftRestorePoint(observed: PointState): Draft<RestorePointPlan>
     problems,
     needs: [],
     given: [],
-    assumptions: decision === 'apply' ? [...ASSUMPTIONS, ...unsignedAssumption(observed)] : [],
+    assumptions:
+      decision === 'apply'
+        ? listOf(...ASSUMPTIONS, ...unsignedAssumption(observed), findPointDoubt(point))
+        : [],
     repository,
     point: {
       id: point.id,
@@ -96,9 +103,18 @@ const ASSUMPTIONS = [
 
 function plannedLog(observed: PointState, held: HeldLog): RestorePointPlan['logs'][number] {
   const { log, objects, bytes, heldTo } = held;
-  const { logId, from, end } = log;
+  const { logId, from, end, gaps } = log;
   const state = stateOf(observed, logId);
-  return { logId, from, end, objects, bytes, state, ...(heldTo > end && { laterTo: heldTo }) };
+  return {
+    logId,
+    from,
+    end,
+    objects,
+    bytes,
+    state,
+    ...(gaps && { gaps }),
+    ...(heldTo > end && { laterTo: heldTo }),
+  };
 }
 
 function stateOf({ registers, point, activeOn }: PointState, logId: LogId) {
