@@ -1,5 +1,6 @@
 import { type Chain, identityOf } from '../../core/chain.ts';
 import { encodeConsent, hasConsent, listGiven, missingFlags, planConsents } from '../../core/consent.ts';
+import { REFILL_EFFECT } from '../../core/findings/native/checks/startedEmpty.ts';
 import type { RecoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
@@ -177,11 +178,7 @@ function listAssumptions(plan: Body): readonly string[] {
   );
 }
 
-/** A cluster that has started empty keeps its own revisions, so they cannot be raised. */
-function describeRefill({ observation, serving }: Remains, { rebuild, engine }: Body): string | undefined {
-  if (serving.length === 0 || observation.registers.length > 0 || rebuild.logs.length === 0) return undefined;
-  return (
-    `No copy of the old ${metaStoreTraits(engine).noun} exists; pass one with --snapshot or --data-dir if it does. ` +
-    'Other applications start without their data, and their clients must restart.'
-  );
+function describeRefill({ observation, serving }: Remains, { rebuild }: Body): string | false {
+  const isRefilled = serving.length > 0 && observation.registers.length === 0 && rebuild.logs.length > 0;
+  return isRefilled && `The members have started empty, and nothing else survives. ${REFILL_EFFECT}`;
 }

@@ -4,7 +4,7 @@ import { acceptedLogs, type Options, parseLogId } from '../../cli/options.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
-import { describeAbsentMembers } from '../../core/findings/native/checks/startedEmpty.ts';
+import { describeAbsentMembers, REFILL_EFFECT } from '../../core/findings/native/checks/startedEmpty.ts';
 import { type LogId, type LogletId, logletId, recoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
@@ -43,17 +43,17 @@ export const rebuildMetastoreCommand: Command<App, 'rebuild-metastore'> = async 
     setAsideDir: `${connection.config.stateDir}/set-aside`,
   });
   assertKnownSides(plan, consent);
-  const danger = await findAbsentMembers(into, observation);
+  const isRefill = evidence.into === undefined && hasStartedEmpty(into, observation);
+  if (isRefill) app.reporter.note(`This plan restores only the registers. ${REFILL_EFFECT}`);
+  const danger = isRefill ? describeAbsentMembers(await into.health()) : undefined;
   if (danger !== undefined)
     app.reporter.warn(`${danger} Prefer \`vlog-dr force-new-cluster\`, which keeps old members out.`);
   const exit = await finishPlan(app, connection, { plan, evidence, kind: rebuildKind }, options);
   return danger !== undefined && exit === EXIT.done ? EXIT.attention : exit;
 };
 
-async function findAbsentMembers(into: MetaStore, observation: Observation): Promise<string | undefined> {
-  const isEmpty = observation.registerReadable && observation.registers.length === 0;
-  if (!isEmpty || !metaStoreTraits(into.description.kind).isReplicated) return undefined;
-  return describeAbsentMembers(await into.health());
+function hasStartedEmpty({ description }: MetaStore, { registerReadable, registers }: Observation): boolean {
+  return metaStoreTraits(description.kind).isReplicated && registerReadable && registers.length === 0;
 }
 
 export function consentFrom(options: Options<'rebuild-metastore'>, logs: readonly LogId[]): Consent {

@@ -45,7 +45,8 @@ describeWith(['etcd', 'etcdctl'], 'members that are running but unreachable', ()
     expect(error.hint).toContain(DESTROYED);
     // The members are still running and were not changed.
     expect(await sandbox.json<Plan>(0, ...FORCE)).toMatchObject({ decision: 'nothing to do' });
-    expect(await sandbox.json<Plan>(0, ...FORCE, DESTROYED, '--config', file)).toMatchObject({
+    expect(await sandbox.json<Plan>(3, ...FORCE, DESTROYED, '--config', file)).toMatchObject({
+      problems: expect.arrayContaining([expect.stringMatching(/m1, m2, m3 may still have it.*--data-dir/)]),
       decision: 'apply',
       given: [DESTROYED],
     });
@@ -58,7 +59,7 @@ describeWith(['etcd', 'etcdctl'], 'members that are running but unreachable', ()
     await sandbox.must(0, 'sandbox', 'resume', 'm2', 'm3');
     expect(await sandbox.json<Plan>(0, ...FORCE)).toMatchObject({ decision: 'nothing to do' });
     await sandbox.must(0, 'sandbox', 'pause', 'm2', 'm3');
-    const forced = await sandbox.json<Plan>(0, ...APPLY, DESTROYED);
+    const forced = await sandbox.json<Plan>(0, ...APPLY, DESTROYED, '--set-aside', 'm2,m3');
     expect(forced.health.map(({ state }) => state)).toEqual(['serves', 'serves', 'serves']);
     await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
     await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));

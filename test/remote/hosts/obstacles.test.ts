@@ -91,9 +91,10 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     expect([code, JSON.parse(stdout).error.code]).toEqual([5, 'E_NODE_CONTROL']);
     await undo();
     await m1.run(`cd ${SITE.dataDir}/member/snap; mv db db.intact; head -c 65536 /dev/urandom >db`);
-    expect(JSON.parse((await run(cluster, FORCE)).stdout).error.message).toMatch(
-      /some may be on m1 .*failed to start/,
-    );
+    expect(JSON.parse((await run(cluster, FORCE)).stdout).error).toMatchObject({
+      code: 'E_CONSENT_MISSING',
+      message: expect.stringMatching(/m1 survived, but is not used.*--set-aside m1/),
+    });
     await m1.run(`cd ${SITE.dataDir}/member/snap; mv db.intact db`);
   });
 
@@ -119,25 +120,26 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     await undo();
   });
 
-  test('the others serve without a host that is down, and a resumed run shows why its member fails', async () => {
+  test('the others serve without a host that is down, and a later run shows why its member fails', async () => {
     await m3.crash();
     const first = await run(cluster, FORCE);
-    expect(JSON.parse(first.stdout).error.message).toMatch(/m3 .*Connection refused/);
+    expect([first.code, JSON.parse(first.stdout).postponed]).toEqual([3, ['m3']]);
+    expect(first.stdout).toMatch(/m3 .*Connection refused/);
     expect(await cluster.members.get(m2, '/other')).toBe(other);
 
     await m3.boot();
     await m3.run('systemctl stop etcd');
     const undo = await append(m3, SETTINGS, 'ETCD_ELECTION_TIMEOUT=1');
-    const { runs } = JSON.parse(await cluster.must('runs', 'list', '--json'));
-    const { runId } = runs.toSorted((a, b) => a.runId.localeCompare(b.runId)).at(-1);
     // On a busy host, journald reads the output of a failed start only after the unit has ended.
     await m3.run('systemctl reset-failed; systemctl kill --signal=STOP systemd-journald');
-    const resuming = run(cluster, ['runs', 'resume', runId, '--json']);
+    const growing = run(cluster, FORCE);
     await until('the failed start', async () => (await m3.shell('systemctl is-failed etcd')).code === 0);
     await m3.run('systemctl kill --signal=CONT systemd-journald');
-    const second = await resuming;
+    const second = await growing;
     expect(JSON.parse(second.stdout).error.message).toMatch(/m3 to start.*exited.*election-timeout/);
     await undo();
+    const { runs } = JSON.parse(await cluster.must('runs', 'list', '--json'));
+    const { runId } = runs.toSorted((a, b) => a.runId.localeCompare(b.runId)).at(-1);
     await cluster.must('runs', 'resume', runId);
     await expectWhole();
   });
@@ -159,13 +161,14 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     await loseTwoDisks();
     await m1.run('systemctl stop etcd');
     await Promise.all([m2, m3].map((host) => host.run('systemctl start etcd')));
-    const { code, stdout } = await run(cluster, FORCE);
-    expect([code, JSON.parse(stdout).error.hint]).toEqual([
-      4,
-      expect.stringContaining('Stop m2, m3 and repeat'),
-    ]);
-    await Promise.all([m2, m3].map((host) => host.run('systemctl stop etcd')));
-    await cluster.must(...FORCE);
+    const { next } = JSON.parse((await run(cluster, ['assess', '--json'])).stdout);
+    expect(next).toMatchObject({ because: 'METASTORE_STARTED_EMPTY', playbook: 'metastore-majority-lost' });
+    const rebuild = await run(cluster, ['rebuild-metastore', '--from-loglets']);
+    expect([rebuild.code, rebuild.stderr]).toEqual([3, expect.stringContaining('force-new-cluster')]);
+    expect(JSON.parse(await cluster.must(...FORCE))).toMatchObject({
+      start: 'survivor',
+      hostStates: [{ state: 'old data' }, { state: 'own cluster' }, { state: 'own cluster' }],
+    });
     await expectWhole();
   });
 
@@ -195,7 +198,7 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
         const old = await inode(m1);
         await m1.write('/root/recovered.db', 'from an earlier recovery');
         expect((await m1.shell(block, 'bash')).output).toContain('this is not the file of run');
-        expect(await inode(m1)).toBe(old);
+        expect([await inode(m1), await m1.run('systemctl is-active etcd')]).toEqual([old, 'active']);
         await rm(m1.path('/root/recovered.db'));
       }
       await pasteBlock(host, block);

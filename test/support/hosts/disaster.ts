@@ -71,7 +71,10 @@ export async function loseMajority(cluster: NativeCluster, survivor: Host): Prom
 }
 
 /** Copies a member's data to this machine, as the manual says. Returns the flags that name the copy. */
-export async function copyByHand({ lab, members }: NativeCluster, host: Host): Promise<string[]> {
+export async function copyByHand(
+  { lab, members }: Pick<NativeCluster, 'lab' | 'members'>,
+  host: Host,
+): Promise<string[]> {
   const { dataDir, logDir, settings } = members.site;
   const copy = join(lab.dir, 'copy');
   await cp(host.path(dataDir), copy, { recursive: true });

@@ -1,13 +1,17 @@
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { cp, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { stringify } from 'yaml';
 import { readServerStatus } from '../../../src/log/zookeeper/serverStatus.ts';
 import { ZooKeeperSession } from '../../../src/log/zookeeper/session.ts';
-import { output, succeeds } from '../remote/processes.ts';
+import { output, REMOTE_BIN, succeeds } from '../remote/processes.ts';
 import type { SeededRandom } from '../seededRandom.ts';
 import type { Host } from './host.ts';
 import { ZOOKEEPERD } from './lab.ts';
+
+/** The programs of etcd 3.5, which .ci/install-etcd provides. */
+export const NEWER_ETCD = join(REMOTE_BIN, '../../etcd-forky/usr/bin');
+const LOGIN = { name: 'dr', password: 'example' };
 
 /** How one site has installed etcd or ZooKeeper. */
 export interface Site {
@@ -20,6 +24,10 @@ export interface Site {
   /** Whether the data directory and the log directory are on disks of their own. */
   readonly hasDisks: boolean;
   readonly hasTls: boolean;
+  /** Whether clients log in, once `createLogins` has been called. */
+  readonly hasLogins?: boolean;
+  /** The default is the version of this machine. */
+  readonly etcdVersion?: '3.4' | '3.5';
   /** How far a replacement was set up: only packages and settings, also its directories, or also started. */
   readonly replacement: 'bare' | 'prepared' | 'started';
   /** What happens to the survivor after the other hosts are lost. */
@@ -37,12 +45,46 @@ export interface Members {
   /** Creates the directories of a booted host. */
   prepare(host: Host): Promise<void>;
   serves(host: Host): Promise<boolean>;
+  createLogins(): Promise<void>;
+  access(host: Host): Access;
   /** Writes and reads a key of another application. */
   put(host: Host, key: string, value: string): Promise<void>;
   get(host: Host, key: string): Promise<string | undefined>;
 }
 
 export type Certificate = { readonly cert: string; readonly key: string };
+
+/** How a client reaches one member. */
+export interface Access {
+  readonly url: string;
+  readonly tls?: Certificate | undefined;
+  readonly login?: typeof LOGIN | undefined;
+}
+
+function toAccess(url: string, { hasTls, hasLogins }: Site, tls: Certificate): Access {
+  return { url, ...(hasTls && { tls }), ...(hasLogins && { login: LOGIN }) };
+}
+
+export function etcdctl({ url, tls, login }: Access, ...args: string[]): Promise<string> {
+  const flags = [
+    ...(tls ? ['--cacert', tls.cert, '--cert', tls.cert, '--key', tls.key] : []),
+    ...(login ? ['--user', `${login.name}:${login.password}`, '--dial-timeout=5s'] : []),
+  ];
+  return output('etcdctl', ['--endpoints', url, ...flags, ...args], {
+    PATH: process.env.PATH,
+    ETCDCTL_API: '3',
+  });
+}
+
+/** Installs the MetaStore on a new host, and boots it. */
+export async function setUpHost(members: Members, host: Host, stage: Site['replacement']): Promise<void> {
+  const { unit, settings, user } = members.site;
+  await members.install(host);
+  await host.boot();
+  // Only an init script's own variables name its user, so the site's user must own the directory.
+  if (stage !== 'bare' || (settings === 'init script' && user === 'svc')) await members.prepare(host);
+  if (stage === 'started') await host.run(`systemctl enable ${unit}; systemctl start --no-block ${unit}`);
+}
 
 export function drawSite(product: 'etcd' | 'zookeeper', random: SeededRandom): Site {
   const pick = <T>(...choices: T[]): T => choices[random.below(choices.length)];
@@ -82,18 +124,27 @@ function createDirectories(host: Host, { user, dataDir, logDir }: Site): Promise
 
 export function etcdMembers(hosts: readonly Host[], site: Site, { cert, key }: Certificate): Members {
   const url = ({ address }: Host, port: number) => `${site.hasTls ? 'https' : 'http'}://${address}:${port}`;
-  const etcdctl = (host: Host, ...args: string[]) => {
-    const tls = site.hasTls ? ['--cacert', cert, '--cert', cert, '--key', key] : [];
-    const env = { PATH: process.env.PATH, ETCDCTL_API: '3' };
-    return output('etcdctl', ['--endpoints', url(host, 2379), ...tls, ...args], env);
-  };
+  const access = (host: Host) => toAccess(url(host, 2379), site, { cert, key });
+  const passwordFile = join(dirname(cert), 'password');
   return {
     site,
     hosts,
+    access,
+    async createLogins() {
+      if (!site.hasLogins) return;
+      await writeFile(passwordFile, LOGIN.password, { mode: 0o600 });
+      const users = ['root', LOGIN.name].flatMap((name) => [
+        `user add ${name}:${LOGIN.password}`,
+        `user grant-role ${name} root`,
+      ]);
+      for (const line of ['role add root', ...users, 'auth enable'])
+        await etcdctl(access(hosts[0]), ...line.split(' '));
+    },
     config: (isComplete) => ({
       kind: 'etcd',
       endpoints: hosts.map((host) => url(host, 2379)),
       ...(site.hasTls && { caFile: cert, certFile: cert, keyFile: key }),
+      ...(site.hasLogins && { username: LOGIN.name, passwordFile }),
       members: hosts.map((host) => ({
         name: host.name,
         clientUrl: url(host, 2379),
@@ -103,6 +154,7 @@ export function etcdMembers(hosts: readonly Host[], site: Site, { cert, key }: C
     }),
     async install(host) {
       await addDisks(host, site);
+      if (site.etcdVersion === '3.5') await cp(NEWER_ETCD, join(host.ownUsr, 'bin'), { recursive: true });
       await host.write('/etc/etcd/cert.pem', await readFile(cert));
       await host.write('/etc/etcd/key.pem', await readFile(key));
       const settings = {
@@ -116,22 +168,28 @@ export function etcdMembers(hosts: readonly Host[], site: Site, { cert, key }: C
         'initial-cluster': hosts.map((one) => `${one.name}=${url(one, 2380)}`).join(','),
         'initial-cluster-state': 'new',
         'initial-cluster-token': 'site',
+        ...(site.hasLogins && { 'bcrypt-cost': 4 }),
       };
       await writeEtcdService(host, site, settings);
     },
     prepare: async (host) => void (await createDirectories(host, site)),
     serves: (host) =>
-      etcdctl(host, 'get', 'probe').then(
+      etcdctl(access(host), 'get', 'probe').then(
         () => true,
         () => false,
       ),
-    put: async (host, name, value) => void (await etcdctl(host, 'put', name, value)),
-    get: async (host, name) => (await etcdctl(host, 'get', name, '--print-value-only')).trim() || undefined,
+    put: async (host, name, value) => void (await etcdctl(access(host), 'put', name, value)),
+    get: async (host, name) =>
+      (await etcdctl(access(host), 'get', name, '--print-value-only')).trim() || undefined,
   };
 }
 
 /** The unit is Debian's, under its own name or the site's, and with a drop-in for what the site changes. */
-async function writeEtcdService(host: Host, site: Site, settings: Record<string, string>): Promise<void> {
+async function writeEtcdService(
+  host: Host,
+  site: Site,
+  settings: Record<string, string | number>,
+): Promise<void> {
   const { unit, user, hasTls } = site;
   const security = {
     'cert-file': '/etc/etcd/cert.pem',
@@ -177,9 +235,15 @@ const JARS = ['zookeeper', 'slf4j-simple', 'netty-codec', 'netty-resolver'].map(
 );
 const JAVA_OPTIONS = '-Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Djava.net.preferIPv4Stack=true';
 
+export function zooConfigFile({ settings }: Site): string {
+  return settings === 'init script' ? '/etc/zookeeper/conf/zoo.cfg' : '/etc/meta/server.cfg';
+}
+
 export function zooKeeperMembers(hosts: readonly Host[], site: Site, { cert, key }: Certificate): Members {
   const isDebian = site.settings === 'init script';
-  const configFile = isDebian ? '/etc/zookeeper/conf/zoo.cfg' : '/etc/meta/server.cfg';
+  const configFile = zooConfigFile(site);
+  const passwordFile = join(dirname(cert), 'password');
+  const login = site.hasLogins && { auth: { username: LOGIN.name, password: LOGIN.password } };
   const port = site.hasTls ? 2281 : 2181;
   async function withSession<T>(
     { address }: Host,
@@ -191,16 +255,20 @@ export function zooKeeperMembers(hosts: readonly Host[], site: Site, { cert, key
       key: await readFile(key, 'utf8'),
     };
     const url = `${site.hasTls ? 'zks' : 'zk'}://${address}:${port}`;
-    const session = new ZooKeeperSession({ url, tls, timeoutMs: 20_000 });
+    const session = new ZooKeeperSession({ url, tls, timeoutMs: 20_000, ...login });
     return await use(session).finally(() => session.close());
   }
   return {
     site,
     hosts,
+    access: ({ address }) =>
+      toAccess(`${site.hasTls ? 'zks' : 'zk'}://${address}:${port}`, site, { cert, key }),
+    createLogins: () => writeFile(passwordFile, LOGIN.password, { mode: 0o600 }),
     config: (isComplete) => ({
       kind: 'zookeeper',
       url: `${site.hasTls ? 'zks' : 'zk'}://${hosts.map(({ address }) => `${address}:${port}`)}/orders`,
       ...(site.hasTls && { caFile: cert, certFile: cert, keyFile: key }),
+      ...(site.hasLogins && { username: LOGIN.name, passwordFile }),
       members: hosts.map(({ name, address }) => ({
         name,
         address: `${address}:${port}`,

@@ -13,6 +13,7 @@ import {
   etcdMembers,
   type Members,
   type Site,
+  setUpHost,
   zooKeeperMembers,
 } from './members.ts';
 
@@ -75,13 +76,8 @@ export class NativeCluster {
   }
 
   /** Installs the MetaStore on a new host, and boots it. */
-  async setUp(host: Host, stage: Site['replacement']): Promise<void> {
-    const { unit, settings, user } = this.members.site;
-    await this.members.install(host);
-    await host.boot();
-    // Only an init script's own variables name its user, so the site's user must own the directory.
-    if (stage !== 'bare' || (settings === 'init script' && user === 'svc')) await this.members.prepare(host);
-    if (stage === 'started') await host.run(`systemctl enable ${unit}; systemctl start --no-block ${unit}`);
+  setUp(host: Host, stage: Site['replacement']): Promise<void> {
+    return setUpHost(this.members, host, stage);
   }
 
   async untilServing(): Promise<void> {

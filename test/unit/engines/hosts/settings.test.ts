@@ -27,16 +27,24 @@ describe('the settings of etcd', () => {
     ];
     expect(await read([...lines, 'WorkingDirectory=!/home/e', 'User=e'])).toEqual({
       dataDir: '/my data',
+      quotaBytes: 2 ** 31,
       logDir: '/home/e/wal',
       programDir: '/opt/bin',
       user: 'e',
     });
   });
 
+  test('are those of the next start if the package has started etcd before the host was set up', async () => {
+    const lines = [execStart(`etcd --data-dir /site ${PEER}`), running(['etcd', '--data-dir=/packaged'])];
+    expect(await read(lines)).toMatchObject({ dataDir: '/site' });
+  });
+
   test('come from the configuration file alone, if there is one', async () => {
-    const file = 'data-dir: /file\nwal-dir:\ninitial-advertise-peer-urls: http://h:2380\n';
+    const file =
+      'data-dir: /file\nquota-backend-bytes: 8000\nwal-dir:\ninitial-advertise-peer-urls: http://h:2380\n';
     expect(await read([execStart('etcd --config-file=/e.yml --wal-dir /flag')], file)).toEqual({
       dataDir: '/file',
+      quotaBytes: 8_000,
     });
   });
 
@@ -45,7 +53,7 @@ describe('the settings of etcd', () => {
       execStart('/usr/local/bin/start.sh'),
       running(['etcd', '-data-dir=/d', ...PEER.split(' ')]),
     ];
-    expect(await read(lines)).toEqual({ dataDir: '/d', user: '77' });
+    expect(await read(lines)).toEqual({ dataDir: '/d', user: '77', quotaBytes: 2 ** 31 });
     await expect(read(lines.slice(0, 1))).rejects.toThrow("set the member's `dataDir`");
     expect(await read(lines.slice(0, 1), undefined, { dataDir: '/stated' })).toMatchObject({
       dataDir: '/stated',

@@ -17,6 +17,11 @@ function listEmptyWithoutUsers({ members }: Members): string[] {
   );
 }
 
+/** A cluster that has started empty keeps its own revisions when it is filled, so they cannot be raised. */
+export const REFILL_EFFECT =
+  'Other applications start without their data, and their clients must restart. If you have a copy of the old ' +
+  'data, pass it to force-new-cluster with --snapshot or --data-dir instead.';
+
 /** Warns against filling a MetaStore without registers while one of its members may still have the old data. */
 export function describeAbsentMembers({ members }: Members): string | undefined {
   const absent = members.filter(({ state }) => state === 'unreachable').map(({ id }) => id);

@@ -1,0 +1,120 @@
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import type { Expectation } from '../../../../src/engines/metastore/admin.ts';
+import { ETCD_ON_HOST } from '../../../../src/engines/metastore/etcd/onHost.ts';
+import { digestData } from '../../../../src/engines/metastore/hosts/digests.ts';
+import { PrintedHosts } from '../../../../src/engines/metastore/hosts/printedHosts.ts';
+import { ZOOKEEPER_ON_HOST } from '../../../../src/engines/metastore/zookeeper/onHost.ts';
+
+const PRODUCTS = { etcd: ETCD_ON_HOST, zookeeper: ZOOKEEPER_ON_HOST };
+let dir: string;
+
+async function put(path: string, content: string): Promise<void> {
+  await mkdir(dirname(join(dir, path)), { recursive: true });
+  await writeFile(join(dir, path), content.replaceAll('@', dir), { mode: 0o755 });
+}
+
+beforeEach(async () => {
+  dir = await mkdtemp(join(tmpdir(), 'vlog-dr-pasted-'));
+  await put(
+    'bin/systemctl',
+    '#!/bin/sh\ncase "$*" in "show meta") cat @/unit;; stop*) touch @/stopped;; esac',
+  );
+  await put('zoo.cfg', 'dataDir=@/data\nserver.1=m1:2888:3888\n');
+});
+afterEach(() => rm(dir, { recursive: true }));
+
+/** Returns the error of the printed line, after checking that only a successful line has stopped the member. */
+async function paste(
+  name: keyof typeof PRODUCTS,
+  expected: Partial<Expectation> = {},
+  before = '',
+): Promise<string> {
+  const product = PRODUCTS[name];
+  const addresses = { clientUrl: 'http://m1.invalid:2379', address: 'm1.invalid:2181' };
+  const member = {
+    name: 'm1',
+    ...addresses,
+    dataDir: join(dir, 'data'),
+    configFile: join(dir, 'zoo.cfg'),
+    hasPeers: true,
+  };
+  const notes: string[] = [];
+  const reporter = { note: (text: string) => notes.push(text) };
+  const hosts = new PrintedHosts(
+    { kind: 'systemd', unit: 'meta' },
+    product as never,
+    [member],
+    reporter as never,
+  );
+  const data = { prepare: () => [`mkdir $new/${product.stateDir}`], finish: () => [], remarks: [] };
+  const expectation: Expectation = { oldData: 'unexpected', digests: [], ...expected };
+  await hosts.replace('m1', data, { runId: 'RUN', expected: new Map([['m1', expectation]]) });
+  const { status, stderr } = spawnSync('sh', ['-c', `${before}\n${notes[0].split('\n').at(-1)}`], {
+    env: { PATH: `${dir}/bin:${process.env.PATH}` },
+    encoding: 'utf8',
+  });
+  expect(existsSync(join(dir, 'stopped')), stderr).toBe(status === 0);
+  return status === 0 ? '' : stderr || 'it failed silently';
+}
+
+describe.runIf(process.platform === 'linux')('a pasted line', () => {
+  describe.each([
+    ['etcd', 'data/member/wal/0.wal', 'data/member/snap/db'],
+    ['zookeeper', 'data/version-2/log.f00000001', 'data/version-2/log.1000000001'],
+  ] as const)('for %s', (product, otherFile, newestFile) => {
+    test('replaces a member without data, unless the plan has read data from it', async () => {
+      expect(await paste(product, { oldData: 'copied' })).toContain('m1 keeps its data elsewhere');
+      expect(await paste(product)).toBe('');
+    });
+
+    test('sets unknown data aside only with the consent that it names', async () => {
+      await put(otherFile, 'x'.repeat(1_000));
+      const [consent] = /export \S+/.exec(await paste(product, {}, 'export SET_ASIDE=m2')) ?? [];
+      expect(consent).toBe('export SET_ASIDE=m1');
+      expect(await paste(product, {}, consent)).toBe('');
+      expect(await paste(product)).toBe('');
+    });
+
+    test('recognises data of which the operator has passed a copy, unless it has changed since', async () => {
+      await put(otherFile, 'earlier');
+      await put(newestFile, 'copied');
+      await cp(join(dir, 'data'), join(dir, 'copy'), { recursive: true });
+      const digests = await digestData({ origin: 'data directory', name: join(dir, 'copy') });
+      await put(newestFile, 'newer');
+      expect(await paste(product, { digests })).toContain('--data-dir');
+      await put(newestFile, 'copied');
+      expect(await paste(product, { digests })).toBe('');
+    });
+  });
+
+  test.each([
+    ['', '', '/packaged; set the dataDir'],
+    ['ETCD_DATA_DIR="@/data/"\n# ETCD_DATA_DIR=/unused', '', ''],
+    ['ETCD_DATA_DIR=@/data\nETCD_WAL_DIR=/fast', '', '/fast; set the walDir'],
+    ['ETCD_DATA_DIR=@/data', '--data-dir /flag', '/flag; set the dataDir'],
+    ['', '--data-dir=/srv/$NAME', ''],
+    ['ETCD_DATA_DIR=@/data\nDAEMON_ARGS=--config-file @/etcd.yml', '', '/yaml; set the dataDir'],
+  ])("compares the directories with etcd's variables %j and flags %j", async (variables, flags, error) => {
+    await put('defaults', `${variables}\n`);
+    await put('etcd.yml', "data-dir: '/yaml'\n");
+    const command = `ExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd ${flags} ; ignore_errors=no }`;
+    await put(
+      'unit',
+      `${command}\nEnvironment=ETCD_DATA_DIR=/packaged\nEnvironmentFiles=@/defaults (ignore_errors=yes)\n`,
+    );
+    expect(await paste('etcd')).toEqual(error && expect.stringContaining(error));
+  });
+
+  test('refuses a ZooKeeper that has another configuration file, or would run alone', async () => {
+    await put('zoo.cfg', 'dataDir=@/data\n');
+    expect(await paste('zookeeper')).toContain('no server.N lines');
+    await put('other.cfg', '');
+    await put('unit', 'ExecStart={ path=/usr/bin/java ; argv[]=/usr/bin/java Main @/other.cfg ; }\n');
+    expect(await paste('zookeeper')).toContain('set the configFile');
+  });
+});

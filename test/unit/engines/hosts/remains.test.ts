@@ -1,0 +1,218 @@
+import { describe, expect, test } from 'vitest';
+import { PortError } from '../../../../src/core/errors.ts';
+import type { MemberHost, MemberStatus } from '../../../../src/engines/metastore/admin.ts';
+import { checkMembersStep } from '../../../../src/engines/metastore/newCluster/hosts.ts';
+import {
+  leavesWork,
+  listHostRisks,
+  problemsOfMaking,
+} from '../../../../src/engines/metastore/newCluster/plan.ts';
+import { RejectedCopy } from '../../../../src/engines/metastore/privateProcess.ts';
+import { observeEtcd } from '../../../../src/engines/metastore/restateRemains.ts';
+import { nameClusters } from '../../../../src/log/metastore/etcd/clusterNames.ts';
+import { planNewEtcd } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
+
+/** `version` is that of the only register, or 0 if there is none. */
+type Data = { version: number; otherKeys: number };
+interface Machine {
+  status?: Partial<MemberStatus>;
+  host?: MemberHost['state'];
+  data?: Data | Error;
+}
+
+const ALL = ['m1', 'm2', 'm3'];
+const OLD = { version: 5, otherKeys: 3 };
+const BLANK = { version: 0, otherKeys: 0 };
+const peerUrl = (name: string) => `http://${name}:2380`;
+
+function serves(voters: string[], data: Data, more: Partial<MemberStatus> = {}): Machine {
+  const listed = voters.map((id) => ({
+    id,
+    name: id,
+    peerUrls: [peerUrl(id)],
+    isLearner: false,
+    hasStarted: true,
+  }));
+  const keyCount = data.version + data.otherKeys;
+  return {
+    data,
+    status: { state: 'serves', clusterId: '1', listed, peers: voters.map(peerUrl), keyCount, ...more },
+  };
+}
+const PACKAGE_DEFAULTS = serves(['localhost'], BLANK, { memberId: 'localhost' });
+const STARTED_EMPTY = serves(ALL, BLANK);
+
+function adminOf(machines: Machine[], snapshot?: Data) {
+  const dataOf = (name: string) => (ALL.includes(name) ? machines[ALL.indexOf(name)].data : snapshot);
+  const toRegisters = ({ version }: Data) => new Map(version === 0 ? [] : [['key', { version }]]);
+  const hosts = machines.map(({ host: state = 'ready', data }, index) => ({
+    name: ALL[index],
+    state,
+    ...(state === 'ready' && { hasData: data !== undefined }),
+  }));
+  return {
+    kind: 'etcd',
+    observe: async () =>
+      ALL.map((name, index) => ({
+        name,
+        clientUrl: name,
+        peerUrl: peerUrl(name),
+        state: 'silent',
+        peers: [],
+        ...machines[index].status,
+      })),
+    inspectHosts: async () => hosts,
+    checkRestore: async () => [],
+    findUnnamed: async (silent: MemberStatus[]) =>
+      silent.flatMap(({ name }) => (hosts[ALL.indexOf(name)].hasData ? { origin: 'member', name } : [])),
+    registers: ([{ name }]) => ({
+      readAll: async () => toRegisters(dataOf(name) as Data),
+      close: async () => {},
+    }),
+    async read({ name }) {
+      const data = dataOf(name) as Data | Error;
+      if (data instanceof Error) throw data;
+      return {
+        engine: 'etcd',
+        sound: true,
+        problems: [],
+        otherKeys: data.otherKeys,
+        registers: toRegisters(data),
+      };
+    },
+  } as never;
+}
+
+async function plan(
+  machines: Machine[],
+  { snapshot, replace = [] }: { snapshot?: Data; replace?: string[] } = {},
+) {
+  const given = snapshot ? [{ origin: 'snapshot', name: '/nightly.db' } as const] : [];
+  const remains = await observeEtcd(adminOf(machines, snapshot), { given, replace });
+  const made = planNewEtcd(remains, { growTo: 3, token: 'new', replace });
+  return (
+    made && {
+      ...made,
+      from: remains.chosen?.name,
+      states: made.hostStates?.map(({ state }) => state),
+      consents: listHostRisks(made).map(({ subject }) => subject),
+      text: problemsOfMaking(made, []).join(' '),
+      leavesWork: leavesWork(made),
+    }
+  );
+}
+
+describe('members that serve without registers', () => {
+  test('are replaced if each has started with the defaults of the package', async () => {
+    expect(await plan(ALL.map(() => PACKAGE_DEFAULTS))).toMatchObject({
+      start: 'empty',
+      states: ALL.map(() => 'own cluster'),
+      consents: [],
+    });
+  });
+
+  test('are kept only if they are complete, have their users, and there is no snapshot', async () => {
+    const whole = ALL.map(() => STARTED_EMPTY);
+    expect(await plan(whole)).toBeUndefined();
+    expect(await plan(whole, { snapshot: OLD })).toMatchObject({ from: '/nightly.db', consents: [] });
+    expect(await plan(ALL.map(() => serves(ALL, BLANK, { lacksLogin: true })))).toMatchObject({
+      start: 'empty',
+    });
+    expect(await plan([{ host: 'down' }, STARTED_EMPTY, STARTED_EMPTY])).toMatchObject({
+      start: 'empty',
+      postponed: ['m1'],
+      leavesWork: true,
+    });
+  });
+
+  test('give way to a stopped survivor, with consent if another application has written to them', async () => {
+    expect(await plan([{ data: OLD }, STARTED_EMPTY, STARTED_EMPTY])).toMatchObject({
+      from: 'm1',
+      consents: [],
+    });
+    const used = serves(ALL, { version: 0, otherKeys: 9 });
+    expect(await plan([{ data: OLD }, used, used])).toMatchObject({ from: 'm1', consents: ['m2', 'm3'] });
+  });
+
+  test('make a saved plan obsolete once they are written to', async () => {
+    const step = checkMembersStep((await plan([{ data: OLD }, STARTED_EMPTY, STARTED_EMPTY])) as never);
+    const runWith = (machine: Machine) => step?.run({ admin: adminOf([{ data: OLD }, machine, machine]) });
+    await runWith(STARTED_EMPTY);
+    await expect(runWith(serves(ALL, OLD))).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
+  });
+});
+
+describe('data that was not read', () => {
+  const failure = { subject: 'm2', message: 'it failed' };
+
+  test('is asked for if the hosts cannot be inspected, and their commands must check for it', async () => {
+    expect(await plan(ALL.map(() => ({ host: 'unchecked' })))).toMatchObject({
+      hostStates: ALL.map(() => ({ state: 'not inspected', oldData: 'unexpected' })),
+      text: expect.stringMatching(/m1, m2, m3 may still have it.*--data-dir/),
+    });
+  });
+
+  test('needs consent if it could not be copied', async () => {
+    const machines = [{ data: OLD }, { data: new PortError('unavailable', failure) }, {}];
+    expect(await plan(machines)).toMatchObject({
+      states: ['old data', 'not inspected', 'empty'],
+      consents: ['m2'],
+    });
+  });
+
+  test('needs consent if it is damaged, unless other data survives', async () => {
+    const damaged = { data: new RejectedCopy('unavailable', failure) };
+    expect(await plan([{ data: OLD }, damaged, {}])).toMatchObject({ consents: [] });
+    expect(await plan([{ data: BLANK }, damaged, {}])).toMatchObject({ start: 'empty', consents: ['m2'] });
+  });
+});
+
+describe('after a recovery that had no data of other applications', () => {
+  const REBUILT = { version: 1_005, otherKeys: 0 };
+
+  test('an old member that returns is replaced only with consent', async () => {
+    const serving = serves(['m2', 'm3'], REBUILT);
+    expect(await plan([{ data: OLD }, serving, serving])).toMatchObject({
+      start: 'running',
+      consents: ['m1'],
+    });
+  });
+
+  test('a snapshot is not ignored silently, and the advice restores it', async () => {
+    expect(
+      await plan(
+        ALL.map(() => serves(ALL, REBUILT)),
+        { snapshot: OLD },
+      ),
+    ).toMatchObject({
+      leavesWork: true,
+      text: expect.stringContaining('stop all members and add `--replace m1,m2,m3`'),
+    });
+    const request = { snapshot: OLD, replace: ALL };
+    expect(
+      await plan(
+        ALL.map(() => ({ data: REBUILT })),
+        request,
+      ),
+    ).toMatchObject({ from: '/nightly.db' });
+    expect(
+      await plan(
+        ALL.map(() => serves(ALL, { ...OLD, version: 2_005 })),
+        request,
+      ),
+    ).toBeUndefined();
+  });
+});
+
+describe('endpoints with the same cluster id and member id', () => {
+  const identities = new Map(['a', 'b'].map((endpoint) => [endpoint, { clusterId: '1', memberId: '7' }]));
+  const listOf = async (url: string) => ({ members: [{ ID: '7', clientURLs: [url] }] });
+
+  test('are separate clusters if their member lists differ', async () => {
+    expect([...(await nameClusters(identities, listOf)).values()]).toEqual(['1/1', '1/2']);
+  });
+
+  test('are two addresses of one member otherwise', async () => {
+    expect((await nameClusters(identities, () => listOf('a'))).size).toBe(0);
+  });
+});
