@@ -11,8 +11,8 @@ export interface KnowsEngine {
 const NAMES = { native: 'native', restate: 'Restate' } as const;
 
 /** The only engine to which an option applies, or `undefined` if it applies to both. */
-export function findEngine([, , ...traits]: OptionSpec): Engine | undefined {
-  return traits.find((trait): trait is Engine => trait !== 'repeat');
+export function findEngine(spec: OptionSpec): Engine | undefined {
+  return spec[2] === 'repeat' ? spec[3] : spec[2];
 }
 
 /**
