@@ -1,8 +1,7 @@
 import { randomUUID } from 'node:crypto';
-import { mkdir, rename, stat } from 'node:fs/promises';
+import { link, mkdir, open, rename, stat, unlink, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { PortError } from '../core/errors.ts';
-import { type FileCalls, fsync, POOLED_CALLS } from './fileCalls.ts';
 
 /** Checks for a file system error with one of these codes, or with any code if none is given. */
 export function isFileError(error: unknown, ...codes: string[]): error is NodeJS.ErrnoException {
@@ -30,14 +29,14 @@ const syncs = new Map<string, { readonly done: Promise<void>; isWaiting: boolean
  * Makes the names in a directory durable. Concurrent callers share an fsync, but only one that starts after
  * their call, because an earlier one may have missed their change.
  */
-export function syncDirectory(dir: string, calls: FileCalls = POOLED_CALLS): Promise<void> {
+export function syncDirectory(dir: string): Promise<void> {
   const previous = syncs.get(dir);
   if (previous?.isWaiting === true) return previous.done;
   const run = async (): Promise<void> => {
     await previous?.done.catch(() => undefined);
     sync.isWaiting = false;
     try {
-      await fsyncPath(dir, calls);
+      await fsyncPath(dir);
     } finally {
       if (syncs.get(dir) === sync) syncs.delete(dir);
     }
@@ -47,9 +46,9 @@ export function syncDirectory(dir: string, calls: FileCalls = POOLED_CALLS): Pro
   return sync.done;
 }
 
-export async function fsyncPath(path: string, calls: FileCalls = POOLED_CALLS): Promise<void> {
-  const fd = await calls.open(path, 'r');
-  await fsync(fd).finally(() => calls.close(fd));
+export async function fsyncPath(path: string): Promise<void> {
+  const file = await open(path, 'r');
+  await file.sync().finally(() => file.close());
 }
 
 /** Other users of this machine do not need to read logs, plans or tokens. */
@@ -99,20 +98,19 @@ async function isDirectory(path: string): Promise<boolean> {
 export type Content = Uint8Array | string | AsyncIterable<string | Uint8Array>;
 
 /** Writes a new file and its bytes durably; its name becomes durable with its directory. */
-async function writeNewFile(path: string, content: Content, calls: FileCalls): Promise<void> {
-  const fd = await calls.open(path, 'wx', 0o600);
+async function writeNewFile(path: string, content: Content): Promise<void> {
+  const file = await open(path, 'wx', 0o600);
   try {
-    if (typeof content === 'string' || content instanceof Uint8Array) await calls.write(fd, content);
-    else for await (const piece of content) await calls.write(fd, piece);
-    await fsync(fd);
+    await writeFile(file, content);
+    await file.sync();
   } finally {
-    await calls.close(fd);
+    await file.close();
   }
 }
 
-async function removeTemporary(path: string, calls: FileCalls): Promise<void> {
+async function removeTemporary(path: string): Promise<void> {
   try {
-    await calls.unlink(path);
+    await unlink(path);
   } catch {
     // A temporary file that remains is never mistaken for a stored value.
   }
@@ -134,26 +132,25 @@ export function temporaryName(dir: string): string {
 export async function createFile(
   path: string,
   bytes: Content,
-  options: { temporaryDir?: string; linked?: () => void; calls?: FileCalls } = {},
+  options: { temporaryDir?: string; linked?: () => void } = {},
 ): Promise<'created' | 'exists'> {
-  const { calls = POOLED_CALLS } = options;
   const temporary = temporaryName(options.temporaryDir ?? dirname(path));
   try {
-    await writeNewFile(temporary, bytes, calls);
-    const outcome = await linkNew(() => calls.link(temporary, path), options.linked);
+    await writeNewFile(temporary, bytes);
+    const outcome = await linkNew(temporary, path, options.linked);
     // Sync even if the name existed: its writer may not have made it durable yet, and our caller now relies
     // on it.
-    await syncDirectory(dirname(path), calls);
+    await syncDirectory(dirname(path));
     return outcome;
   } finally {
-    await removeTemporary(temporary, calls);
+    await removeTemporary(temporary);
   }
 }
 
 /** If a disk or a file server fails during the call, the link may still have been created. */
-async function linkNew(link: () => void | Promise<void>, linked?: () => void): Promise<'created' | 'exists'> {
+async function linkNew(from: string, to: string, linked?: () => void): Promise<'created' | 'exists'> {
   try {
-    await link();
+    await link(from, to);
   } catch (error) {
     if (isFileError(error, 'EEXIST')) return 'exists';
     if (isFileError(error, 'EIO', 'ESTALE', 'ETIMEDOUT')) linked?.();
@@ -167,10 +164,10 @@ async function linkNew(link: () => void | Promise<void>, linked?: () => void): P
 export async function replaceFile(path: string, bytes: Content): Promise<void> {
   const temporary = temporaryName(dirname(path));
   try {
-    await writeNewFile(temporary, bytes, POOLED_CALLS);
+    await writeNewFile(temporary, bytes);
     await rename(temporary, path);
   } catch (error) {
-    await removeTemporary(temporary, POOLED_CALLS);
+    await removeTemporary(temporary);
     throw error;
   }
   await syncDirectory(dirname(path));

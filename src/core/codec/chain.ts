@@ -16,8 +16,7 @@ import {
   toJson,
   UNTIL_FIRST_PROBLEM,
 } from './common.ts';
-import { packChecked, packSegments, preparePacking, unpackSegments } from './packedSegments.ts';
-import type { BackgroundZlib } from './piecewiseDeflate.ts';
+import { packChecked, packSegments, unpackSegments } from './packedSegments.ts';
 import { isPlainWithin } from './plainSize.ts';
 import { compiled, isEqual, SameText, shared, sharedById } from './remembered.ts';
 import { chainIdentitySchema, chainSchema, segmentSchema } from './shapes.ts';
@@ -138,12 +137,6 @@ function encodeExtension(chain: Chain, toText: (packed: string) => string): stri
   recentSegments = segments;
   compactRegisters.take(text, () => ({ ok: true, value: chain }));
   return text;
-}
-
-/** Prepares to encode the successor of a long chain, so that its log is sealed for a shorter time. */
-export async function prepareSuccessor(chain: Chain, zlib: BackgroundZlib): Promise<void> {
-  const text = compactTexts.get(chain);
-  if (text !== undefined) await preparePacking((JSON.parse(text) as { packed: string }).packed, zlib);
 }
 
 export function decodeRegister(logId: LogId, text: string): Decoded<Chain> {

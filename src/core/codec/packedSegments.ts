@@ -1,10 +1,9 @@
-import { inflateSync } from 'node:zlib';
+import { constants, deflateSync, inflateSync } from 'node:zlib';
 import { cachedJson, canonicalJson } from '../canonical.ts';
 import type { Segment } from '../chain.ts';
 import type { NodesetMember } from '../durability.ts';
 import { LIMITS } from '../limits.ts';
 import { toJson, UNTIL_FIRST_PROBLEM } from './common.ts';
-import { type BackgroundZlib, PiecewiseDeflate } from './piecewiseDeflate.ts';
 import { mostSegmentBytes } from './plainSize.ts';
 import { compiled, isEqual } from './remembered.ts';
 import { type Columns, columnsSchema, HAS_COLUMN } from './segmentColumns.ts';
@@ -71,15 +70,9 @@ export function packChecked(segments: readonly Segment[], known: number): string
   return isSound ? compress(json) : undefined;
 }
 
-const deflate = new PiecewiseDeflate();
-
+/** Random ids contain many short matches by chance, and this strategy does not waste space on them. */
 function compress(json: string): string {
-  return deflate.compress(json).toString('base64');
-}
-
-/** Does most of the compression for the successor of these packed segments, which must be intact. */
-export function preparePacking(packed: string, zlib: BackgroundZlib): Promise<void> {
-  return deflate.prepare(Buffer.from(packed, 'base64'), zlib);
+  return deflateSync(json, { strategy: constants.Z_FILTERED }).toString('base64');
 }
 
 /** The table of sequencers can have a value for every segment, so only those of these rows are taken. */

@@ -26,15 +26,12 @@ import {
   syncDirectory,
   temporaryName,
 } from '../../system/durableFile.ts';
-import { DIRECT_CALLS, POOLED_CALLS } from '../../system/fileCalls.ts';
 import { roomAt } from '../../system/files.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../metaStore.ts';
 import { holds, indexAfter } from './sameCluster.ts';
 
 /** Limits the memory of the values that one call of `history` keeps. */
 const KEPT_SEGMENTS = 1_024;
-/** Writing a longer value would block the event loop for too long. */
-const DIRECT_CHARS = 64 * 1024;
 
 /**
  * Stores registers in a local directory, which several processes may share without a lock. Each value is a
@@ -93,8 +90,7 @@ class FileMetaStore implements MetaStore {
       const register = highest > 0 ? registerPath(this.#dir, logId) : await this.#prepare(logId);
       const current = highest > 0 ? await this.#valueFor(expected, logId, highest) : undefined;
       if (!holds(current, expected)) return { outcome: 'conflict', current };
-      const calls = text.length <= DIRECT_CHARS ? DIRECT_CALLS : POOLED_CALLS;
-      const outcome = await createFile(revisionPath(register, highest + 1), text, { linked, calls });
+      const outcome = await createFile(revisionPath(register, highest + 1), text, { linked });
       if (outcome === 'exists') return { outcome: 'conflict', current: await this.#current(logId) };
       // For the first value, another process may have created the directory, which may not be durable yet.
       if (highest > 0) this.#durable.set(logId, highest + 1);
@@ -113,7 +109,7 @@ class FileMetaStore implements MetaStore {
     return translated(`prove writable ${logId}`, async () => {
       const register = await this.#prepare(logId);
       const probe = temporaryName(register);
-      await createFile(probe, 'a probe', { calls: DIRECT_CALLS });
+      await createFile(probe, 'a probe');
       await unlink(probe);
       await this.#current(logId);
     });
@@ -179,8 +175,8 @@ class FileMetaStore implements MetaStore {
     const highest = await highestRevision(register, known);
     if (highest === 0) assertExists(this.#dir);
     if (highest > 0 && highest !== known) {
-      await syncDirectory(register, DIRECT_CALLS);
-      await syncDirectory(logsPath(this.#dir), DIRECT_CALLS);
+      await syncDirectory(register);
+      await syncDirectory(logsPath(this.#dir));
     }
     this.#durable.set(logId, highest);
     return highest;

@@ -154,7 +154,7 @@ function explainTls({ codes }: StoreFailure): Cause | undefined {
   return { failure: 'unavailable', isTransient: false, advice };
 }
 
-/** A redirect is never followed, because the backups would go to a host that nobody has configured. */
+/** A redirect is never followed, because the backups would go to a host that is not configured. */
 function explainRedirect({ name, status = 0, region }: StoreFailure): Cause | undefined {
   const isRedirect = status >= 300 && status < 400;
   if (!isRedirect && !WRONG_REGION.test(name)) return undefined;

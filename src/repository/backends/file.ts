@@ -1,12 +1,10 @@
 import { randomUUID } from 'node:crypto';
-import { createReadStream, fstatSync, read } from 'node:fs';
+import { createReadStream } from 'node:fs';
 import { readdir, readFile, realpath, stat, unlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { DrError, messageOf, PortError } from '../../core/errors.ts';
-import { takeBuffer } from '../../system/bufferPool.ts';
 import { mapAhead } from '../../system/concurrency.ts';
 import {
   createFile,
@@ -16,7 +14,6 @@ import {
   makeDirectory,
   replaceFile,
 } from '../../system/durableFile.ts';
-import { POOLED_CALLS } from '../../system/fileCalls.ts';
 import {
   isRepositoryKey,
   type ObjectPart,
@@ -31,8 +28,6 @@ import { explainMissingMount, recordMount } from './mounts.ts';
  * never listed.
  */
 const TEMPORARY = '.tmp';
-const SINGLE_READ_BYTES = 64 * 1024 * 1024;
-const readAt = promisify(read);
 
 /**
  * Stores objects durably as files under a directory. A file is *linked* to its name, which fails if the name
@@ -69,7 +64,7 @@ class FileRepository implements Repository {
   }
 
   get(key: string): Promise<Uint8Array | undefined> {
-    return this.#read(key, readWhole);
+    return this.#read(key, (path) => readFile(path));
   }
 
   getRange(key: string, { from, length }: { from: number; length: number }): Promise<Uint8Array | undefined> {
@@ -206,22 +201,6 @@ export async function rememberRepository(url: string, stateDir: string): Promise
   if (!/^file:/i.test(url)) return;
   const dir = directoryOf(url);
   if (await holdsSomething(dir)) await recordMount(stateDir, dir);
-}
-
-/** Node's `readFile` waits for the main thread after every 512 KiB, which is slow if that thread is busy. */
-async function readWhole(path: string): Promise<Uint8Array> {
-  const fd = await POOLED_CALLS.open(path, 'r');
-  try {
-    // Opening the file has fetched its size.
-    const { size } = fstatSync(fd);
-    // Given a descriptor, Node's `readFile` would ignore a read error and return a truncated file.
-    if (size === 0 || size > SINGLE_READ_BYTES) return await readFile(path);
-    const { buffer, bytesRead } = await readAt(fd, takeBuffer(size), 0, size, 0);
-    // A network file system may return less than was requested.
-    return bytesRead === size ? buffer : await readFile(path);
-  } finally {
-    await POOLED_CALLS.close(fd);
-  }
 }
 
 function unlessMissing(subject: string): (error: unknown) => undefined {

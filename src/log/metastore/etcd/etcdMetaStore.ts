@@ -1,7 +1,4 @@
-import { promisify } from 'node:util';
-import { deflateRaw, inflate } from 'node:zlib';
 import { type Chain, type ChainIdentity, identityOf } from '../../../core/chain.ts';
-import { prepareSuccessor } from '../../../core/codec/chain.ts';
 import { PortError } from '../../../core/errors.ts';
 import { compareMoments } from '../../../core/generation.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
@@ -32,8 +29,6 @@ export interface EtcdMetaStoreOptions extends GatewayOptions {
 const AROUND_BYTES = 8 * 1024;
 /** Room for the next segment, and for the few pages by which the probe itself may grow etcd's database. */
 const QUOTA_MARGIN_BYTES = 32 * 1024;
-
-const POOLED_ZLIB = { inflate: promisify(inflate), deflateRaw: promisify(deflateRaw) };
 
 /**
  * Registers in etcd (3.4 and later), over its JSON gateway: one key for each log. See
@@ -101,11 +96,10 @@ export class EtcdMetaStore implements MetaStore {
       if (chain !== undefined) assertRoom(chain, this.#limit, 'The register was not changed.');
       const sizeBytes = chain === undefined ? 0 : Buffer.byteLength(encodeWithin(this.#limit, logId, chain));
       const marginBytes = Math.min(QUOTA_MARGIN_BYTES, requiredRoom(this.#limit));
-      const probed = this.#registers.probe(logId, sizeBytes + marginBytes).catch((error: unknown) => {
+      await this.#registers.probe(logId, sizeBytes + marginBytes).catch((error: unknown) => {
         this.#throwIfTooLarge(error, logId, sizeBytes);
         throw error;
       });
-      await Promise.all([probed, chain && prepareSuccessor(chain, POOLED_ZLIB)]);
       this.#registers.decode(logId, written);
     });
   }
