@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { compileTemporarily } from '../.build/compile.js';
 import { type Chain, identityOf } from '../src/core/chain.ts';
 import type { Benchmark, Line, Outcome, Setting } from './harness/benchmark.ts';
 import { BenchCluster, LOG } from './harness/cluster.ts';
@@ -23,7 +23,7 @@ const BATCH = MIB / ENTRY_BYTES;
 const ROUNDS = 5;
 /** The rates are multiples of restic's. */
 const GOAL = { backupRate: 1.2, restoreRate: 1, restoreMb: 300 };
-const READER = fileURLToPath(new URL('harness/readLog.js', import.meta.url));
+const READER = await compileTemporarily('bench/harness/readLog.ts');
 
 /** A log whose entries are all in its first segment, and a file of the same size for restic. */
 interface Stage {

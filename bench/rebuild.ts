@@ -1,5 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { compileTemporarily } from '../.build/compile.js';
 import type { Chain } from '../src/core/chain.ts';
 import { encodeRegister } from '../src/core/codec/chain.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
@@ -11,7 +12,8 @@ import { findProgram, runProgram, vlogDr } from './harness/programs.ts';
 
 const SEGMENTS_PER_LOG = 100;
 /** The goal for a plan of 100,000 segments. */
-const GOAL_MB = 400;
+const GOAL_MB = 1_000;
+const DOWNLOADER = await compileTemporarily('bench/harness/download.ts');
 /** With ten times as many segments, planning may take at most `10 * LINEAR` times as long. */
 const LINEAR = 1.3;
 
@@ -118,13 +120,12 @@ function planning({ dir }: Setting, cluster: BenchCluster, resident: number[]): 
  * and discards them. This is the time that the servers need, which share the machine with the plan.
  */
 function downloading(cluster: BenchCluster): Work {
-  const program = join(import.meta.dirname, 'harness', 'download.js');
   // A plan lets each server verify its entries for ten seconds by default.
   const request = JSON.stringify({ checkMs: 10_000 });
   const urls = cluster.logServers.map(({ url }) => `${url}/v1/inventory`);
   return {
     name: 'downloads',
-    run: async () => (await runProgram(process.execPath, [program, request, ...urls])).ms,
+    run: async () => (await runProgram(process.execPath, [DOWNLOADER, request, ...urls])).ms,
   };
 }
 

@@ -1,7 +1,6 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import type { Typed } from './cli/app.ts';
 import { credentialsIn, loadAnyConfig, loadConfig } from './cli/configFile.ts';
 import { createOutput, lineReporter, spinnerReporter } from './cli/terminal/output.ts';
@@ -32,6 +31,7 @@ import {
 } from './serve.ts';
 import { createNewFile, replaceFileAt } from './system/files.ts';
 import { BIN, startWatchdog, systemClock, systemRandom } from './system/machine.ts';
+import { packagePath } from './system/packageFiles.ts';
 import type { Reporter } from './system/ports.ts';
 import { runSubprocess } from './system/subprocess.ts';
 import type { App } from './verbs/app.ts';
@@ -188,7 +188,7 @@ export async function createApp(
         of: 'playbooks',
         stateDir: playbooksDir(config.stateDir),
       }),
-    shippedPlaybooks: fileURLToPath(new URL('../playbooks', import.meta.url)),
+    shippedPlaybooks: packagePath('playbooks'),
     within: async (innerValues, difference, { alone = false } = {}) => {
       const innerIo = alone ? { ...io, env: withoutOurs(io.env) } : io;
       const inner = await createApp(innerValues, { version, typed }, innerIo);

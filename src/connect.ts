@@ -1,4 +1,3 @@
-import { createRequire } from 'node:module';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type * as api from './api.ts';
 import { loadConfig } from './cli/configFile.ts';
@@ -12,6 +11,7 @@ import { openLog } from './engines/native/connection.ts';
 import { currentRegister, registerToExtend } from './engines/native/registers/currentRegister.ts';
 import type { VirtualLog } from './log/client/virtualLog.ts';
 import { systemClock, systemRandom } from './system/machine.ts';
+import { readPackageVersion } from './system/packageFiles.ts';
 import { silentReporter } from './system/ports.ts';
 
 /** How long `follow` waits before it polls again, once it has read all entries. */
@@ -19,7 +19,7 @@ const POLL_MS = 100;
 
 export const connect: typeof api.connect = async ({ onWarning = () => {}, ...flags } = {}) => {
   const config = await loadConfig(flags, process.env, process.cwd());
-  const { version } = createRequire(import.meta.url)('../package.json') as { version: string };
+  const version = readPackageVersion();
   const open = (create: boolean) =>
     connectTo(config, {
       clock: systemClock,

@@ -1,17 +1,17 @@
-import { createRequire } from 'node:module';
 import { type Invocation, parseCommandLine, runInvocation } from './cli/program.ts';
 import type { ProcessIo } from './cli/terminal/terminal.ts';
 import { typedIn } from './cli/typed.ts';
 import { COMMAND_TABLE } from './commands.ts';
 import { ERROR_CATALOGUE, EXIT, type ExitCode } from './core/errorCatalogue.ts';
 import { claimProcess } from './system/ownProcess.ts';
+import { readPackageVersion } from './system/packageFiles.ts';
 import { orInterrupted } from './system/retry.ts';
 import type { App } from './verbs/app.ts';
 
 /** Runs one command line and handles every error. It loads only the modules that the command uses. */
 export async function main(argv: readonly string[], io: ProcessIo): Promise<ExitCode> {
   try {
-    const { version } = createRequire(import.meta.url)('../package.json') as { version: string };
+    const version = readPackageVersion();
     const { printed, invocation } = parseCommandLine(COMMAND_TABLE, argv, {
       version,
       columns: io.stdout.columns ?? 100,

@@ -1,9 +1,7 @@
-import { Marked } from 'marked';
 import { html, Markup } from '../verbs/assess/page/markup.ts';
 
 /** Reports quote untrusted messages, so raw HTML, links and images are rendered as plain text. */
 const asText = ({ raw }: { readonly raw: string }): string => html`${raw}`.text;
-const markdown = new Marked({ renderer: { html: asText, link: asText, image: asText } });
 
 const STYLE = `
 body { max-width: 60rem; margin: 2rem auto; padding: 0 1rem; font: 16px/1.5 system-ui, sans-serif; }
@@ -13,7 +11,9 @@ pre { background: #8882; padding: 1rem; white-space: pre-wrap; overflow-wrap: an
 `;
 
 /** Renders a Markdown report as one page that loads nothing else. */
-export function renderPage(report: string): string {
+export async function renderPage(report: string): Promise<string> {
+  const { Marked } = await import('marked');
+  const markdown = new Marked({ renderer: { html: asText, link: asText, image: asText } });
   const title = /^# (.*)/.exec(report)?.[1]?.replace(/\\(.)/g, '$1') ?? 'Report';
   return html`<!doctype html>
 <html lang="en">

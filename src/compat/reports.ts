@@ -28,9 +28,9 @@ export const withRunReportFormat: Wrapper<'runs show'> = (current) => async (app
 };
 
 /** As in the text output, the commands in a report get the flags that select this cluster. */
-function print({ out, typed }: App, markdown: string, format: string | undefined): Promise<void> {
+async function print({ out, typed }: App, markdown: string, format: string | undefined): Promise<void> {
   const text = typed === undefined ? markdown : pasteable(markdown, typed);
-  return out.bytes(format === 'html' ? renderPage(text) : text);
+  await out.bytes(format === 'html' ? await renderPage(text) : text);
 }
 
 async function writeRunReport(app: App, runId: string): Promise<string> {

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 import { randomInt, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { fileURLToPath } from 'node:url';
 import { monotonicFactory } from 'ulidx';
 import { succeeds } from './durableFile.ts';
+import { packagePath } from './packageFiles.ts';
 import type { Clock, Random } from './ports.ts';
 
 /** About 25 days. A timer with a longer delay fires immediately. */
@@ -44,7 +44,7 @@ export function systemRandom(): Random {
   return { ulid: () => nextUlid(), uuid: () => randomUUID(), below: (bound) => randomInt(bound) };
 }
 
-export const BIN = fileURLToPath(new URL('../../bin/vlog-dr.js', import.meta.url));
+export const BIN = packagePath('bin/vlog-dr.js');
 
 /**
  * Starts a watchdog: a vlog-dr command that acts if this process dies. The watchdog waits for its standard

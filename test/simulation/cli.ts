@@ -2,6 +2,7 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import Table from 'cli-table3';
+import { compileTemporarily } from '../../.build/compile.js';
 import { BACKUP_PROFILE, runBackupSeed } from './backups/run.ts';
 import { minimise, readable } from './minimise.ts';
 import { runSeed } from './run.ts';
@@ -74,9 +75,11 @@ async function simulate(): Promise<number> {
         `${tally.violated} violated`,
     );
   };
+  const program = await compileTemporarily('test/simulation/worker.ts');
   await Promise.all(
     Array.from({ length: workers }, (_, offset) =>
       inWorker(
+        program,
         {
           profiles,
           start: Number(values.start),
@@ -108,9 +111,9 @@ async function simulate(): Promise<number> {
   return failed.length === 0 ? 0 : 1;
 }
 
-function inWorker(share: Share, take: (run: RunReport) => void): Promise<void> {
+function inWorker(program: string, share: Share, take: (run: RunReport) => void): Promise<void> {
   return new Promise((resolve, reject) => {
-    const worker = new Worker(new URL('./worker.js', import.meta.url), {
+    const worker = new Worker(program, {
       workerData: share,
       resourceLimits: { maxYoungGenerationSizeMb: 64 },
     });

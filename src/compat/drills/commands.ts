@@ -58,7 +58,7 @@ export const trendCommand: Command<App, 'drill trend'> = async (app, [directory 
   const page = options.text('html');
   if (page !== undefined) {
     const text = report('History of drills', table(COLUMNS, rows), section('Changed records', list(changed)));
-    await app.writeNewText(page, renderPage(text));
+    await app.writeNewText(page, await renderPage(text));
     app.reporter.note(`The report is in ${page}.`);
   }
   app.out.result({ ok, scenarios, rejected }, () => [app.out.table(COLUMNS, rows), ...changed].join('\n'));

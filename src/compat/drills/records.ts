@@ -45,7 +45,10 @@ export interface CheckedRecord {
 /** Adds the HTML report and the manifest to a record that holds its result and its Markdown report. */
 export async function completeRecord(path: string): Promise<void> {
   const record = basename(path);
-  await createNewFile(join(path, 'report.html'), renderPage(await readFile(join(path, 'report.md'), 'utf8')));
+  await createNewFile(
+    join(path, 'report.html'),
+    await renderPage(await readFile(join(path, 'report.md'), 'utf8')),
+  );
   const files = await Promise.all(
     [...PLAIN_FILES, 'report.html'].map(async (name) => {
       const bytes = await readFile(join(path, name));

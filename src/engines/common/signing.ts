@@ -44,8 +44,8 @@ export async function decryptedRepository(
         '`vlog-dr keys create --encryption` creates them for a new repository.',
     );
   const { ageKeys, identitiesIn, isRecipient } = await import('../../repository/signed/age.ts');
-  const mistyped = recipients?.find((one) => !isRecipient(one));
-  if (mistyped !== undefined) throw badCredential(`${mistyped} is not a valid age recipient.`);
+  for (const recipient of recipients ?? [])
+    if (!(await isRecipient(recipient))) throw badCredential(`${recipient} is not a valid age recipient.`);
   const identities = await identitiesIn(await readSecret(identity, 'identity'));
   if (identities === undefined)
     throw badCredential(`${identity} does not contain an age identity (\`AGE-SECRET-KEY-1…\`).`);

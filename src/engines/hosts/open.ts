@@ -40,7 +40,7 @@ export async function openMemberDriver(
     import('./kubernetes/api.ts'),
     import('./kubernetes/memberDriver.ts'),
   ]);
-  const api = new KubernetesApi(control, { isLazy: true });
+  const api = await KubernetesApi.open(control, { isLazy: true });
   return new KubernetesMemberDriver({ ...context, api, target: control }, control.helperImage);
 }
 
@@ -57,7 +57,7 @@ async function openKubernetes(
     import('./kubernetes/portForward.ts'),
   ]);
   // Without port-forwards, only recoveries call the API. A follower's pod then has no credentials for it.
-  const api = new KubernetesApi(control, { isLazy: !control.portForward });
+  const api = await KubernetesApi.open(control, { isLazy: !control.portForward });
   const forwards = new PortForwards(api, nodes, clock);
   return {
     ...(control.automatic && { driver: new KubernetesDriver({ api, target: control, clock, reporter }) }),

@@ -1,4 +1,4 @@
-import { Decrypter, Encrypter, generateIdentity, identityToRecipient } from 'age-encryption';
+import type { Decrypter } from 'age-encryption';
 import { toBuffer } from '../../core/codec/common.ts';
 import { joinBuffers } from '../../system/garbage.ts';
 import { decryptPayload, encryptPayload, hasNativeCipher } from './agePayload.ts';
@@ -18,12 +18,14 @@ export interface AgeIdentity {
 }
 
 export async function newIdentity(): Promise<AgeIdentity> {
+  const { generateIdentity, identityToRecipient } = await import('age-encryption');
   const identity = await generateIdentity();
   return { identity, recipient: await identityToRecipient(identity) };
 }
 
 /** Parses an identity file as `age-keygen` writes it. Returns `undefined` if the text is not such a file. */
 export async function identitiesIn(text: string): Promise<AgeIdentity[] | undefined> {
+  const { identityToRecipient } = await import('age-encryption');
   const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '' && !line.startsWith('#'));
   try {
     const found = lines.map(async (identity) => ({
@@ -37,7 +39,8 @@ export async function identitiesIn(text: string): Promise<AgeIdentity[] | undefi
   }
 }
 
-export function isRecipient(text: string): boolean {
+export async function isRecipient(text: string): Promise<boolean> {
+  const { Encrypter } = await import('age-encryption');
   try {
     new Encrypter().addRecipient(text);
     return true;
@@ -46,12 +49,18 @@ export function isRecipient(text: string): boolean {
   }
 }
 
-export function ageKeys(recipients: readonly string[], identities: readonly AgeIdentity[]): AgeKeys {
-  const decrypter = new Decrypter();
+async function createDecrypter(identities: readonly AgeIdentity[]): Promise<Decrypter> {
+  const decrypter = new (await import('age-encryption')).Decrypter();
   for (const { identity } of identities) decrypter.addIdentity(identity);
+  return decrypter;
+}
+
+export function ageKeys(recipients: readonly string[], identities: readonly AgeIdentity[]): AgeKeys {
+  let decrypter: Decrypter | undefined;
   return {
     ...(recipients.length > 0 && { encrypt: (...pieces) => encrypt(recipients, pieces) }),
     decrypt: async (bytes) => {
+      decrypter ??= await createDecrypter(identities);
       try {
         if (!hasNativeCipher) return await decrypter.decrypt(bytes);
         const header = findHeader(bytes);
@@ -68,6 +77,7 @@ export function ageKeys(recipients: readonly string[], identities: readonly AgeI
 
 /** The library chooses the file key and writes the header. A recipient without a stanza receives the key. */
 async function encrypt(recipients: readonly string[], pieces: readonly Uint8Array[]): Promise<Uint8Array> {
+  const { Encrypter } = await import('age-encryption');
   const encrypter = new Encrypter();
   for (const recipient of recipients) encrypter.addRecipient(recipient);
   if (!hasNativeCipher) return await encrypter.encrypt(joinBuffers(pieces));

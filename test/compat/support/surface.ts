@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { compileTemporarily } from '../../../.build/compile.js';
 import { type Build, type Operator, until } from './build.ts';
 import { type Shape, toShape } from './shapes.ts';
 
@@ -106,16 +107,16 @@ async function readSource({ root }: Build, like: RegExp): Promise<string> {
   return (await Promise.all(files.map((name) => readFile(join(root, 'src', name), 'utf8')))).join('\n');
 }
 
-/** Reads the catalogues from the compiled modules. Their files have moved between releases. */
+/** Reads the catalogues from the release's sources. Their files have moved between releases. */
 export async function readCodes({ root }: Build): Promise<Pick<Surface, 'errors' | 'findings'>> {
   const load = async (file: string) => {
-    const path = join(root, 'dist/core', file);
-    return existsSync(path) ? await import(pathToFileURL(path).href) : {};
+    const path = join(root, 'src/core', file);
+    return existsSync(path) ? await import(pathToFileURL(await compileTemporarily(path)).href) : {};
   };
-  const { ERROR_CATALOGUE } = await load('errorCatalogue.js');
+  const { ERROR_CATALOGUE } = await load('errorCatalogue.ts');
   const errors = Object.entries<{ exit: number }>(ERROR_CATALOGUE).map(([code, { exit }]) => [code, exit]);
   const modules = await Promise.all(
-    ['finding', 'explained', 'foreign'].map((one) => load(`findings/${one}.js`)),
+    ['finding', 'explained', 'foreign'].map((one) => load(`findings/${one}.ts`)),
   );
   const findings = modules.flatMap((one) => Object.keys({ ...one.EXPLAINED, ...one.FOREIGN_EXPLAINED }));
   if (findings.length === 0) throw new Error('The catalogue of findings has moved: update readCodes.');

@@ -195,9 +195,9 @@ test('the help, the manual and the completions leave out hidden commands and fla
     expect((await runMain(line.split(' '))).stdout, line).not.toMatch(/trend|\\?-\\?-repeat|two\\?-person/);
 });
 
-test('text in an HTML report cannot become markup', () => {
+test('text in an HTML report cannot become markup', async () => {
   const hostile = '<script>a</script> [b](javascript:c) ![d](http://e) `<img src=f>` http://g';
-  const page = renderPage(`${report(hostile, table(['cell'], [[hostile]]))}\n${hostile}`);
+  const page = await renderPage(`${report(hostile, table(['cell'], [[hostile]]))}\n${hostile}`);
   expect(page).not.toMatch(/<(script|a|img)\b/);
   expect(page).toContain('&lt;script&gt;');
 });

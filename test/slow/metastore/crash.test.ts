@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { compile } from '../../../.build/compile.js';
 import { logId } from '../../../src/core/ids.ts';
 import { openFileMetaStore } from '../../../src/log/metastore/file.ts';
-import { compile } from '../../support/compiled.ts';
 import { collect } from '../../support/snapshots.ts';
 
 const LOG = logId('1');

@@ -1,10 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import { compile } from '../../../.build/compile.js';
 import { serverId } from '../../../src/core/ids.ts';
 import { HttpLogServer } from '../../../src/log/http/httpLogServer.ts';
 import { CLUSTER, GENERATION } from '../../contract/logServerWorld.ts';
-import { compile } from '../compiled.ts';
 
 export function compileLogServer(): Promise<{ dir: string; file: string }> {
   return compile(new URL('./program.ts', import.meta.url).pathname);

@@ -5,6 +5,7 @@ import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { compile } from '../../../.build/compile.js';
 import { LocalProcesses } from '../../../src/system/localProcesses.ts';
 import { systemClock } from '../../../src/system/machine.ts';
 import { endProcess, identifyProcess, processState } from '../../../src/system/processes.ts';
@@ -42,12 +43,18 @@ test('a server that cannot be recorded is not left running', async () => {
   expect(children.map(({ signalCode }) => signalCode)).toEqual(['SIGKILL']);
 });
 
+async function compileProcesses(): Promise<string> {
+  const { dir, file } = await compile('src/system/processes.ts');
+  onTestFinished(() => rm(dir, { recursive: true }));
+  return file;
+}
+
 test('a server does not start if the command is killed before it has recorded the server', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-processes-'));
   onTestFinished(() => rm(dir, { recursive: true }));
   const script = `
     import { subscribe } from 'node:diagnostics_channel';
-    import { startInBackground } from '${new URL('../../../dist/system/processes.js', import.meta.url)}';
+    import { startInBackground } from '${await compileProcesses()}';
     subscribe('child_process', ({ process: child }) => child.once('spawn', () => {
       process.stdout.write(String(child.pid));
       process.kill(process.pid, 'SIGKILL');
@@ -64,15 +71,18 @@ test('a server whose record cannot be read does not count as gone', async () => 
   expect(await processes.state('never started')).toBe('gone');
 });
 
-test.runIf(process.platform === 'linux')('a lack of file descriptors makes no process count as gone', () => {
-  const script = `
+test.runIf(process.platform === 'linux')(
+  'a lack of file descriptors makes no process count as gone',
+  async () => {
+    const script = `
     import { openSync } from 'node:fs';
-    import { identifySelf, isAlive } from '${new URL('../../../dist/system/processes.js', import.meta.url)}';
+    import { identifySelf, isAlive } from '${await compileProcesses()}';
     const { stdout } = process;
     const self = await identifySelf();
     try { for (;;) openSync('/dev/null'); } catch {}
     stdout.write(await isAlive(self).then(String, String));`;
-  const node = [process.execPath, '--input-type=module', '-e', script];
-  const printed = execFileSync('sh', ['-c', 'ulimit -n 256 && exec "$@"', 'sh', ...node]);
-  expect(String(printed)).toMatch(/PortError: .*EMFILE/);
-});
+    const node = [process.execPath, '--input-type=module', '-e', script];
+    const printed = execFileSync('sh', ['-c', 'ulimit -n 256 && exec "$@"', 'sh', ...node]);
+    expect(String(printed)).toMatch(/PortError: .*EMFILE/);
+  },
+);

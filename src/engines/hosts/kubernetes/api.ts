@@ -1,17 +1,13 @@
 import { createReadStream } from 'node:fs';
 import { type Duplex, PassThrough, Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
+import type {
   ApiException,
-  AppsV1Api,
-  AuthorizationV1Api,
   CoreV1Api,
-  Exec,
   KubeConfig,
-  PortForward,
-  type V1Pod,
-  type V1StatefulSet,
-  type V1Status,
+  V1Pod,
+  V1StatefulSet,
+  V1Status,
 } from '@kubernetes/client-node';
 import type { KubernetesTarget } from '../../../config/config.ts';
 import { DrError, ignorePortError, PortError, type PortFailure } from '../../../core/errors.ts';
@@ -28,6 +24,8 @@ export interface Channel {
   readonly bufferedAmount: number;
 }
 
+type Sdk = typeof import('@kubernetes/client-node');
+
 const REQUEST_TIMEOUT_MS = 30_000;
 const FAILURES: Readonly<Record<number, PortFailure>> = {
   401: 'denied',
@@ -39,6 +37,7 @@ const FAILURES: Readonly<Record<number, PortFailure>> = {
 /** The calls to the Kubernetes API that vlog-dr makes, in one namespace. Every call may throw `PortError`. */
 export class KubernetesApi {
   readonly namespace: string;
+  readonly #sdk: Sdk;
   readonly #target: KubernetesTarget;
   #loaded: KubeConfig | undefined;
 
@@ -46,19 +45,24 @@ export class KubernetesApi {
    * Throws `E_CONFIG` if there is no usable kubeconfig. With `isLazy`, each call fails with `denied` instead,
    * so that commands that never call the API work without credentials for it.
    */
-  constructor(target: KubernetesTarget, { isLazy = false } = {}) {
+  static async open(target: KubernetesTarget, { isLazy = false } = {}): Promise<KubernetesApi> {
+    return new KubernetesApi(await import('@kubernetes/client-node'), target, isLazy);
+  }
+
+  private constructor(sdk: Sdk, target: KubernetesTarget, isLazy: boolean) {
+    this.#sdk = sdk;
     this.namespace = target.namespace;
     this.#target = target;
-    if (!isLazy) this.#loaded = loadConfig(target);
+    if (!isLazy) this.#loaded = loadConfig(sdk, target);
   }
 
   get #config(): KubeConfig {
-    this.#loaded ??= loadConfig(this.#target);
+    this.#loaded ??= loadConfig(this.#sdk, this.#target);
     return this.#loaded;
   }
 
   get #core(): CoreV1Api {
-    return this.#config.makeApiClient(CoreV1Api);
+    return this.#config.makeApiClient(this.#sdk.CoreV1Api);
   }
 
   /** The name of the kubeconfig context in use, or `undefined` inside a pod. */
@@ -78,7 +82,7 @@ export class KubernetesApi {
   }
 
   async statefulSets(): Promise<V1StatefulSet[]> {
-    const apps = () => this.#config.makeApiClient(AppsV1Api);
+    const apps = () => this.#config.makeApiClient(this.#sdk.AppsV1Api);
     const request = { namespace: this.namespace };
     return (await call('list statefulsets', () => apps().listNamespacedStatefulSet(request))).items;
   }
@@ -114,7 +118,7 @@ export class KubernetesApi {
     const resourceAttributes = { namespace: this.namespace, verb, group, resource, subresource };
     const review = await call('review access', () =>
       this.#config
-        .makeApiClient(AuthorizationV1Api)
+        .makeApiClient(this.#sdk.AuthorizationV1Api)
         .createSelfSubjectAccessReview({ body: { spec: { resourceAttributes } } }),
     );
     return review.status?.allowed === true;
@@ -136,7 +140,7 @@ export class KubernetesApi {
     const target = [this.namespace, pod, container] as const;
     const stdin = streams.inputFile === undefined ? null : sent;
     const channel: Channel = await call(`exec in pod ${pod}`, () =>
-      new Exec(this.#config).exec(...target, command, received, stderr, stdin, false, onStatus),
+      new this.#sdk.Exec(this.#config).exec(...target, command, received, stderr, stdin, false, onStatus),
     );
     const timer = setTimeout(() => channel.terminate(), COMMAND_TIMEOUT_MS);
     const closed = new Promise<void>((resolve) => channel.on('close', resolve));
@@ -158,7 +162,7 @@ export class KubernetesApi {
   /** Connects a stream to a port of a pod. The kubelet writes to `errors` if nothing listens there. */
   forward(pod: string, port: number, stream: Duplex, errors: Writable): Promise<Channel> {
     return call(`port-forward to pod ${pod}`, async () => {
-      const forwarder = new PortForward(this.#config);
+      const forwarder = new this.#sdk.PortForward(this.#config);
       return (await forwarder.portForward(this.namespace, pod, [port], stream, errors, stream)) as Channel;
     });
   }
@@ -191,8 +195,8 @@ async function send(file: string, to: PassThrough, channel: Channel, timer: Node
   }
 }
 
-function loadConfig({ kubeconfig, context }: KubernetesTarget): KubeConfig {
-  const config = new KubeConfig();
+function loadConfig(sdk: Sdk, { kubeconfig, context }: KubernetesTarget): KubeConfig {
+  const config = new sdk.KubeConfig();
   const invalid = (problem: string) =>
     new DrError('E_CONFIG', {
       message: `${problem} Kubernetes was not contacted.`,
@@ -233,12 +237,15 @@ function callIfFound<T>(what: string, request: () => Promise<T>): Promise<T | un
 function translate(what: string, error: unknown): PortError {
   if (error instanceof DrError)
     return new PortError('denied', { subject: what, message: `${error.message} ${error.hint}` });
-  const reason = error instanceof ApiException ? statusMessage(error) : String((error as Error).message);
-  const status =
-    error instanceof ApiException ? error.code : Number(/server response: (\d+)/.exec(reason)?.[1]);
+  const reason = isApiException(error) ? statusMessage(error) : String((error as Error).message);
+  const status = isApiException(error) ? error.code : Number(/server response: (\d+)/.exec(reason)?.[1]);
   // An API server that is down says nothing about the pods, so it is never reported as an unreachable
   // machine.
   return new PortError(FAILURES[status] ?? 'outcomeUnknown', { subject: what, message: reason });
+}
+
+function isApiException(error: unknown): error is ApiException<unknown> {
+  return error instanceof Error && 'body' in error && 'code' in error && typeof error.code === 'number';
 }
 
 function statusMessage({ code, body }: ApiException<unknown>): string {

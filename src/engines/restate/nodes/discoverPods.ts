@@ -36,7 +36,7 @@ interface Member {
 }
 
 export async function discover(request: DiscoveryRequest, { clock, reporter }: Runtime): Promise<Discovery> {
-  const api = new KubernetesApi(request);
+  const api = await KubernetesApi.open(request);
   const members = await listMembers(api, request);
   const nodes = members.map(({ node }) => node);
   const forwards = new PortForwards(api, nodes, clock);

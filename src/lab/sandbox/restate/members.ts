@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
 import { serverProgram } from '../../../engines/restate/nodes/local.ts';
 import { connectTo } from '../../../engines/restate/nodes/localEvidence.ts';
+import { packagePath } from '../../../system/packageFiles.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { describeEtcdMember, startEtcdMember } from '../etcd.ts';
 import { metaStoreDataOf, paths, requireMember, type Sandbox, type Startable, urlOf } from '../layout.ts';
@@ -10,7 +10,7 @@ import { startProcess } from '../processes.ts';
 import type { SandboxState } from '../results.ts';
 
 /** The application's service, bundled with Restate's SDK. */
-const SERVICE = fileURLToPath(new URL('../../../../dist/bundle/restateService.js', import.meta.url));
+const SERVICE = packagePath('dist/bundle/restateService.js');
 
 /** Returns a sandbox that can start its nodes, its etcd members and the application's service by id. */
 export function restateSandbox(sandbox: Sandbox, clock: Clock): Startable {
