@@ -30,6 +30,7 @@ import {
   playbookRunResultSchema,
   playbookShowSchema,
 } from './guide/results.ts';
+import { rehearsalResultSchema } from './lab/drill/rehearsal.ts';
 import { drillListSchema, drillRunSchema } from './lab/drill/result.ts';
 import { shadowResultSchema } from './lab/drill/shadow.ts';
 import {
@@ -115,7 +116,7 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   doctor: doctorResultSchema,
   'drill-list': drillListSchema,
   'drill-run': drillRunSchema,
-  'drill-shadow': shadowResultSchema,
+  'drill-shadow': z.union([shadowResultSchema, rehearsalResultSchema]),
   assess: assessmentSchema,
   /** With `--json`, a command that fails prints this instead of its result. */
   error: z.object({

@@ -33,7 +33,13 @@ export const drill = [
     description:
       'Rebuilds the chains from the live LogServers into a temporary MetaStore, ' +
       'and compares them with the real registers. It changes nothing in the cluster.',
-    examples: ['vlog-dr drill shadow'],
+    examples: ['vlog-dr drill shadow', 'vlog-dr drill shadow --rehearse-metastore'],
+    options: [
+      [
+        '--rehearse-metastore',
+        'rehearse force-new-cluster on a copy of an etcd or ZooKeeper member, and check the hosts',
+      ],
+    ],
     load: async () => (await import('./drill/commands.ts')).drillShadowCommand,
   },
 ] as const;

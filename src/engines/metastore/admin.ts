@@ -5,6 +5,7 @@ import type { Frozen } from '../../core/codec/common.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
+import type { PrivateRestore } from './privateRestore.ts';
 
 /** An entry of a cluster's own member list. */
 export const listingSchema = z.strictObject({
@@ -166,7 +167,8 @@ export type OpenedCluster = Frozen<z.infer<typeof openedClusterSchema>>;
  * makes no decisions. Every call is idempotent within a run, even after a crash partway through the call. It
  * throws `PortError` if a member misbehaves, and `DrError` if a path that the operator gave cannot be used.
  */
-export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorContents> {
+export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorContents>
+  extends PrivateRestore<Registers, Contents> {
   readonly kind: 'etcd' | 'zookeeper' | 'file';
   /**
    * Who starts and stops members. With `operator`, vlog-dr prints instructions and waits for them to take

@@ -98,9 +98,10 @@ async function optionsOf(
   return {
     workDir: join(stateDir, 'force-new-cluster'),
     openHosts: await openMemberHosts(etcd.processControl, ETCD_ON_HOST, etcd.members ?? [], context),
-    openGateway: (endpoint: string) => new EtcdGateway({ ...reach, endpoints: [endpoint] }),
-    credentials: omitUndefined({ ...files, ETCDCTL_USER: user && `${user.name}:${user.password}` }),
-    ...omitUndefined({ maxRequestBytes, localRunDir }),
+    openGateway: (endpoint: string, requestTimeoutMs = reach.requestTimeoutMs) =>
+      new EtcdGateway({ ...reach, endpoints: [endpoint], requestTimeoutMs }),
+    credentials: omitUndefined(files),
+    ...omitUndefined({ maxRequestBytes, localRunDir, user }),
   };
 }
 

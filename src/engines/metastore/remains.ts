@@ -23,6 +23,8 @@ export interface MetaStoreRemains<Contents> {
   readonly survivors: readonly FoundSurvivor<Contents>[];
   /** The survivor from which a new cluster is created. */
   readonly chosen: FoundSurvivor<Contents> | undefined;
+  /** Sentences about the state that a new cluster would lose or change, apart from the registers. */
+  readonly caveats?: readonly string[];
   /** By the name of the member. */
   readonly data: ReadonlyMap<string, MemberData>;
   /** The digests by which a host recognises that the operator has passed a copy of its data. */
@@ -98,6 +100,7 @@ export async function inspectRemains<Registers extends Closable, Contents extend
     hosts,
     survivors: survivors.map((one) => (isLeftOut(one) ? { ...one, isNotRestored: true } : one)),
     chosen,
+    caveats: serving.length > 0 || admin.kind === 'file' ? [] : await admin.checkRestore(chosen?.contents),
     data: new Map(members.map((member) => [member.name, inventory.describe(member, isUnique)])),
     digests: await inventory.digest((one) => (one.contents === undefined ? hasData : !isUnique(one))),
   };

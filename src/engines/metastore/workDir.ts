@@ -1,7 +1,7 @@
-import { readdir, rename, rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { mkdir, readdir, rename, rm } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { exists, syncDirectory } from '../../system/durableFile.ts';
-import { replaceFileAt } from '../../system/files.ts';
+import { orDiskError, replaceFileAt } from '../../system/files.ts';
 import type { Clock } from '../../system/ports.ts';
 import type { Expectations } from './admin.ts';
 import { sweep } from './privateProcess.ts';
@@ -24,6 +24,7 @@ const SCRATCH = 'look-';
 export class WorkDir {
   readonly #dir: string;
   readonly #clock: Clock;
+  readonly #scratch = new Set<string>();
   #swept: Promise<void> | undefined;
 
   constructor({ workDir, clock }: { readonly workDir: string; readonly clock: Clock }) {
@@ -51,11 +52,31 @@ export class WorkDir {
     // A killed process may have left this directory behind, and in a container every process gets the same
     // pid.
     await rm(dir, { recursive: true, force: true });
+    this.#scratch.add(dir);
     try {
       return await use(dir);
     } finally {
-      await rm(dir, { recursive: true, force: true });
+      await this.#remove(dir);
     }
+  }
+
+  /** Provides a run that is removed afterwards. No recovery ever takes its copies for survivors. */
+  withTrialRun<T>(use: (run: Run) => Promise<T>): Promise<T> {
+    return this.withScratch('rehearsal', async (dir) => {
+      await orDiskError(dir, () => mkdir(dir, { recursive: true, mode: 0o700 }));
+      return await use({ runId: basename(dir), dir });
+    });
+  }
+
+  /** Removes the temporary copies of an interrupted command. */
+  async close(): Promise<void> {
+    await Promise.all([...this.#scratch].map((dir) => this.#remove(dir)));
+  }
+
+  async #remove(dir: string): Promise<void> {
+    // A server that is still stopping may create another file.
+    await rm(dir, { recursive: true, force: true, maxRetries: 3 });
+    this.#scratch.delete(dir);
   }
 
   /** Yields the runs since the last one that opened its cluster, newest first. */

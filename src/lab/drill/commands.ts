@@ -17,6 +17,7 @@ import { openSandbox, paths } from '../sandbox/layout.ts';
 import { stopSandbox } from '../sandbox/verbs.ts';
 import { setNative } from './native.ts';
 import { play, type Story } from './play.ts';
+import { rehearseMetaStore } from './rehearsal.ts';
 import type { DrillResult } from './result.ts';
 import {
   type AnyScenario,
@@ -157,7 +158,8 @@ export const drillListCommand: Command<App> = async (app) => {
  *   - 3 if the rebuild would not be proven, or a chain changed during the check.
  *   - 4 if the rebuilt chains differ from those in the MetaStore.
  */
-export const drillShadowCommand: Command<App> = async (app) => {
+export const drillShadowCommand: Command<App, 'drill shadow'> = async (app, _, options) => {
+  if (options.flag('rehearseMetastore')) return await rehearseMetaStore(app);
   const { cluster, config } = await app.connect();
   const stage = app.reporter.stage('rebuilding beside production, read-only');
   const result = await shadow(cluster, () => app.openThrowAwayMetaStore(config));

@@ -1,8 +1,8 @@
 import { request } from 'undici';
 import { z } from 'zod';
 import { DrError, messageOf } from '../../core/errors.ts';
-import { cleanEnvironment } from '../../engines/metastore/etcd/isolated.ts';
 import { initialCluster, memberFlags } from '../../engines/metastore/etcd/options.ts';
+import { cleanEnvironment } from '../../engines/metastore/etcd/private/programs.ts';
 import { exists } from '../../system/durableFile.ts';
 import type { Clock } from '../../system/ports.ts';
 import { programInPath } from '../../system/processes.ts';

@@ -5,6 +5,7 @@ import { asFailure, DrError } from '../../core/errors.ts';
 import { folded, inflect, plural } from '../../core/text.ts';
 import { checkStoredBackups } from '../../engines/doctor/backups.ts';
 import { checkCertificates } from '../../engines/doctor/certificates.ts';
+import { checkLastRehearsal } from '../../engines/doctor/lastRehearsal.ts';
 import { checkMemberHosts } from '../../engines/doctor/members.ts';
 import { examineNative } from '../../engines/doctor/native.ts';
 import { checkProxy } from '../../engines/doctor/proxy.ts';
@@ -28,6 +29,7 @@ export const doctorCommand: Command<App> = async (app) => {
     ...(await checkMemberHosts(config, () =>
       config.driver === 'native' ? app.openMetaStoreAdmin(config) : app.openRegisterStoreAdmin(config),
     )),
+    ...(await checkLastRehearsal(config, app.clock.now())),
   ];
   const ok = checks.every(({ state }) => state === 'ok');
   app.out.result({ ok, checks }, () => {

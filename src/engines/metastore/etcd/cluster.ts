@@ -137,10 +137,6 @@ export class EtcdCalls {
     return await this.#count(member, '\0', '\0');
   }
 
-  async countUnder(member: Pick<MemberConfig, 'clientUrl'>, prefix: string): Promise<number> {
-    return await this.#count(member, `${prefix}/`, `${prefix}0`);
-  }
-
   async #count(member: Pick<MemberConfig, 'clientUrl'>, from: string, to: string): Promise<number> {
     const [key, range_end] = [encodeText(from), encodeText(to)];
     return Number((await this.#ask(member, COUNT, { key, range_end, count_only: true })).count);

@@ -1,8 +1,8 @@
-import { readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
 import { PortError } from '../../../core/errors.ts';
-import { makeDirectory } from '../../../system/durableFile.ts';
+import { listOf } from '../../../core/text.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type {
   Isolated,
@@ -14,24 +14,41 @@ import type {
   NewCluster,
   OpenedCluster,
   StartedMember,
-  SurvivorCopy,
   SurvivorSource,
 } from '../admin.ts';
 import { findMember, listMembersWithData, type MemberHosts } from '../hosts/memberHosts.ts';
+import { assertSound, type RehearsedRestore } from '../privateRestore.ts';
 import { markOpened, WorkDir } from '../workDir.ts';
 import { EtcdCalls, isElecting } from './cluster.ts';
 import { computeClusterId } from './identity.ts';
-import { type NewMember, withIsolated } from './isolated.ts';
 import { LocalControl } from './localControl.ts';
 import { Membership } from './membership.ts';
 import type { Closable, Engine, EtcdAdminOptions, MemberControl } from './options.ts';
+import { describeClients, describeLosses, type SurvivorState } from './private/carryOver.ts';
+import { summarizeDatabase } from './private/database.ts';
+import { createCluster, SAVED } from './private/newCluster.ts';
+import {
+  chooseInstallation,
+  findOldest,
+  findTools,
+  type Installation,
+  listInstallations,
+  type MemberVersion,
+} from './private/programs.ts';
+import type { PrivateContext } from './private/server.ts';
 import { RemoteControl } from './remoteControl.ts';
-import { copySurvivor, digestCopy, kindOfCopy, readCopy, restore, saveFrom } from './survivors.ts';
+import {
+  type CopyContext,
+  copySurvivor,
+  digestCopy,
+  type EtcdCopy,
+  kindOfCopy,
+  readCopy,
+} from './survivors.ts';
 
 const ASK_AGAIN_MS = 100;
 /** Allows for several elections at etcd's default timeout (1 s), as happens when votes are split. */
 const ELECTION_MS = 10_000;
-const SAVED = 'recovered.db';
 
 /**
  * Manages etcd members after the loss of their majority. A new cluster is always created by restoring a
@@ -40,26 +57,30 @@ const SAVED = 'recovered.db';
  * docs/native/lost-etcd-majority.md).
  */
 export class EtcdAdmin<Registers extends Closable, Held extends object>
-  implements MetaStoreAdmin<Registers, SurvivorCopy & Held>
+  implements MetaStoreAdmin<Registers, EtcdCopy & Held>
 {
   readonly kind;
   readonly controlledBy: 'tool' | 'operator';
   readonly members;
-  readonly #options: EtcdAdminOptions;
+  readonly #options: CopyContext;
   readonly #engine: Engine<Registers, Held>;
   readonly #calls: EtcdCalls;
   readonly #control: MemberControl;
   readonly #hosts: MemberHosts | undefined;
   readonly #membership: Membership;
   /** A run copies each survivor again, but need not start an etcd on a copy that has not changed. */
-  readonly #contents = new Map<string, SurvivorCopy & Held>();
+  readonly #contents = new Map<string, EtcdCopy & Held>();
   readonly #work: WorkDir;
+  readonly #closing = new AbortController();
+  /** The release that each member reported when it last answered. */
+  readonly #versions = new Map<string, string>();
+  #installed: Promise<Installation[]> | undefined;
 
   /** The kind `file` is a MetaStore without members. For it, this class only copies and reads survivors. */
   constructor(options: EtcdAdminOptions, engine: Engine<Registers, Held>, kind: 'etcd' | 'file') {
     this.kind = kind;
     this.members = options.members;
-    this.#options = options;
+    this.#options = { ...options, chooseEtcd: (version) => this.#chooseEtcd(version) };
     this.#engine = engine;
     this.#work = new WorkDir(options);
     this.#calls = new EtcdCalls((endpoint) => options.openGateway(endpoint));
@@ -84,18 +105,19 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
 
   async #observe(member: MemberConfig): Promise<MemberStatus> {
     const observed = await this.#calls.observe(member);
+    if (observed.version !== undefined) this.#versions.set(member.name, observed.version);
     const hasEnded = observed.state === 'silent' && (await this.#control.hasEnded(member));
     return hasEnded ? { ...observed, ended: true } : observed;
   }
 
-  async read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<SurvivorCopy & Held> {
-    const read = async (dir: string): Promise<SurvivorCopy & Held> => {
+  async read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<EtcdCopy & Held> {
+    const read = async (dir: string): Promise<EtcdCopy & Held> => {
       const mayBeFile = this.#engine.openFile !== undefined;
       const fetch = await this.#chooseFetch(source);
       await copySurvivor(this.#options, this.#calls, { ...source, mayBeFile, fetch }, dir);
       const digest = await digestCopy(dir);
       const known = digest === undefined ? undefined : this.#contents.get(digest);
-      const contents = known ?? (await readCopy(this.#options, this.#calls, this.#engine, dir));
+      const contents = known ?? (await readCopy(this.#options, this.#engine, dir));
       if (digest !== undefined) this.#contents.set(digest, contents);
       return contents;
     };
@@ -135,36 +157,89 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     return found;
   }
 
-  async isolated<T>(cluster: NewCluster, use: (registers: Registers) => Promise<T>): Promise<Isolated<T>> {
+  async isolated<T>(
+    cluster: NewCluster,
+    use: (registers: Registers) => Promise<T>,
+  ): Promise<Isolated<T> & { readonly keys: number }> {
     await this.#work.sweepOnce();
-    const { dir } = this.#work.run(cluster.runId);
-    const { name, peerUrl } = cluster.first;
-    const place = { dataDir: join(dir, 'isolated'), name, peerUrl, token: cluster.token };
-    await this.#prepare(cluster, place, join(dir, 'isolated.made'));
-    return await withIsolated(this.#options, this.#calls, place, async (etcd) => {
-      const registers = this.#engine.openRegisters([etcd.clientUrl]);
-      const value = await use(registers).finally(() => registers.close());
-      await saveFrom(etcd.clientUrl, dir, this.#options.credentials, SAVED);
-      const { clusterId } = await this.#calls.status(etcd);
-      return { value, clusterId: predictClusterId(cluster, clusterId), savedAs: join(dir, SAVED) };
+    const { runId, from, first, token } = cluster;
+    const snapshot = from && (await this.#findSnapshot(runId, from));
+    const summary = snapshot === undefined ? undefined : await summarizeDatabase(snapshot);
+    const context = await this.#chooseEtcd(summary?.version, await this.#listVersions());
+    const { dir } = this.#work.run(runId);
+    const request = { dir, snapshot, name: first.name, peerUrl: first.peerUrl, token };
+    const created = await createCluster(context, request, (clientUrl) => {
+      const registers = this.#engine.openRegisters([clientUrl]);
+      return use(registers).finally(() => registers.close());
+    });
+    return { ...created, clusterId: predictClusterId(cluster, created.clusterId) };
+  }
+
+  async #findSnapshot(runId: string, from: SurvivorSource): Promise<string> {
+    const copy = this.#copyDir(runId, from);
+    if ((await kindOfCopy(copy)) === 'etcd') return join(copy, 'survivor.db');
+    throw new PortError('notFound', { subject: `copy of ${from.name}`, message: `not found in ${copy}` });
+  }
+
+  async checkPrograms(): Promise<string> {
+    if (this.#versions.size === 0) await Promise.all(this.members.map((member) => this.#observe(member)));
+    // A cluster keeps its data in the format of its oldest running member.
+    const oldest = findOldest([...this.#versions.values()].map((version) => ({ version })));
+    const { installation } = await this.#chooseEtcd(oldest?.version, await this.#listVersions());
+    return `etcd ${installation.version} in ${installation.dir}`;
+  }
+
+  async checkRestore(chosen: EtcdCopy | undefined): Promise<string[]> {
+    const losses = await this.#describeLosses(chosen?.state);
+    return listOf(...losses, chosen?.state && chosen.otherKeys > 0 && describeClients(chosen.state));
+  }
+
+  async #describeLosses(survivor: SurvivorState | undefined): Promise<string[]> {
+    const versions = await this.#listVersions();
+    const { installation, user } = await this.#chooseEtcd(survivor?.version, versions);
+    const hosts = await this.inspectHosts();
+    return describeLosses(survivor, {
+      user: user?.name,
+      localVersion: installation.version,
+      versions,
+      hosts,
     });
   }
 
-  /**
-   * Restores the data directory once. The marker file `made` protects the run's later writes from a second
-   * restore. Without the marker, the restore may be incomplete and is repeated.
-   */
-  async #prepare({ runId, from }: NewCluster, member: NewMember, made: string): Promise<void> {
-    if (await isFile(made)) return;
-    await rm(member.dataDir, { recursive: true, force: true });
-    await makeDirectory(join(made, '..'));
-    if (from !== undefined) {
-      const copy = this.#copyDir(runId, from);
-      if ((await kindOfCopy(copy)) !== 'etcd')
-        throw new PortError('notFound', { subject: `copy of ${from.name}`, message: `not found in ${copy}` });
-      await restore(join(copy, 'survivor.db'), member);
-    }
-    await writeFile(made, '');
+  rehearse(name: string, use: (registers: Registers) => Promise<void>): Promise<RehearsedRestore> {
+    return this.#work.withTrialRun(async ({ runId }) => {
+      const from = { origin: 'member', name } as const;
+      const copy = await this.read(from, { runId });
+      assertSound(name, copy);
+      const warnings = await this.#describeLosses(copy.state);
+      const first = findMember(this.members, name);
+      const cofounders = this.members.filter((member) => member !== first);
+      const { keys, savedAs } = await this.isolated({ runId, token: runId, first, cofounders, from }, use);
+      assertSound(name, await this.read({ origin: 'snapshot', name: savedAs }, { runId }));
+      return { keys, sizeBytes: (await stat(savedAs)).size, warnings };
+    });
+  }
+
+  /** The releases that the new members would run, as far as they are known. */
+  async #listVersions(): Promise<MemberVersion[]> {
+    const hosts = await this.inspectHosts();
+    const [local] = this.#hosts === undefined ? await this.#listInstalled() : [];
+    return this.members.flatMap(({ name }) => {
+      const version =
+        (local ?? hosts.find((host) => host.name === name))?.version ?? this.#versions.get(name);
+      return version === undefined ? [] : [{ name, version }];
+    });
+  }
+
+  #listInstalled(): Promise<Installation[]> {
+    this.#installed ??= listInstallations();
+    return this.#installed;
+  }
+
+  async #chooseEtcd(dataVersion?: string, members?: readonly MemberVersion[]): Promise<PrivateContext> {
+    const installation = chooseInstallation(await this.#listInstalled(), dataVersion, members);
+    await findTools(installation);
+    return { ...this.#options, installation, signal: this.#closing.signal };
   }
 
   async open(cluster: NewCluster & { readonly clusterId: string }): Promise<OpenedCluster> {
@@ -189,7 +264,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   }
 
   async close(): Promise<void> {
-    await this.#calls.close();
+    this.#closing.abort();
+    await Promise.all([this.#calls.close(), this.#work.close()]);
   }
 
   #copyDir(runId: string, source: SurvivorSource): string {

@@ -1,4 +1,4 @@
-import { readdir, rename } from 'node:fs/promises';
+import { readdir, rename, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
 import { DrError, PortError } from '../../../core/errors.ts';
@@ -7,7 +7,6 @@ import { replaceFileAt } from '../../../system/files.ts';
 import { LocalProcesses } from '../../../system/localProcesses.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import { clearMember, type Run } from '../workDir.ts';
-import { cleanEnvironment, programFailed } from './isolated.ts';
 import {
   type EtcdAdminOptions,
   initialCluster,
@@ -16,7 +15,15 @@ import {
   memberFlags,
   type SavedCluster,
 } from './options.ts';
-import { restore } from './survivors.ts';
+import { DEFAULT_QUOTA_BYTES } from './private/carryOver.ts';
+import { databaseFile } from './private/database.ts';
+import {
+  chooseInstallation,
+  cleanEnvironment,
+  listInstallations,
+  programFailed,
+} from './private/programs.ts';
+import { restoreSnapshot } from './private/snapshots.ts';
 
 /** Shorter than the seven seconds that etcd itself would wait; see `startJoining`. */
 const SNAPSHOT_MS = 5_000;
@@ -67,7 +74,14 @@ export class LocalControl implements MemberControl {
     const mark = join(run.dir, `${member.name}.restored`);
     if (!(await exists(mark))) {
       await makeDirectory(dirname(dataDir));
-      await restore(file, { dataDir: fresh, name: member.name, peerUrl: member.peerUrl, token });
+      // The members run the first etcd in PATH.
+      const installation = chooseInstallation((await listInstallations()).slice(0, 1));
+      await restoreSnapshot({ installation }, file, {
+        dataDir: fresh,
+        name: member.name,
+        peerUrl: member.peerUrl,
+        token,
+      });
       await replaceFileAt(mark, '');
     }
     if (await exists(fresh)) await rename(fresh, dataDir);
@@ -96,10 +110,18 @@ export class LocalControl implements MemberControl {
     );
   }
 
+  /** Leaves room for the largest database to double, because these members have no settings of their own. */
+  async #chooseQuota(): Promise<number> {
+    const files = this.#options.members.flatMap(({ dataDir }) => (dataDir ? [databaseFile(dataDir)] : []));
+    const found = await Promise.all(files.map((file) => stat(file).catch(() => ({ size: 0 }))));
+    return Math.max(DEFAULT_QUOTA_BYTES, ...found.map(({ size }) => 2 * size));
+  }
+
   async #start(member: MemberConfig, flags: readonly string[]): Promise<void> {
     const { maxRequestBytes } = this.#options;
     const limit = maxRequestBytes === undefined ? [] : ['--max-request-bytes', String(maxRequestBytes)];
-    const all = [...memberFlags(member, dataDirOf(member)), ...flags, ...limit, ...LOGGING];
+    const quota = `--quota-backend-bytes=${await this.#chooseQuota()}`;
+    const all = [...memberFlags(member, dataDirOf(member)), ...flags, ...limit, quota, ...LOGGING];
     const started = this.#processes.start(member.name, 'etcd', all, cleanEnvironment());
     const lives = await started.catch((error: unknown) => Promise.reject(programFailed('etcd', error)));
     if (!lives)

@@ -15,7 +15,7 @@ import type { Run } from '../workDir.ts';
  * The part of the etcd driver that sends a request to one specific member. It rejects with an error whose
  * message gives the cause, and whose `reason` is `denied` if credentials or certificates are refused.
  */
-export type Gateway = Pick<EtcdGateway, 'ask' | 'close'>;
+export type Gateway = Pick<EtcdGateway, 'ask' | 'get' | 'close'>;
 
 /**
  * The engine whose registers the etcd holds. It defines how to open the registers and how to read a copy of
@@ -47,9 +47,8 @@ export interface Found<Held extends object> {
 
 export interface EtcdAdminOptions extends Runtime {
   readonly members: readonly MemberConfig[];
-  /**
-   * The `ETCDCTL_…` variables for `etcdctl`. They may contain a password, so no other process receives them.
-   */
+  readonly user?: { readonly name: string; readonly password: string };
+  /** The `ETCDCTL_…` variables that name the certificates. */
   readonly credentials: Readonly<Record<string, string>>;
   /** The directory for the copies, isolated members and saved clusters of all runs. */
   readonly workDir: string;
@@ -63,7 +62,7 @@ export interface EtcdAdminOptions extends Runtime {
    */
   readonly maxRequestBytes?: number;
   /** Each address needs its own gateway, because a user's token from one etcd is not valid on another. */
-  openGateway(endpoint: string): Gateway;
+  openGateway(endpoint: string, timeoutMs?: number): Gateway;
 }
 
 export interface SavedCluster {

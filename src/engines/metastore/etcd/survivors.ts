@@ -1,13 +1,37 @@
-import { createHash } from 'node:crypto';
-import { cp, open, readFile, rename, rm, stat } from 'node:fs/promises';
+import { cp, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { DrError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
-import { exists, makeDirectory } from '../../../system/durableFile.ts';
+import { z } from 'zod';
+import { tryDecodeJson } from '../../../core/codec/chain.ts';
+import { asFailure, DrError, NOTHING_CHANGED } from '../../../core/errors.ts';
+import { listOf } from '../../../core/text.ts';
+import { translated } from '../../../log/metastore/etcd/failures.ts';
+import { exists, makeDirectory, orMissing } from '../../../system/durableFile.ts';
+import { replaceFile } from '../../../system/files.ts';
 import type { SurvivorCopy, SurvivorSource } from '../admin.ts';
 import { findMember } from '../hosts/memberHosts.ts';
 import type { EtcdCalls } from './cluster.ts';
-import { etcdctl, type NewMember, restoreSnapshot, withIsolated } from './isolated.ts';
 import type { Closable, Engine, EtcdAdminOptions } from './options.ts';
+import type { SurvivorState } from './private/carryOver.ts';
+import { databaseFile, summarizeDatabase } from './private/database.ts';
+import { type PrivateContext, withIsolated } from './private/server.ts';
+import { checkSnapshotFile, hasChecksum, restoreSnapshot, saveSnapshot } from './private/snapshots.ts';
+
+export interface CopyContext extends EtcdAdminOptions {
+  /** Chooses the etcd on this machine that can open data of this version. */
+  chooseEtcd(dataVersion?: string): Promise<PrivateContext>;
+}
+
+/** A file MetaStore has no `state`. */
+export type EtcdCopy = SurvivorCopy & { readonly state?: SurvivorState };
+
+/** The file beside a copy that records what its snapshot does not show. */
+const ORIGINAL = 'original.json';
+const originalSchema = z.object({
+  v2Keys: z.array(z.string()),
+  /** The version of a data directory, before this machine's etcd may have upgraded it. */
+  version: z.string().exactOptional(),
+});
+const v2ListingSchema = z.object({ node: z.object({ nodes: z.array(z.object({ key: z.string() })) }) });
 
 /** The identity of a temporary copy. No real cluster ever uses it. */
 const COPY = { name: 'copy', peerUrl: 'http://127.0.0.1:1', token: 'a-copy-to-look-at' } as const;
@@ -23,7 +47,7 @@ interface CopyOptions {
  * (`survivor`). The copy gets its final name last, so a copy with that name is complete.
  */
 export async function copySurvivor(
-  options: EtcdAdminOptions,
+  options: CopyContext,
   calls: EtcdCalls,
   { origin, name, mayBeFile, fetch }: SurvivorSource & CopyOptions,
   dir: string,
@@ -34,12 +58,12 @@ export async function copySurvivor(
   if (origin === 'member' && fetch !== undefined) {
     await rm(dataDir, { recursive: true, force: true });
     await fetch(dataDir);
-    return await saveDirectory(options, calls, dataDir, dir);
+    return await saveDirectory(options, dataDir, dir);
   }
   if (origin === 'member') {
     const { clientUrl } = findMember(options.members, name);
     await calls.assertServesSnapshots({ clientUrl });
-    return await saveFrom(clientUrl, dir, options.credentials);
+    return await saveServer(await options.chooseEtcd(), clientUrl, dir);
   }
   await assertReadable(name);
   if (origin === 'snapshot') {
@@ -51,20 +75,44 @@ export async function copySurvivor(
   await assertNotOpen(name);
   await rm(dataDir, { recursive: true, force: true });
   await copyDirectory(name, dataDir);
-  await saveDirectory(options, calls, dataDir, dir);
+  await saveDirectory(options, dataDir, dir);
 }
 
 /** Turns a private copy of a member's data directory into a snapshot in `dir`. */
-async function saveDirectory(
-  options: EtcdAdminOptions,
-  calls: EtcdCalls,
-  dataDir: string,
-  dir: string,
-): Promise<void> {
-  await withIsolated(options, calls, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
-    saveFrom(clientUrl, dir, options.credentials),
+async function saveDirectory(options: CopyContext, dataDir: string, dir: string): Promise<void> {
+  // etcd may be able to replace an unreadable database with a snapshot that the member had received.
+  const summary = await summarizeDatabase(databaseFile(dataDir)).catch((error) => void asFailure(error));
+  const context = await options.chooseEtcd(summary?.version);
+  await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
+    saveServer(context, clientUrl, dir, summary?.version),
   );
   await rm(dataDir, { recursive: true, force: true });
+}
+
+async function saveServer(
+  context: PrivateContext,
+  clientUrl: string,
+  dir: string,
+  version?: string,
+): Promise<void> {
+  const v2Keys = await listV2Keys(context, clientUrl);
+  await replaceFile(join(dir, ORIGINAL), JSON.stringify({ v2Keys, version }));
+  await saveSnapshot(context, clientUrl, join(dir, 'survivor.db'));
+}
+
+/** A member answers this request without a majority, and with status 404 if the v2 API is disabled. */
+async function listV2Keys(options: EtcdAdminOptions, clientUrl: string): Promise<string[]> {
+  const gateway = options.openGateway(clientUrl);
+  const listing = translated('list v2 keys', () => gateway.get(clientUrl, '/v2/keys/?sorted=true'));
+  const { status, text } = await listing.finally(() => gateway.close());
+  // The v2 API has its own users. A site that has set them up uses that API.
+  if (status === 401) return ['/'];
+  return tryDecodeJson(v2ListingSchema, text)?.node.nodes.map(({ key }) => key) ?? [];
+}
+
+async function readOriginal(dir: string): Promise<z.infer<typeof originalSchema>> {
+  const text = await readFile(join(dir, ORIGINAL), 'utf8').catch(orMissing);
+  return tryDecodeJson(originalSchema, text ?? '') ?? { v2Keys: [] };
 }
 
 /**
@@ -72,66 +120,42 @@ async function saveDirectory(
  * copy is not modified.
  */
 export async function readCopy<Registers extends Closable, Held extends object>(
-  options: EtcdAdminOptions,
-  calls: EtcdCalls,
+  options: CopyContext,
   engine: Engine<Registers, Held>,
   dir: string,
-): Promise<SurvivorCopy & Held> {
+): Promise<EtcdCopy & Held> {
   const readAndClose = (registers: Registers) => engine.read(registers).finally(() => registers.close());
   if (engine.openFile !== undefined && (await kindOfCopy(dir)) === 'file') {
     const { held, problems } = await readAndClose(await engine.openFile(join(dir, 'survivor')));
     return { engine: 'file', otherKeys: 0, sound: problems.length === 0, problems, ...held };
   }
-  const digest = await checkSnapshotFile(join(dir, 'survivor.db'));
+  const snapshot = join(dir, 'survivor.db');
+  const summary = await summarizeDatabase(snapshot);
+  const context = await options.chooseEtcd(summary.version);
   const dataDir = join(dir, 'looked-at');
-  await restore(join(dir, 'survivor.db'), { ...COPY, dataDir });
-  return await withIsolated(options, calls, { ...COPY, dataDir }, async (etcd) => {
+  await restoreSnapshot(context, snapshot, { ...COPY, dataDir });
+  return await withIsolated(context, { ...COPY, dataDir }, async (etcd) => {
+    const alarms = await etcd.unblock();
     const registers = engine.openRegisters([etcd.clientUrl]);
     const { held, problems, keys = 0 } = await readAndClose(registers);
     const [{ revision }, all, ours] = await Promise.all([
-      calls.status(etcd),
-      calls.countAll(etcd),
-      engine.prefix === undefined ? keys : calls.countUnder(etcd, engine.prefix),
+      etcd.status(),
+      etcd.count(),
+      engine.prefix === undefined ? keys : etcd.count(engine.prefix),
     ]);
-    const unchecked =
-      digest !== undefined ? [] : ['It has no checksum, so its integrity cannot be verified.'];
     return {
       engine: 'etcd' as const,
-      revision,
+      revision: String(revision),
       sound: problems.length === 0,
       otherKeys: all - ours,
-      problems: [...unchecked, ...problems],
+      problems: listOf(
+        !hasChecksum(summary.sizeBytes) && 'It has no checksum, so its integrity cannot be verified.',
+        ...problems,
+      ),
+      state: { ...summary, alarms, ...(await readOriginal(dir)) },
       ...held,
     };
   }).finally(() => rm(dataDir, { recursive: true, force: true }));
-}
-
-/** Restores a snapshot into an empty directory. */
-export async function restore(file: string, to: NewMember): Promise<void> {
-  await rm(to.dataDir, { recursive: true, force: true });
-  const skip = (await checkSnapshotFile(file)) === undefined ? ['--skip-hash-check'] : [];
-  const flags = [
-    ...['--data-dir', to.dataDir, '--name', to.name, '--initial-cluster', `${to.name}=${to.peerUrl}`],
-    ...['--initial-cluster-token', to.token, '--initial-advertise-peer-urls', to.peerUrl],
-  ];
-  await restoreSnapshot([file, ...flags, ...skip]);
-}
-
-/** Saves a snapshot of a member. This works even without a majority. */
-export async function saveFrom(
-  clientUrl: string,
-  dir: string,
-  credentials: Readonly<Record<string, string>>,
-  name = 'survivor.db',
-): Promise<void> {
-  const path = join(dir, name);
-  // A copy on loopback has no certificates, but it has the users of the original.
-  const { ETCDCTL_USER } = credentials;
-  const userOnly: Record<string, string> = ETCDCTL_USER === undefined ? {} : { ETCDCTL_USER };
-  const known = clientUrl.startsWith('https:') ? credentials : userOnly;
-  await etcdctl(['--endpoints', clientUrl, 'snapshot', 'save', `${path}.new`], known);
-  await checkSnapshotFile(`${path}.new`);
-  await rename(`${path}.new`, path);
 }
 
 export async function kindOfCopy(dir: string): Promise<'etcd' | 'file' | undefined> {
@@ -139,9 +163,11 @@ export async function kindOfCopy(dir: string): Promise<'etcd' | 'file' | undefin
   return (await exists(join(dir, 'survivor'))) ? 'file' : undefined;
 }
 
-/** Returns the digest with which the snapshot in `dir` ends, after checking it. Other copies have none. */
+/** Checks the snapshot in `dir`, and returns a text that identifies the copy. Only a checksum allows that. */
 export async function digestCopy(dir: string): Promise<string | undefined> {
-  return (await kindOfCopy(dir)) === 'etcd' ? await checkSnapshotFile(join(dir, 'survivor.db')) : undefined;
+  if ((await kindOfCopy(dir)) !== 'etcd') return undefined;
+  const digest = await checkSnapshotFile(join(dir, 'survivor.db'));
+  return digest && JSON.stringify([digest, await readOriginal(dir)]);
 }
 
 async function copyDirectory(from: string, to: string): Promise<void> {
@@ -196,45 +222,5 @@ async function assertNotOpen(path: string): Promise<void> {
     hint:
       'A member that responds is read through its address. ' +
       'If a member does not respond because it is waiting for a majority, stop it first.',
-  });
-}
-
-const PAGE_BYTES = 512;
-const DIGEST_BYTES = 32;
-const CHUNK_BYTES = 1024 * 1024;
-
-/**
- * Recomputes the digest that etcd appends to a snapshot, because `etcdctl snapshot status` does not detect a
- * flipped byte. Returns the digest, or `undefined` if the file has none (a plain copy of `member/snap/db`), so that its
- * integrity cannot be checked.
- */
-async function checkSnapshotFile(path: string): Promise<string | undefined> {
-  const handle = await open(path, 'r');
-  try {
-    const { size } = await handle.stat();
-    if (size > 0 && size % PAGE_BYTES === 0) return undefined;
-    if (size % PAGE_BYTES !== DIGEST_BYTES) throw damaged(path, 'its size is not valid for a snapshot');
-    const hash = createHash('sha256');
-    const buffer = Buffer.alloc(CHUNK_BYTES);
-    for (let at = 0; at < size - DIGEST_BYTES; ) {
-      const { bytesRead } = await handle.read(buffer, 0, Math.min(CHUNK_BYTES, size - DIGEST_BYTES - at), at);
-      if (bytesRead === 0) throw damaged(path, 'it is truncated');
-      hash.update(buffer.subarray(0, bytesRead));
-      at += bytesRead;
-    }
-    const saved = Buffer.alloc(DIGEST_BYTES);
-    await handle.read(saved, 0, DIGEST_BYTES, size - DIGEST_BYTES);
-    if (!hash.digest().equals(saved)) throw damaged(path, 'its checksum does not match');
-    return saved.toString('hex');
-  } finally {
-    await handle.close();
-  }
-}
-
-function damaged(path: string, why: string): DrError {
-  return refusal('E_BAD_SNAPSHOT', {
-    message: `${path} is not a valid etcd snapshot: ${why}.`,
-    hint: 'Use another snapshot, or omit it: the chain can also be rebuilt from the loglets.',
-    context: { path },
   });
 }

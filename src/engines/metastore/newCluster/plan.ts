@@ -64,6 +64,7 @@ export function placeMembers(input: PlacementInput, start: NewMetaStore['start']
       postponed: unlessEmpty(changes.postponed),
       replace: unlessEmpty(replace),
       setAside: unlessEmpty(setAside),
+      caveats: unlessEmpty(input.caveats ?? []),
       digests: unlessEmpty(digests),
     }),
   };
@@ -207,6 +208,7 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag
       `${plural(chosen.otherKeys, 'key')} of other applications in this ` +
         `${metaStoreTraits(made.engine).noun} ${inflect(chosen.otherKeys, 'is', 'are')} restored as ${chosen.name} had ${inflect(chosen.otherKeys, 'it', 'them')}. ` +
         'Later writes to these keys through the lost members cannot be recovered.',
+    ...(made.caveats ?? []),
   );
 }
 

@@ -102,6 +102,8 @@ export const placementShape = {
   /** The members that `--replace` and `--set-aside` name. */
   replace: z.array(z.string()).exactOptional(),
   setAside: z.array(z.string()).exactOptional(),
+  /** Sentences about the state that a new cluster would lose or change, apart from the registers. */
+  caveats: z.array(z.string()).exactOptional(),
   /** The digests by which a host recognises that the operator has passed a copy of its data. */
   digests: z.array(z.string()).exactOptional(),
 };

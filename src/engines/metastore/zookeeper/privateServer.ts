@@ -1,5 +1,8 @@
+import { createHash, randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
+import { messageOf } from '../../../core/errors.ts';
 import type { ZooKeeperServer } from '../../../log/zookeeper/address.ts';
+import type { DigestAuth } from '../../../log/zookeeper/credentials.ts';
 import { readServerStatus } from '../../../log/zookeeper/serverStatus.ts';
 import { freePorts } from '../../../system/network.ts';
 import type { Clock } from '../../../system/ports.ts';
@@ -10,6 +13,8 @@ export interface PrivateServer {
   readonly address: ZooKeeperServer;
   /** The last transaction in the data with which the server started. */
   readonly zxid: bigint;
+  /** A user who may read every znode of this server, whatever its ACL. */
+  readonly superuser: DigestAuth;
 }
 
 export interface PrivateServerOptions {
@@ -22,32 +27,74 @@ export interface PrivateServerOptions {
 /** Loading a large snapshot takes minutes. A server that cannot load its data exits instead. */
 const STARTING = { forMs: 600_000, everyMs: 100 };
 
-/** Runs a standalone server on `dataDir` while `use` runs. */
+/** Other applications may rely on a higher `jute.maxbuffer` than vlog-dr's configuration states. */
+const MAX_BUFFER_BYTES = 256 * 1024 * 1024;
+
+/**
+ * No client can reach the private server to keep its znodes alive, so the server must not delete any. It
+ * expires sessions once per tick, and container and TTL znodes once per check. Both intervals are 23 days here.
+ */
+const WITHOUT_EXPIRY = {
+  settings: ['tickTime=2000000000', 'minSessionTimeout=1000'],
+  javaOption: '-Dznode.container.checkIntervalMs=2000000000',
+} as const;
+
+/**
+ * Runs a standalone server on `dataDir` while `use` runs.
+ *
+ * Without extended types, a server takes each TTL znode for the ephemeral znode of a dead session, and deletes
+ * it. With them, it cannot load the sessions of a server with the id 255, but a site with that id has no TTL znodes.
+ */
 export async function withPrivateServer<T>(
-  { clock, maxBufferBytes, signal }: PrivateServerOptions,
+  options: PrivateServerOptions,
   dataDir: string,
   use: (server: PrivateServer) => Promise<T>,
 ): Promise<T> {
+  try {
+    return await runServer({ ...options, hasExtendedTypes: true }, dataDir, use);
+  } catch (error) {
+    if (!messageOf(error).includes('Invalid ephemeralOwner')) throw error;
+    return await runServer({ ...options, hasExtendedTypes: false }, dataDir, use);
+  }
+}
+
+async function runServer<T>(
+  {
+    clock,
+    maxBufferBytes = 0,
+    signal,
+    hasExtendedTypes,
+  }: PrivateServerOptions & { hasExtendedTypes: boolean },
+  dataDir: string,
+  use: (server: PrivateServer) => Promise<T>,
+): Promise<T> {
+  const superuser = { username: 'super', password: randomBytes(24).toString('hex') };
+  const digest = createHash('sha1').update(`super:${superuser.password}`).digest('base64');
   const installed = await findZooKeeper();
   const [port = 0] = await freePorts(1);
   const address = { host: '127.0.0.1', port };
   const ports = [{ port, peerPort: 0, electionPort: 0 }];
   const args = await prepareZooKeeperServer(installed, ports, 0, dataDir, {
-    maxBufferBytes,
+    maxBufferBytes: Math.max(maxBufferBytes, MAX_BUFFER_BYTES),
+    extraSettings: [
+      ...WITHOUT_EXPIRY.settings,
+      `extendedTypesEnabled=${hasExtendedTypes}`,
+      `DigestAuthenticationProvider.superDigest=super:${digest}`,
+    ],
     isHeapSmall: false,
   });
   const server = {
     product: 'ZooKeeper',
     dataDir,
     program: installed.java,
-    args,
+    args: [WITHOUT_EXPIRY.javaOption, ...args],
     // The server has synced every write that it acknowledged.
     stopSignal: 'SIGKILL',
     signal,
     starting: STARTING,
     probe: async () => {
       const status = await readServerStatus(address, { timeoutMs: 1_000 });
-      return status.state === 'serving' ? { address, zxid: status.zxid } : undefined;
+      return status.state === 'serving' ? { address, zxid: status.zxid, superuser } : undefined;
     },
     explain: (output: string) => output.match(/^[\w.$]*(Exception|Error)\b.*$/m)?.[0],
   } as const;

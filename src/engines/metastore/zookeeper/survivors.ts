@@ -79,7 +79,7 @@ export function optionsForCopy(
 }
 
 /** Runs `use` with a session of its own. `root` replaces the path of the URL. */
-function withSession<T>(
+export function withSession<T>(
   options: ZooKeeperMetaStoreOptions,
   use: (session: ZooKeeperSession) => Promise<T>,
   root = parseZooKeeperUrl(options.url).root,

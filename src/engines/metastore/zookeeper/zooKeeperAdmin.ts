@@ -35,8 +35,9 @@ import {
   type MemberHosts,
   type MemberHostsOptions,
 } from '../hosts/memberHosts.ts';
+import { assertSound, type RehearsedRestore } from '../privateRestore.ts';
 import { markOpened, WorkDir } from '../workDir.ts';
-import { chooseEpoch, createSeed, listStateFiles, VERSION_DIR } from './dataDirectory.ts';
+import { listStateFiles, VERSION_DIR } from './dataDirectory.ts';
 import {
   findLocalLogDir,
   LocalControl,
@@ -44,7 +45,9 @@ import {
   RemoteControl,
   seedDir,
 } from './memberControl.ts';
-import { type PrivateServer, withPrivateServer } from './privateServer.ts';
+import { createEnsemble, TOKEN_PATH, verifySeed, type WithServer } from './newEnsemble.ts';
+import { withPrivateServer } from './privateServer.ts';
+import { findZooKeeper } from './server.ts';
 import {
   assertHasLog,
   copyDataDirectory,
@@ -67,13 +70,14 @@ export interface ZooKeeperAdminOptions extends Runtime {
   readonly workDir: string;
 }
 
-/** This znode holds the token of the recovery that created the ensemble. It serves as a cluster id. */
-const TOKEN_PATH = '/ensemble';
 const ELECTION = { forMs: 10_000, everyMs: 200 };
 /** A private server that has just started may need longer than a production ensemble. */
 const COPY_TIMEOUT_MS = 30_000;
 const WITHOUT_LOG =
   'It has no transaction log, so it lacks every later write, also those of other applications.';
+const OTHER_CLIENTS =
+  'Other applications keep the sessions that the survivor knew, and their watches report all new writes. ' +
+  'A watch does not report that a write was lost, so restart any application that caches its znodes.';
 const HOLDS_LOGLETS =
   'It also holds ZooKeeper loglets, and may lack their latest entries and seals. ' +
   'Its chains are used as evidence, but it is not restored.';
@@ -153,6 +157,10 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     const status = member && (await this.#observe(member));
     if (status?.state === 'serves')
       return await readContents(this.#optionsFor([status]), BigInt(status.revision ?? 0));
+    return await this.#readCopy(source, keep);
+  }
+
+  async #readCopy(source: SurvivorSource, keep?: { readonly runId: string }): Promise<SurvivorContents> {
     const saved = keep && this.#copyDir(keep.runId, source);
     if (saved !== undefined) await this.#copy(source, saved);
     return await this.#work.withScratch('copy', async (scratch) => {
@@ -198,31 +206,40 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     const run = this.#work.run(runId);
     const [dataDir, seed] = [join(run.dir, 'isolated'), seedDir(run)];
     if (from !== undefined) await copyDataDirectory(this.#copyDir(runId, from), dataDir);
-    const { value, zxid } = await this.#withServer(dataDir, async (options) => {
-      const [session, store] = [new ZooKeeperSession(options), new ZooKeeperMetaStore(options)];
-      try {
-        await session.ensurePath(TOKEN_PATH);
-        // A resumed run must not revert its own writes, which a standalone server commits when it logs them.
-        if ((await session.get(TOKEN_PATH))?.data.toString() !== token) await revertUnconfirmed(options);
-        await session.set(TOKEN_PATH, Buffer.from(token));
-        const value = await use(store);
-        await session.set(TOKEN_PATH, Buffer.from(token));
-        return { value, zxid: (await session.stat(TOKEN_PATH))?.mzxid ?? 0n };
-      } finally {
-        await Promise.all([session.close(), store.close()]);
-      }
-    });
-    // A server writes a complete snapshot each time that it starts.
-    await this.#withServer(dataDir, async () => undefined);
-    const snapshot = (await listStateFiles(dataDir)).findLast(({ kind }) => kind === 'snapshot');
-    if (snapshot === undefined || snapshot.zxid < zxid)
-      throw new PortError('unavailable', {
-        subject: 'ZooKeeper on a copy',
-        message: `it wrote no snapshot of the rebuilt registers in ${dataDir}. The members were not changed`,
-        isTransient: false,
-      });
-    await createSeed(seed, snapshot, chooseEpoch(this.#options.clock.now(), snapshot.zxid));
+    const value = await createEnsemble(
+      this.#withServer,
+      { dataDir, seed, token, clock: this.#options.clock },
+      use,
+    );
     return { value, clusterId: token, savedAs: seed };
+  }
+
+  async checkPrograms(): Promise<string> {
+    return `ZooKeeper with ${(await findZooKeeper()).java}`;
+  }
+
+  async checkRestore(chosen: SurvivorContents | undefined): Promise<string[]> {
+    await findZooKeeper();
+    return listOf(chosen !== undefined && chosen.otherKeys > 0 && OTHER_CLIENTS);
+  }
+
+  rehearse(name: string, use: (registers: MetaStore) => Promise<void>): Promise<RehearsedRestore> {
+    return this.#work.withTrialRun(async ({ runId }) => {
+      const from = { origin: 'member', name } as const;
+      const first = findMember(this.members, name);
+      const before = BigInt((await this.#observe(first)).revision ?? 0);
+      const copy = await this.#readCopy(from, { runId });
+      assertSound(name, copy);
+      const { savedAs } = await this.isolated({ runId, token: runId, first, cofounders: [], from }, use);
+      // A copy that lacks the end of the log must fail the comparison, so its own zxid is not enough.
+      const copied = BigInt(copy.revision ?? 0);
+      return await verifySeed(
+        this.#withServer,
+        savedAs,
+        this.#optionsFor([first]),
+        copied > before ? copied : before,
+      );
+    });
   }
 
   open(cluster: NewCluster & { readonly clusterId: string }): Promise<StartedMember> {
@@ -271,6 +288,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
 
   async close(): Promise<void> {
     this.#closing.abort();
+    await this.#work.close();
   }
 
   async #observe(member: MemberConfig): Promise<MemberStatus> {
@@ -321,15 +339,12 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     return findMember(this.#configs, name);
   }
 
-  #withServer<T>(
-    dataDir: string,
-    use: (options: ZooKeeperMetaStoreOptions, server: PrivateServer) => Promise<T>,
-  ): Promise<T> {
+  readonly #withServer: WithServer = (dataDir, use) => {
     const { clock, driver } = this.#options;
     const options = { clock, maxBufferBytes: driver.maxBufferBytes, signal: this.#closing.signal };
     const patient = { ...driver, timeoutMs: Math.max(driver.timeoutMs, COPY_TIMEOUT_MS) };
     return withPrivateServer(options, dataDir, (server) => use(optionsForCopy(patient, server), server));
-  }
+  };
 
   #copyDir(runId: string, { origin, name }: SurvivorSource): string {
     return join(

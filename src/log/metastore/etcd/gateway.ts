@@ -136,13 +136,20 @@ export class EtcdGateway {
    * A member's database quota in bytes, or 0 if it is unknown. Before etcd 3.6, only its metrics contain it.
    */
   async readQuota(endpoint: string): Promise<bigint> {
-    const signal = AbortSignal.timeout(this.#options.requestTimeoutMs);
-    const metrics = await this.#agent
-      .request({ origin: endpoint, path: '/metrics', method: 'GET', signal })
-      .then(({ body }) => body.text())
-      .catch(() => '');
+    const { text: metrics } = await this.get(endpoint, '/metrics').catch(() => ({ text: '' }));
     const bytes = Number(/^etcd_server_quota_backend_bytes (\S+)$/m.exec(metrics)?.[1]);
     return Number.isSafeInteger(bytes) && bytes > 0 ? BigInt(bytes) : 0n;
+  }
+
+  /** Requests a page outside the v3 API, without a login. */
+  async get(endpoint: string, path: string): Promise<{ status: number; text: string }> {
+    const signal = AbortSignal.timeout(this.#options.requestTimeoutMs);
+    try {
+      const response = await this.#agent.request({ origin: endpoint, path, method: 'GET', signal });
+      return { status: response.statusCode, text: await response.body.text() };
+    } catch (error) {
+      throw noAnswer(endpoint, error);
+    }
   }
 
   async close(): Promise<void> {

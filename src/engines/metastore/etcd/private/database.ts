@@ -1,0 +1,132 @@
+import { join } from 'node:path';
+import { crc32c } from '@node-rs/crc32';
+import { toArray } from '../../../../system/concurrency.ts';
+import { BoltFile, damagedSnapshot } from './boltFile.ts';
+
+/**
+ * Reads etcd's database without starting etcd. That is necessary to choose the release that may open it, and
+ * it keeps the comparison of a restore independent of the program that made the restore.
+ */
+
+export interface DatabaseSummary {
+  readonly sizeBytes: number;
+  /** The cluster's version, such as `3.5.0`. A cluster that never had a leader has none. */
+  readonly version: string | undefined;
+  readonly requiresLogin: boolean;
+  readonly leases: number;
+}
+
+export function databaseFile(dataDir: string): string {
+  return join(dataDir, 'member', 'snap', 'db');
+}
+
+export function summarizeDatabase(path: string): Promise<DatabaseSummary> {
+  return BoltFile.with(path, 'r', async (file) => ({
+    sizeBytes: file.sizeBytes,
+    version: (await file.get('cluster', 'clusterVersion'))?.bytes.toString(),
+    requiresLogin: await requiresLogin(file),
+    leases: (await toArray(file.entries('lease'))).length,
+  }));
+}
+
+async function requiresLogin(file: BoltFile): Promise<boolean> {
+  return (await file.get('auth', 'authEnabled'))?.bytes[0] === 1;
+}
+
+/**
+ * Moves the last compaction of a database to `revision`, and etcd then continues from there. This has the effect
+ * of `snapshot restore --bump-revision --mark-compacted`, which older releases such as Debian 12's lack.
+ */
+export function markCompacted(path: string, revision: bigint): Promise<void> {
+  const bytes = Buffer.alloc(8);
+  bytes.writeBigInt64BE(revision);
+  return BoltFile.with(path, 'r+', async (file) => {
+    for (const key of ['finishedCompactRev', 'scheduledCompactRev']) {
+      const value = await file.get('meta', key);
+      if (value === undefined) throw damagedSnapshot(path, 'it records no compaction');
+      await file.overwrite(value, bytes);
+    }
+  });
+}
+
+export interface Comparison {
+  /** The number of keys in the survivor. */
+  readonly keys: number;
+  /** The keys, users and roles that are missing or different. */
+  readonly differing: readonly string[];
+  /** The keys that etcd has deleted because their lease ended. */
+  readonly expired: readonly string[];
+}
+
+/**
+ * Compares each key's value, revisions and lease, and the users and roles. A key with a later revision than
+ * the survivor's is a register that the recovery wrote, because no other client knows the private etcd.
+ */
+export async function compareDatabases(survivor: string, result: string): Promise<Comparison> {
+  const [before, after] = await Promise.all([
+    BoltFile.with(survivor, 'r', readState),
+    BoltFile.with(result, 'r', readState),
+  ]);
+  const differing: string[] = [];
+  const expired: string[] = [];
+  for (const [key, { checksum, lease }] of before.keys) {
+    const found = after.keys.get(key);
+    if (found !== undefined && (found.checksum === checksum || found.revision > before.revision)) continue;
+    const hasExpired = found === undefined && lease !== undefined && !after.leases.has(lease);
+    (hasExpired ? expired : differing).push(Buffer.from(key, 'latin1').toString());
+  }
+  for (const [name, checksum] of before.accounts)
+    if (after.accounts.get(name) !== checksum) differing.push(name);
+  return { keys: before.keys.size, differing, expired };
+}
+
+interface KeyState {
+  readonly revision: bigint;
+  readonly checksum: number;
+  readonly lease: bigint | undefined;
+}
+
+/** The bucket `key` is ordered by revision. The revision of a deletion has one more byte than this. */
+const REVISION_BYTES = 17;
+
+async function readState(file: BoltFile) {
+  const keys = new Map<string, KeyState>();
+  let revision = 0n;
+  for await (const entry of file.entries('key')) {
+    revision = entry.key.readBigInt64BE();
+    const { key, lease } = decodeKeyValue(entry.value.bytes);
+    if (entry.key.length > REVISION_BYTES) keys.delete(key);
+    else keys.set(key, { revision, lease, checksum: crc32c(entry.value.bytes) });
+  }
+  const leases = new Set<bigint>();
+  for await (const { key } of file.entries('lease')) leases.add(key.readBigUInt64BE());
+  const accounts = new Map<string, number>();
+  for (const bucket of (await requiresLogin(file)) ? ['authUsers', 'authRoles'] : [])
+    for await (const { key, value } of file.entries(bucket))
+      accounts.set(`${bucket}/${key}`, crc32c(value.bytes));
+  return { keys, revision, leases, accounts };
+}
+
+const FIELD = { key: 1n, lease: 6n } as const;
+
+/** Decodes `mvccpb.KeyValue`, a Protocol Buffers message whose fields are integers and byte strings. */
+function decodeKeyValue(bytes: Buffer): { key: string; lease?: bigint } {
+  const decoded: { key: string; lease?: bigint } = { key: '' };
+  let offset = 0;
+  const readInteger = (): bigint => {
+    for (let value = 0n, shift = 0n; ; shift += 7n) {
+      const byte = bytes.readUInt8(offset++);
+      value |= BigInt(byte & 0x7f) << shift;
+      if (byte < 0x80) return value;
+    }
+  };
+  while (offset < bytes.length) {
+    const tag = readInteger();
+    const number = readInteger();
+    const end = (tag & 7n) === 0n ? offset : offset + Number(number);
+    if (tag >> 3n === FIELD.key) decoded.key = bytes.toString('latin1', offset, end);
+    if (tag >> 3n === FIELD.lease) decoded.lease = number;
+    offset = end;
+  }
+  return decoded;
+}
