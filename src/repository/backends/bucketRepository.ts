@@ -15,6 +15,7 @@ import type { StoreCredentials } from './credentials.ts';
 import { probeListingOrder } from './listingOrder.ts';
 import type { Attempt } from './progress.ts';
 import { Requester, type RequestOptions, type Service } from './requester.ts';
+import { download } from './unreadable.ts';
 
 export interface BucketOptions extends RequestOptions {
   /** The address of the service, if it is not the default one. */
@@ -121,11 +122,11 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
   }
 
   get(key: string): Promise<Uint8Array | undefined> {
-    return this.requests.read(`get ${key}`, (attempt) => this.client.read(this.prefix + key, attempt));
+    return this.download(key, (attempt) => this.client.read(this.prefix + key, attempt));
   }
 
   getRange(key: string, range: ByteRange): Promise<Uint8Array | undefined> {
-    return this.requests.read(`get ${key}`, (attempt) => this.client.read(this.prefix + key, attempt, range));
+    return this.download(key, (attempt) => this.client.read(this.prefix + key, attempt, range));
   }
 
   async putInParts(key: string, parts: readonly ObjectPart[]): Promise<void> {
@@ -203,6 +204,10 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
   async close(): Promise<void> {
     this.requests.close();
     this.client.close?.();
+  }
+
+  protected download<T>(key: string, request: (attempt: Attempt) => Promise<T>): Promise<T> {
+    return download({ requests: this.requests, client: this.client, prefix: this.prefix }, key, request);
   }
 
   protected create(key: string, bytes: Buffer, digest?: string): Promise<'created' | 'exists'> {

@@ -6,6 +6,8 @@ import type { StoreFailure } from './bucketFailures.ts';
 import type { WaitLimit } from './waitLimit.ts';
 
 const SLOW_DOWN = /^(SlowDown\w*|ServerBusy|(KMS\.)?ThrottlingException|(user)?RateLimitExceeded)$/i;
+/** Despite its name, this error means that too few of MinIO's disks hold an intact part of the object. */
+export const UNREADABLE_ON_MINIO = 'SlowDownRead';
 const BACK_OFF = { firstMs: 100, mostMs: 5_000 } as const;
 /** A store that serves no request at all for this long is treated as unavailable. */
 const STALLED_MS = 60_000;
@@ -50,6 +52,7 @@ export class Throttling {
     { name, status }: StoreFailure,
     { startedAt, pauses, limit }: ThrottledRequest,
   ): number | undefined {
+    if (name === UNREADABLE_ON_MINIO) return undefined;
     const now = this.#clock.now();
     const isRecent = now - this.#throttledAt < STALLED_MS;
     // A 503 alone may be an outage, but the response to a HEAD request has no body that could say more.

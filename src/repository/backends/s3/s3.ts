@@ -148,7 +148,7 @@ class LockedRepository extends S3Repository {
 
   override async get(key: string): Promise<Uint8Array | undefined> {
     const hidden = await this.#findHidden(key);
-    return await this.requests.read(`get ${key}`, (attempt) =>
+    return await this.download(key, (attempt) =>
       this.client.read(this.prefix + key, attempt, undefined, hidden?.id),
     );
   }

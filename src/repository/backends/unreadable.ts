@@ -1,0 +1,89 @@
+import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
+import { NOT_SENT } from '../../system/network.ts';
+import type { StoreFailure } from './bucketFailures.ts';
+import type { Attempt } from './progress.ts';
+import type { Requester, Service } from './requester.ts';
+import { UNREADABLE_ON_MINIO } from './throttling.ts';
+
+/** The number of other objects that are tried before the store counts as failing. */
+const CONTROLS = 3;
+
+interface Store {
+  readonly requests: Pick<Requester, 'read'>;
+  readonly client: Pick<Service, 'describe'> & {
+    read(name: string, attempt: Attempt): Promise<Uint8Array | undefined>;
+    list(prefix: string, token: undefined, attempt: Attempt): Promise<{ readonly names: readonly string[] }>;
+  };
+  readonly prefix: string;
+}
+
+/**
+ * Downloads an object, and throws `corrupt` if it keeps failing in a working store.
+ *
+ * A store that finds bit rot does not return the wrong bytes. MinIO, for example, closes the connection in the
+ * middle of the body, or answers 503 if the first block is bad. Both look like an outage. The object counts as
+ * damaged if all attempts fail, another object can then be downloaded, and all further attempts fail too.
+ */
+export async function download<T>(
+  store: Store,
+  key: string,
+  request: (attempt: Attempt) => Promise<T>,
+): Promise<T> {
+  const first = await tryDownload(store, key, request);
+  if (!isPortError(first)) return first;
+  if (!(await servesOthers(store, key))) throw first;
+  const second = await tryDownload(store, key, request);
+  if (!isPortError(second)) return second;
+  // The store may have been up only for a moment.
+  if (!(await servesOthers(store, key))) throw second;
+  throw new PortError('corrupt', {
+    subject: `get ${key}`,
+    message: `the store returns other objects, but keeps failing to return this one (${second.detail})`,
+  });
+}
+
+/** Returns a failure that damage could explain, and throws any other. */
+async function tryDownload<T>(
+  { requests, client }: Store,
+  key: string,
+  request: (attempt: Attempt) => Promise<T>,
+): Promise<T | PortError> {
+  let isSuspect = false;
+  const watched = async (one: Attempt): Promise<T> => {
+    isSuspect = false;
+    try {
+      return await request(one);
+    } catch (error) {
+      // An attempt that timed out was aborted by this client.
+      if (!one.signal.aborted) isSuspect = mayBeDamage(client.describe(error));
+      throw error;
+    }
+  };
+  const result = await attempt(() => requests.read(`get ${key}`, watched), 'unavailable');
+  if (isPortError(result) && !(isSuspect && result.isTransient)) throw result;
+  return result;
+}
+
+function mayBeDamage({ name, status, codes }: StoreFailure): boolean {
+  if (status === undefined) return !codes.some((code) => NOT_SENT.includes(code));
+  return status < 300 || status === 500 || name === UNREADABLE_ON_MINIO;
+}
+
+/** The object's neighbours are tried first, because they have a similar size, and a bad link would cut them off too. */
+async function servesOthers({ requests, client, prefix }: Store, key: string): Promise<boolean> {
+  const tried = new Set<string>();
+  for (const folder of [key.slice(0, key.lastIndexOf('/') + 1), '']) {
+    const page = await ignorePortError(() =>
+      requests.read(`list ${folder}`, (one) => client.list(prefix + folder, undefined, one)),
+    );
+    if (page === undefined) return false;
+    for (const name of page.names.filter((one) => one !== prefix + key && !tried.has(one))) {
+      const bytes = await ignorePortError(() =>
+        requests.read(`get ${name}`, (one) => client.read(name, one)),
+      );
+      if (bytes !== undefined) return true;
+      if (tried.add(name).size === CONTROLS) return false;
+    }
+  }
+  return false;
+}
