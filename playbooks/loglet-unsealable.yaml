@@ -135,7 +135,7 @@ steps:
     id: repair
     phase: reconstitution
     title: Restore the number of copies
-    when: { finding: SEGMENT_UNDER_REPLICATED }
+    when: { finding: [SEGMENT_UNDER_REPLICATED, SEGMENT_ONLY_IN_REPOSITORY] }
     why: The segments that were on the unreachable servers now have fewer copies than their policy requires.
     command: repair
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }

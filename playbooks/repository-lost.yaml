@@ -10,7 +10,8 @@ appliesWhen:
   metaStore: [ok, degraded]
   not: { finding: [FORK, CONTRADICTION] }
 now: >-
-  Every entry is still on the LogServers. Logs that require snapshots cannot be reconfigured without the repository, so a
+  Every entry is still on the LogServers, unless it was restored and no repair has copied it there yet.
+  Logs that require snapshots cannot be reconfigured without the repository, so a
   server failure may stop their appends. A recovery from another disaster would now have less evidence.
 doNot:
   - command: creating an empty repository at the same address by hand

@@ -82,6 +82,16 @@ steps:
     ifItFails: The logs take appends, but their old positions cannot be read yet. Resume the playbook.
     undo: There is no need to undo this. Copies that return are used again.
   - do: run
+    id: repair
+    phase: reconstitution
+    title: Copy the restored entries to the LogServers
+    when: { finding: SEGMENT_ONLY_IN_REPOSITORY }
+    why: Until this is done, the repository holds their only copy. Reads and appends continue meanwhile.
+    command: repair
+    needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
+    ifItFails: The entries are still read from the repository. The copies made so far are kept.
+    undo: There is nothing to undo, because this step only adds copies.
+  - do: run
     id: verify
     phase: reconstitution
     title: Read everything back
@@ -92,5 +102,6 @@ steps:
     undo: There is nothing to undo, because this step only reads.
 afterwards:
   - Inform the owners of the data where each log ends. Entries that were appended after its last backup are lost.
-  - Keep the repository. It holds the only copy of the restored entries.
+  - when: { finding: SEGMENT_ONLY_IN_REPOSITORY }
+    text: Keep the repository. It holds the only copy of some entries until `vlog-dr repair --apply` has succeeded.
   - Create restore points with `vlog-dr backup --follow --restore-points 15m`, so that all logs can be restored to one moment.

@@ -46,7 +46,7 @@ steps:
       - id: restore
         title: No, or it would take too long - read the positions from the repository
         consequence: >-
-          Entries that were saved with `backup --data` are checked, and are read from the repository from then on. The plan
+          Entries that were saved with `backup --data` are checked, and are copied back to the servers. The plan
           shows which positions the backup has and which stay missing. An old disk that returns later is still used.
         recommendedWhen: { entriesBackedUp: true }
       - id: destroyed
@@ -108,8 +108,8 @@ steps:
         - { answer: { disks: restore } }
         - { finding: SEGMENT_LOST, entriesBackedUp: true }
     why: >-
-      The backed-up entries of the lost segments become part of the log again. They are read directly from the repository,
-      and are not copied to the servers.
+      The backed-up entries of the lost segments become part of the log again. They are read directly from the repository
+      until the repair has copied them to the servers.
     command: restore ${log}
     each: { of: log, partial: true, finding: [SEGMENT_UNREADABLE, SEGMENT_LOST] }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
@@ -162,8 +162,8 @@ steps:
     id: repair
     phase: reconstitution
     title: Restore the number of copies
-    when: { finding: SEGMENT_UNDER_REPLICATED }
-    why: Entries that only one server brought back need more copies.
+    when: { finding: [SEGMENT_UNDER_REPLICATED, SEGMENT_ONLY_IN_REPOSITORY] }
+    why: Entries that only the repository or one server holds need more copies.
     command: repair
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
     ifItFails: No data is lost. The segments stay under-replicated until the repair succeeds.
@@ -178,6 +178,8 @@ steps:
     ifItFails: Nothing was changed. The output lists the affected positions and servers.
     undo: There is nothing to undo, because this step only reads.
 afterwards:
+  - when: { finding: SEGMENT_ONLY_IN_REPOSITORY }
+    text: Keep the repository. It holds the only copy of some entries until `vlog-dr repair --apply` has succeeded.
   - >-
     If neither a backup nor an old disk can bring the entries back, run `vlog-dr verify --apply --accept-loss LOG` to record
     the loss. After a recovery, trimming stays disabled until you do.

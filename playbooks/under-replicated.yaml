@@ -6,10 +6,10 @@ severity: warning
 drivers: [native]
 minutes: { least: 2, most: 60 }
 appliesWhen:
-  finding: [SEGMENT_UNDER_REPLICATED, COPY_SHORT, RECOVERY_NOT_VERIFIED]
+  finding: [SEGMENT_UNDER_REPLICATED, SEGMENT_ONLY_IN_REPOSITORY, COPY_SHORT, RECOVERY_NOT_VERIFIED]
   metaStore: [ok, degraded]
   writable: true
-  not: { finding: [METASTORE_STALE, FORK, CONTRADICTION, SEGMENT_LOST, SEGMENT_UNREADABLE] }
+  not: { finding: [METASTORE_STALE, FORK, CONTRADICTION, SEGMENT_LOST, SEGMENT_UNREADABLE, RESTORED_ENTRIES_UNREADABLE] }
 now: >-
   The log works, and everything can be read. Some segments have too few copies, so losing another disk could lose entries.
   After a recovery, nothing is trimmed or collected until everything has been read back.
@@ -23,9 +23,10 @@ steps:
     id: repair
     phase: reconstitution
     title: Copy the missing entries
-    when: { finding: SEGMENT_UNDER_REPLICATED }
+    when: { finding: [SEGMENT_UNDER_REPLICATED, SEGMENT_ONLY_IN_REPOSITORY] }
     why: >-
       Each incomplete copy is completed from the others, and the copies of a replaced disk are recreated on another server.
+      Restored segments are copied from the repository.
       Unreachable servers are only listed, because they may still return with their data.
     command: repair
     needs: { metaStore: [ok, degraded], not: { finding: [METASTORE_STALE, FORK, CONTRADICTION] } }

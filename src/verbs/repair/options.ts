@@ -6,7 +6,8 @@ export const repair = [
     summary: 'restore missing and damaged copies',
     description:
       'Completes under-replicated segments and replaces damaged entries from intact copies, ' +
-      'while appends continue. It waits for unreachable servers unless you name them with --replace. ' +
+      'while appends continue. It also copies restored segments from the repository to the LogServers. ' +
+      'It waits for unreachable servers unless you name them with --replace. ' +
       'Without --apply, it only prints the plan.',
     examples: ['vlog-dr repair --apply', 'vlog-dr repair --replace s3 --bandwidth 50 --apply'],
     options: [
