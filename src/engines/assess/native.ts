@@ -19,6 +19,7 @@ import { type LogId, MAX_POSITION, type Position } from '../../core/ids.ts';
 import { listStoredSegments } from '../../repository/checks/dataCheck.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
+import { readReplacements, withoutReplaced } from '../../repository/native/succession.ts';
 import type { Repository } from '../../repository/repository.ts';
 import type { RestorePoint } from '../../repository/restorePoint.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
@@ -151,8 +152,10 @@ async function findPredecessorPoint(
 ): Promise<RestorePoint | undefined> {
   if (archive === undefined || !observation.registerReadable || logs.length > 0) return undefined;
   const points = new RestorePoints(archive.repository);
-  const excluded = new Set<string>([clusterId]);
-  for (const ref of (await points.list()).toReversed()) {
+  const excluded = new Set<string>();
+  const refs = (await points.list()).filter(({ cluster }) => cluster !== clusterId);
+  const replacements = refs.length === 0 ? [] : await readReplacements(archive.repository);
+  for (const ref of withoutReplaced(refs, replacements).toReversed()) {
     const item = excluded.has(ref.cluster) ? undefined : await points.read(ref);
     if (item === undefined || 'problem' in item) continue;
     if (item.point.engine === 'native' && item.point.cluster.name === name) return item.point;

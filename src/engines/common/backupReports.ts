@@ -112,6 +112,16 @@ export const backupsPruneResultSchema = z.object({
       data: z.array(z.string()).exactOptional(),
     }),
   ),
+  /** Native only: the clusters from which this one descends, with the keys of their expired points and entries. */
+  sources: z
+    .array(
+      z.object({
+        clusterId: z.string(),
+        deleted: z.array(z.string()),
+        keptBecause: z.string().exactOptional(),
+      }),
+    )
+    .exactOptional(),
   /** Restate only; `logs` is then empty. */
   restate: z
     .object({

@@ -14,6 +14,7 @@ import {
   findNewestBackup,
   planPruneBackups,
 } from '../../engines/native/backup/prune.ts';
+import { applySourcesPrune, planSourcesPrune } from '../../engines/native/backup/pruneReplaced.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
 import { findBranches, findCurrentBranch } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
@@ -53,13 +54,19 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   );
   const archive = options.flag('data') ? deps.archive : undefined;
   const plan = await planPruneBackups(deps, { keep, keepFrom, skipped }, archive);
+  const origins = (await findSources(connection)).map(({ origin }) => origin);
+  const mayExpire = archive !== undefined && (retention.asked?.keepMs ?? 0) > 0;
+  const sources = await planSourcesPrune(deps, origins, mayExpire ? keepFrom : undefined);
+  const ofSources = sumBy(sources, ({ deleted }) => deleted.length);
   const snapshots = sumBy(plan.logs, (log) => log.delete.length);
   const objects = sumBy(plan.logs, (log) => log.data?.length ?? 0);
-  const count = snapshots + objects;
+  const count = snapshots + objects + ofSources;
   const isConfirmed = options.flag('confirm') && count > 0;
-  const summary = listOf(plural(snapshots, 'snapshot'), objects > 0 && plural(objects, 'data object')).join(
-    ' and ',
-  );
+  const summary = listOf(
+    plural(snapshots, 'snapshot'),
+    objects > 0 && plural(objects, 'data object'),
+    ofSources > 0 && `${plural(ofSources, 'object')} of replaced clusters`,
+  ).join(' and ');
   if (isConfirmed)
     await confirmApply(app, connection.config.cluster, `${summary} will be permanently deleted.`);
   if (options.flag('confirm')) await retention.store();
@@ -67,12 +74,12 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
     ...(skipped === undefined ? [] : [`SKIPPED log ${logId}: ${skipped}`]),
     ...(dataSkipped === undefined ? [] : [`SKIPPED the entries of log ${logId}: ${dataSkipped}`]),
   ]);
-  const sources = await findSources(connection);
+  if (isConfirmed) await applySourcesPrune(repository, origins, sources);
   const result = isConfirmed
     ? await applyPrune(deps, plan, archive)
     : describePrune(plan, { applied: false });
   app.out.result(
-    result,
+    { ...result, ...(sources.length > 0 && { sources }) },
     () => {
       const rows = result.logs.map((log) => [
         log.logId,
@@ -84,9 +91,10 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
         app.out.table(['log', 'kept', result.applied ? 'deleted' : 'to delete'], rows),
         ...truncateLines(reasons),
         ...countedFromText(countedFrom, now),
-        ...sources.map(
-          ({ clusterId }) =>
-            `The backups of the earlier cluster ${clusterId} are pruned only with its own configuration.`,
+        ...sources.map(({ clusterId, deleted, keptBecause }) =>
+          keptBecause === undefined
+            ? `The restore points and entries of the replaced cluster ${clusterId} have expired (${plural(deleted.length, 'object')}).`
+            : `The backups of the earlier cluster ${clusterId} are kept. ${keptBecause}`,
         ),
         ...(result.applied ? [] : [message]),
       ].join('\n');

@@ -155,8 +155,10 @@ async function findStoredCluster(
       app.reporter.warn(`--name has no effect, because the repository holds no cluster named ${wanted}.`);
     const cluster = choose(repository, all, { driver, id, name });
     const current =
-      cluster.driver === 'restate' && (await findSuccession(backups, BigInt(cluster.id))).current;
-    if (current !== false && String(current) !== cluster.id)
+      cluster.driver === 'restate'
+        ? (await findSuccession(backups, BigInt(cluster.id))).current
+        : cluster.successor;
+    if (current !== undefined && String(current) !== cluster.id)
       app.reporter.warn(
         `Cluster ${current} has replaced cluster ${cluster.id}, so a restore uses its backups. ` +
           `To recover its configuration instead, pass --cluster-id ${current}.`,

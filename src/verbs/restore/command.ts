@@ -6,6 +6,7 @@ import { logId } from '../../core/ids.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { requireNative } from '../../engines/native/backup/points.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
+import { findPointToRestore } from '../../engines/native/load/choosePoint.ts';
 import { observePoint } from '../../engines/native/observe/observePoint.ts';
 import { restatePoint } from '../../engines/restate/moments/points.ts';
 import { finishPlan } from '../../plans/flow.ts';
@@ -30,8 +31,10 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
     }
     case 'native point': {
       const points = openPoints(job.connection);
-      const point = requireNative(await points.find(job.wanted));
-      const plan = planRestorePoint(await observePoint(job.connection.cluster, points.repository, point));
+      const { cluster } = job.connection;
+      const { point, leftBehind } = await findPointToRestore(points, job.wanted, cluster.clusterId);
+      const observed = await observePoint(cluster, points.repository, requireNative(point));
+      const plan = planRestorePoint({ ...observed, leftBehind });
       return await finishPlan(app, job.connection, { plan, kind: restorePointKind }, options);
     }
     case 'volumes': {

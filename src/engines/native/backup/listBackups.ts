@@ -1,11 +1,10 @@
 import { diffChains } from '../../../core/chainDiff.ts';
 import { toJson } from '../../../core/codec/common.ts';
 import { PortError } from '../../../core/errors.ts';
-import { type ClusterId, clusterId, type LogId } from '../../../core/ids.ts';
-import { isRestoredFrom } from '../../../core/restorePoint.ts';
+import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { listOrigins, type Origin } from '../../../repository/native/origins.ts';
 import { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
-import { type PointRef, RestorePoints } from '../../../repository/restorePoints.ts';
-import { isFingerprint } from '../../../repository/retentionPolicy.ts';
+import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';
 import { withMethods } from '../../../system/ports.ts';
 import type {
@@ -78,16 +77,14 @@ export async function diffBackups(
 /** A native cluster from whose restore point this one descends. */
 export interface Source {
   readonly clusterId: ClusterId;
+  /** The restore of that cluster's point. */
+  readonly origin: Origin;
   readonly report: SourceReport;
   /** Reads that cluster's backups. Its MetaStore counts as unreachable. */
   readonly deps: ChainBackups;
 }
 
-/**
- * Finds the cluster that this one was restored from, then the one before that, and so on. The link is the id
- * of a restored loglet, which is derived from the id of the point, so it lasts until the point or that
- * loglet's segment is gone.
- */
+/** Finds the cluster that this one was restored from, then the one before that, and so on. */
 export async function findSources(connection: Connection): Promise<Source[]> {
   const own = requireRepository(connection);
   const { repository } = own.snapshots;
@@ -97,33 +94,12 @@ export async function findSources(connection: Connection): Promise<Source[]> {
     get: () =>
       Promise.reject(new PortError('unavailable', { subject: 'get', message: 'it is not configured' })),
   });
-  const sources: Source[] = [];
-  let candidates = all.filter(
-    ({ cluster }) => !isFingerprint(cluster) && cluster !== connection.cluster.clusterId,
-  );
-  for (;;) {
-    const point = await findRestoredPoint((sources.at(-1)?.deps ?? own).snapshots, candidates);
-    if (point === undefined) return sources;
-    const id = clusterId(point.cluster);
+  const origins = await unlessSigned(listOrigins(repository, connection.cluster.clusterId));
+  return origins.map((origin) => {
+    const { source: id, point } = origin;
     const snapshots = new Snapshots({ repository, clusterId: id, clock, random, writtenBy: '' });
     const restorePoints = all.filter(({ cluster }) => cluster === id).length;
-    const report = { clusterId: id, point: { id: point.id, at: point.at }, restorePoints };
-    sources.push({ clusterId: id, report, deps: { metaStore, snapshots, reporter: own.reporter } });
-    candidates = candidates.filter(({ cluster }) => cluster !== id);
-  }
-}
-
-async function findRestoredPoint(
-  snapshots: Snapshots,
-  points: readonly PointRef[],
-): Promise<PointRef | undefined> {
-  if (points.length === 0) return undefined;
-  for await (const [logId, refs] of snapshots.listDocuments()) {
-    const oldest = refs.find(({ version }) => version > 0);
-    const item = oldest && (await snapshots.find(oldest));
-    const first = item !== undefined && 'document' in item ? item.document.chain.segments[0] : undefined;
-    const point = first && points.find(({ id }) => isRestoredFrom(id, logId, first.logletId));
-    if (point !== undefined) return point;
-  }
-  return undefined;
+    const report = { clusterId: id, point, restorePoints };
+    return { clusterId: id, origin, report, deps: { metaStore, snapshots, reporter: own.reporter } };
+  });
 }

@@ -6,6 +6,7 @@ import type { DataManifest, NamedData } from '../../../repository/native/data/fo
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { SnapshotRef } from '../../../repository/native/snapshots/format.ts';
 import { filterUnlocked } from '../../../repository/repository.ts';
+import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { findRetentionClock } from '../../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { BackupsPruneResult } from '../../common/backupReports.ts';
@@ -86,16 +87,21 @@ export async function namedData(archive: LogArchive, logId: LogId): Promise<Name
   }
   // Only a manifest of the whole segment can make an object superfluous. Without one, any object may still be
   // needed.
-  const ends = new Map(
-    all.flatMap((named) => (named.kind === 'segment' ? [[named.logletId, named.ref.end] as const] : [])),
+  const wholes = new Map(
+    all.flatMap((named) => (named.kind === 'segment' ? [[named.logletId, named.ref] as const] : [])),
   );
   return all.map((named) => {
     const shas = needed.get(named.logletId);
     const isNamed =
       named.kind !== 'object' || shas === undefined || shas === 'all' || shas.has(named.object.sha256);
     // An object beyond the segment's end holds entries that the log lost in a rollback. It is their only
-    // copy.
-    const isInside = named.kind === 'object' && named.object.to <= (ends.get(named.logletId) ?? -1n);
+    // copy. One that starts below the manifest holds trimmed entries, which a point may still need.
+    const whole = wholes.get(named.logletId);
+    const isInside =
+      named.kind === 'object' &&
+      whole !== undefined &&
+      named.object.from >= whole.from &&
+      named.object.to <= whole.end;
     return { named, superfluous: !isNamed && isInside, covers: covered.get(named.key) };
   });
 }
@@ -118,6 +124,8 @@ type HistoryEntry = Prunable & { readonly ref: SnapshotRef; readonly chain?: Cha
 /** The objects that a prune would delete from each log's backups. */
 interface PrunePlan {
   readonly repository: string;
+  /** The keys of the restore points whose entries the plan keeps. */
+  readonly knownPoints: readonly string[];
   readonly logs: readonly {
     readonly logId: LogId;
     readonly kept: number;
@@ -143,6 +151,7 @@ export async function planPruneBackups(
     throw new DrError('E_USAGE', {
       message: 'At least one snapshot of a log must be kept. Nothing was deleted.',
     });
+  const knownPoints = await listPointKeys(archive);
   const points = archive && (await neededByPoints(archive));
   const logs = await mapLogs(deps, undefined, async ({ snapshots, metaStore }, logId) => {
     const { chains, ...log } = await planLog(snapshots, logId, retention);
@@ -156,7 +165,12 @@ export async function planPruneBackups(
     const data = prunableData(await namedData(archive, logId), [register, ...chains], points.get(logId));
     return { ...log, data: await filterUnlocked(archive.repository, data, (key) => key) };
   });
-  return { repository: deps.snapshots.repository.url, logs };
+  return { repository: deps.snapshots.repository.url, knownPoints, logs };
+}
+
+async function listPointKeys(archive: LogArchive | undefined): Promise<string[]> {
+  const refs = archive && (await new RestorePoints(archive.repository).list(archive.clusterId));
+  return refs?.map(({ key }) => key) ?? [];
 }
 
 type LogPlan = PrunePlan['logs'][number] & { readonly chains: readonly Chain[] };
@@ -217,9 +231,32 @@ export async function applyPrune(
     // history.
     for (const ref of log.delete) await deps.snapshots.remove(ref);
     await deps.snapshots.removeUnusedParts(log.logId);
-    await TaskPool.each(data, AT_A_TIME, async (key) => await archive?.remove(key));
   });
-  return describePrune(plan, { applied: true });
+  const final = await spareNewPoints(deps, plan, archive);
+  await TaskPool.each(final.logs, AT_A_TIME, async ({ data = [], newest }) => {
+    if (newest !== undefined) await TaskPool.each(data, AT_A_TIME, async (key) => await archive?.remove(key));
+  });
+  return describePrune(final, { applied: true });
+}
+
+/**
+ * Keeps the entries of restore points that were written since the plan. A prune lists the points after it has
+ * deleted the snapshots, and the writer of a point looks for a snapshot after it has written the point, so at
+ * least one of them notices the other.
+ */
+async function spareNewPoints(
+  deps: ChainBackups,
+  plan: PrunePlan,
+  archive: LogArchive | undefined,
+): Promise<PrunePlan> {
+  const known = new Set(plan.knownPoints);
+  if ((await listPointKeys(archive)).every((key) => known.has(key))) return plan;
+  const again = await planPruneBackups(deps, { keep: Number.MAX_SAFE_INTEGER }, archive);
+  const prunable = new Set(again.logs.flatMap(({ data = [] }) => data));
+  const logs = plan.logs.map((log) =>
+    log.data ? { ...log, data: log.data.filter((key) => prunable.has(key)) } : log,
+  );
+  return { ...plan, logs };
 }
 
 export function describePrune(

@@ -6,6 +6,7 @@ import { describeLogGaps } from '../../../../core/restorePoint.ts';
 import { listOf, momentText, plural, truncateLines } from '../../../../core/text.ts';
 import { requireNative } from '../../../../engines/native/backup/points.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
+import { recordOrigin } from '../../../../engines/native/load/choosePoint.ts';
 import { type RefillLog, refillLogs } from '../../../../engines/native/load/refillLog.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
@@ -46,13 +47,14 @@ function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, 
 export const applyRestorePoint = applier(restoreSteps);
 
 export const restorePointKind: NativePlanKind<RestorePointPlan> = {
-  recap: ({ point }) => [recapRollback(point.at)],
+  recap: (plan) => [recapRollback(plan.point.at), ...leftBehindText(plan)],
   steps: restoreSteps,
   text: restorePointText,
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
   apply: async (plan, { cluster, journal }) => {
     const { repository } = requireArchive(cluster);
     const point = requireNative(await new RestorePoints(repository).find(plan.point.id));
+    await recordOrigin(cluster, repository, point);
     await applyRestorePoint({ cluster, repository, point, plan, journal });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
     return {
@@ -85,8 +87,18 @@ function restorePointText(plan: RestorePointPlan, { table }: Output): string {
     table(['log', 'from', 'end', 'bytes', 'later than the point'], rows),
     ...truncateLines(describeLogGaps(logs)),
     createdLater.length > 0 && `GONE: logs created after the point: ${createdLater.join(', ')}`,
+    ...leftBehindText(plan),
     ...endingText({ ...plan, actions: [], problems: truncateLines(plan.problems) }),
   ).join('\n');
+}
+
+function leftBehindText({ leftBehind = [] }: RestorePointPlan): readonly string[] {
+  return truncateLines(
+    leftBehind.map(
+      ({ clusterId, logId, from, to }) =>
+        `NOT RESTORED: positions ${from} to ${to} of log ${logId}, which the later cluster ${clusterId} has backed up.`,
+    ),
+  );
 }
 
 export const planRestorePoint = planner(draftRestorePoint, restoreSteps);

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { lastSegment } from '../../../../core/chain.ts';
 import {
+  clusterIdSchema,
   type Frozen,
   logIdSchema,
   pointIdSchema,
@@ -54,6 +55,8 @@ export const restorePointPlanSchema = z.strictObject({
   logs: z.array(plannedLogSchema),
   /** Logs of the lost cluster that were created after the point. */
   createdLater: z.array(logIdSchema),
+  /** Backed-up entries of other clusters that were restored from the lost one. They are not restored. */
+  leftBehind: z.array(spanSchema.extend({ clusterId: clusterIdSchema, logId: logIdSchema })).exactOptional(),
 });
 export type RestorePointPlan = Frozen<z.infer<typeof restorePointPlanSchema>>;
 
@@ -62,8 +65,10 @@ export const restorePointResultSchema = plannedResult(restorePointPlanSchema.sha
 });
 
 /** Plans to restore all logs or none, because entries in one log may depend on entries in another. Pure. */
-export function draftRestorePoint(observed: PointState): Draft<RestorePointPlan> {
-  const { cluster, point, repository, servers } = observed;
+export function draftRestorePoint(
+  observed: PointState & Pick<RestorePointPlan, 'leftBehind'>,
+): Draft<RestorePointPlan> {
+  const { cluster, point, repository, servers, leftBehind = [] } = observed;
   const logs = observed.logs.map((held) => plannedLog(observed, held));
   const problems = findPointObstacles(observed);
   const open = logs.filter(({ state }) => state !== 'there');
@@ -92,6 +97,7 @@ export function draftRestorePoint(observed: PointState): Draft<RestorePointPlan>
     servers: [...servers],
     logs,
     createdLater: observed.knownLogs.filter((logId) => !held.has(logId)),
+    ...(leftBehind.length > 0 && { leftBehind }),
   };
 }
 

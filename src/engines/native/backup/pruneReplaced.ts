@@ -1,0 +1,88 @@
+import { ignorePortError } from '../../../core/errors.ts';
+import type { ClusterId } from '../../../core/ids.ts';
+import { allDataPrefix } from '../../../repository/native/data/format.ts';
+import { type Origin, writeOrigin } from '../../../repository/native/origins.ts';
+import { hasReplaced } from '../../../repository/native/succession.ts';
+import { filterUnlocked, type Repository } from '../../../repository/repository.ts';
+import { RestorePoints } from '../../../repository/restorePoints.ts';
+import { toArray } from '../../../system/concurrency.ts';
+import type { BackedUpCluster } from '../cluster.ts';
+import { verifyPoint } from '../observe/observePoint.ts';
+
+/** What a prune deletes of a cluster from which the current one descends. */
+export interface SourcePrune {
+  readonly clusterId: ClusterId;
+  /** In the order of deletion, so that an interrupted prune leaves nothing that names a deleted object. */
+  readonly deleted: string[];
+  /** The reason why nothing is deleted. */
+  readonly keptBecause?: string;
+}
+
+/**
+ * Plans to delete the restore points and entries of the clusters that were replaced before `keepFrom`. Their
+ * chain snapshots and configurations stay. `origins` starts with that of the current cluster.
+ */
+export async function planSourcesPrune(
+  { archive, reporter }: Pick<BackedUpCluster, 'archive' | 'reporter'>,
+  origins: readonly Origin[],
+  keepFrom: number | undefined,
+): Promise<SourcePrune[]> {
+  const { repository, clusterId } = archive;
+  const points = new RestorePoints(repository);
+  const plans: SourcePrune[] = [];
+  let isCopy = false;
+  for (const origin of origins) {
+    isCopy ||= !(await hasReplaced(repository, origin));
+    plans.push(
+      isCopy
+        ? keep(origin.source, 'This cluster is only a copy of it, so use its own configuration to prune it.')
+        : await planSource(points, origin, keepFrom),
+    );
+  }
+  if (plans.every(({ deleted }) => deleted.length === 0)) return plans;
+  const newest = (await points.list(clusterId)).at(-1);
+  if (newest !== undefined && (await verifyPoint(points, newest, reporter)).problems.length === 0)
+    return plans;
+  return plans.map((plan) =>
+    keep(plan.clusterId, 'This cluster has no intact restore point of its own yet.'),
+  );
+}
+
+async function planSource(
+  points: RestorePoints,
+  { source, restoredAt }: Origin,
+  keepFrom: number | undefined,
+): Promise<SourcePrune> {
+  const { repository } = points;
+  const refs = await points.list(source);
+  const data = await toArray(repository.list(allDataPrefix(source)));
+  const isObject = (key: string): boolean => key.includes('/objects/');
+  const deleted = [
+    ...refs.map(({ key }) => key),
+    ...data.filter((key) => !isObject(key)),
+    ...data.filter(isObject),
+  ];
+  if (deleted.length === 0) return { clusterId: source, deleted };
+  if (keepFrom === undefined) return keep(source, 'They expire only with --data and --older-than.');
+  if (Math.max(restoredAt, refs.at(-1)?.at ?? 0) >= keepFrom)
+    return keep(source, 'It was replaced too recently.');
+  if (refs.some(({ name }) => name !== undefined)) return keep(source, 'It has a named restore point.');
+  if ((await filterUnlocked(repository, deleted, (key) => key)).length < deleted.length)
+    return keep(source, 'Some of its objects are still locked.');
+  return { clusterId: source, deleted };
+}
+
+function keep(clusterId: ClusterId, keptBecause: string): SourcePrune {
+  return { clusterId, deleted: [], keptBecause };
+}
+
+/** Call this before any other deletion, which may destroy the evidence from which an origin was derived. */
+export async function applySourcesPrune(
+  repository: Repository,
+  origins: readonly Origin[],
+  plans: readonly SourcePrune[],
+): Promise<void> {
+  // An account that only prunes may lack the permission to write.
+  for (const origin of origins) await ignorePortError(() => writeOrigin(repository, origin), 'denied');
+  for (const { deleted } of plans.toReversed()) for (const key of deleted) await repository.delete(key);
+}

@@ -1,0 +1,109 @@
+import { z } from 'zod';
+import {
+  clusterIdSchema,
+  digestSchema,
+  type Frozen,
+  logIdSchema,
+  pointIdSchema,
+  positionSchema,
+} from '../../core/codec/common.ts';
+import { ignorePortError } from '../../core/errors.ts';
+import { type ClusterId, clusterId as toClusterId } from '../../core/ids.ts';
+import { isRestoredFrom } from '../../core/restorePoint.ts';
+import { createObject } from '../documents.ts';
+import { type Repository, readObject } from '../repository.ts';
+import { RestorePoints } from '../restorePoints.ts';
+import { unlessSigned } from '../signed/keyless.ts';
+import { decodeSigned, documentKey, encodeDocument, withDigest } from './snapshots/format.ts';
+import { examine, refsByLog } from './snapshots/read.ts';
+
+const originSchema = z.object({
+  clusterId: clusterIdSchema,
+  /** The cluster of the restore point. */
+  source: clusterIdSchema,
+  point: z.object({ id: pointIdSchema, at: z.number() }),
+  restoredAt: z.number(),
+  /** The end of each log in the point. */
+  logs: z.array(z.object({ logId: logIdSchema, end: positionSchema })),
+  /**
+   * How far the source was backed up at the restore. If it gets further, the source has kept running. Unlike a
+   * comparison with `restoredAt`, that does not depend on two machines' clocks.
+   */
+  sourceHad: z.object({
+    pointAt: z.number(),
+    logs: z.array(z.object({ logId: logIdSchema, end: positionSchema })).exactOptional(),
+  }),
+});
+
+/** The restore that created a native cluster. */
+export type Origin = Frozen<z.infer<typeof originSchema>>;
+
+const documentSchema = z.object({
+  schemaVersion: z.literal(1),
+  kind: z.literal('origin'),
+  origin: originSchema,
+  digest: digestSchema,
+});
+
+const originKey = (cluster: ClusterId): string => `clusters/${cluster}/origin.json`;
+
+/** The first record stays, so a resumed restore changes nothing. */
+export async function writeOrigin(repository: Repository, origin: Origin): Promise<void> {
+  const document = withDigest({ schemaVersion: 1, kind: 'origin', origin });
+  await createObject(repository, originKey(origin.clusterId), encodeDocument(document));
+}
+
+/** Returns `undefined` for a cluster that was not restored from this repository. */
+export async function readOrigin(repository: Repository, clusterId: ClusterId): Promise<Origin | undefined> {
+  const found = await readObject(repository, originKey(clusterId), (bytes) =>
+    decodeSigned(documentSchema, bytes),
+  );
+  if (found?.ok && found.value.origin.clusterId === clusterId) return found.value.origin;
+  return await deriveOrigin(repository, clusterId);
+}
+
+/** Lists the origin of a cluster, then that of its source, and so on. */
+export async function listOrigins(repository: Repository, clusterId: ClusterId): Promise<Origin[]> {
+  const origins: Origin[] = [];
+  const seen = new Set([clusterId]);
+  for (;;) {
+    const origin = await readOrigin(repository, origins.at(-1)?.source ?? clusterId);
+    if (origin === undefined || seen.has(origin.source)) return origins;
+    seen.add(origin.source);
+    origins.push(origin);
+  }
+}
+
+/**
+ * Releases up to 21cf742f recorded no origin, and neither does an account that may only read. The id of a
+ * restored loglet is derived from the id of its point, so the oldest chain snapshots show the origin too, until
+ * they or the point are pruned.
+ */
+async function deriveOrigin(repository: Repository, clusterId: ClusterId): Promise<Origin | undefined> {
+  const points = new RestorePoints(repository);
+  const candidates = (await unlessSigned(points.list())).filter(({ cluster }) => cluster !== clusterId);
+  if (candidates.length === 0) return undefined;
+  const store = { repository, clusterId };
+  for await (const [logId, refs] of refsByLog(store)) {
+    const oldest = refs.find(({ version }) => version > 0);
+    const bytes =
+      oldest && (await ignorePortError(() => repository.get(documentKey(clusterId, oldest)), 'corrupt'));
+    const item = oldest && bytes && (await examine(store, oldest, bytes));
+    if (item === undefined || 'problem' in item || item.document.kind !== 'snapshot') continue;
+    const { chain, takenAt } = item.document;
+    const [first] = chain.segments;
+    const ref = first && candidates.find(({ id }) => isRestoredFrom(id, logId, first.logletId));
+    if (ref === undefined) continue;
+    const found = await points.read(ref);
+    const logs = 'point' in found && found.point.engine === 'native' ? found.point.logs : [];
+    return {
+      clusterId,
+      source: toClusterId(ref.cluster),
+      point: { id: ref.id, at: ref.at },
+      restoredAt: takenAt,
+      logs: logs.map(({ logId, end }) => ({ logId, end })),
+      sourceHad: { pointAt: Math.max(takenAt, ref.at) },
+    };
+  }
+  return undefined;
+}

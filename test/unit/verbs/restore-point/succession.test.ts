@@ -1,0 +1,137 @@
+import { expect, test } from 'vitest';
+import { clusterId } from '../../../../src/core/ids.ts';
+import { DAY_MS } from '../../../../src/core/quantities.ts';
+import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts';
+import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
+import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
+import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/native/backup/pruneReplaced.ts';
+import { findPointToRestore } from '../../../../src/engines/native/load/choosePoint.ts';
+import { observePoint } from '../../../../src/engines/native/observe/observePoint.ts';
+import { allDataPrefix } from '../../../../src/repository/native/data/format.ts';
+import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
+import { listOrigins } from '../../../../src/repository/native/origins.ts';
+import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
+import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
+import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
+import { toArray } from '../../../../src/system/concurrency.ts';
+import { planRestorePoint, restorePointKind } from '../../../../src/verbs/restore/native/point/apply.ts';
+import { LOG, payloads, TestCluster, texts } from '../../../support/cluster.ts';
+import { operationsOn } from '../../../support/recovery.ts';
+import { newJournal } from '../../../support/repairs.ts';
+
+const idOf = (number: number) => clusterId(`00000000-0000-4000-8000-0000000000c${number}`);
+
+function open(world: TestCluster) {
+  const { repository, clusterId, clock, random } = world;
+  const writtenBy = 'a test';
+  const archive = new LogArchive({ repository, clusterId });
+  const snapshots = new Snapshots({ repository, clusterId, clock, random, writtenBy });
+  const cluster = { ...operationsOn(world), clusterId, archive, snapshots };
+  return { cluster, archive, points: new RestorePoints(repository), writtenBy };
+}
+
+async function takePoint(world: TestCluster, entry: string) {
+  await world.client().append(payloads(entry));
+  await open(world).cluster.snapshots.saveConfig(`cluster: {name: test, id: ${world.clusterId}}`);
+  return (await createNativePoint(open(world))).point;
+}
+
+async function backUp(world: TestCluster, entry: string): Promise<void> {
+  await world.client().append(payloads(entry));
+  await backupData(open(world), [LOG]);
+}
+
+/** Restores `latest` into a new cluster. */
+async function restore({ repository }: TestCluster, number: number): Promise<TestCluster> {
+  const world = await TestCluster.empty({ clusterId: idOf(number), seed: number, repository });
+  const { cluster, points } = open(world);
+  const { point } = await findPointToRestore(points, 'latest', world.clusterId);
+  const plan = planRestorePoint(await observePoint(cluster, repository, point));
+  await restorePointKind.apply(plan, { cluster, journal: newJournal(cluster).journal });
+  await cluster.snapshots.ensureSnapshot(await world.metaStore.get(LOG), { lower: async () => undefined });
+  return world;
+}
+
+/** The first cluster's clock is ahead, so its point has the latest time of all. */
+async function twoClusters() {
+  const first = await TestCluster.start({ snapshots: 'best-effort' });
+  await first.clock.sleep(DAY_MS);
+  const point = await takePoint(first, 'first');
+  return { first, point, second: await restore(first, 2) };
+}
+
+const find = (world: TestCluster, wanted = 'latest') =>
+  findPointToRestore(open(world).points, wanted, idOf(9));
+
+async function prune(world: TestCluster, keepFrom = Infinity) {
+  const origins = await listOrigins(world.repository, world.clusterId);
+  const plans = await planSourcesPrune(open(world).cluster, origins, keepFrom);
+  await applySourcesPrune(world.repository, origins, plans);
+  return plans;
+}
+
+test('latest follows the successors through repeated losses, whatever their clocks say', async () => {
+  const { second } = await twoClusters();
+  await takePoint(second, 'second');
+  const third = await restore(second, 3);
+  await takePoint(third, 'third');
+  expect(await texts((await restore(third, 4)).client())).toEqual(['first', 'second', 'third']);
+});
+
+test('latest is refused if a successor has later entries but no point, and an id lists them', async () => {
+  const { second, point } = await twoClusters();
+  await backupData(open(second), [LOG]);
+  expect(await find(second)).toMatchObject({ point: { id: point.id }, leftBehind: [] });
+  await backUp(second, 'second');
+  await expect(find(second)).rejects.toMatchObject({ code: 'E_NOT_RESTORABLE' });
+  expect((await find(second, point.id)).leftBehind).toEqual([
+    { clusterId: idOf(2), logId: LOG, from: 1n, to: 2n },
+  ]);
+});
+
+test('finds a successor that an earlier release restored without recording it', async () => {
+  const { second } = await twoClusters();
+  await backUp(second, 'second');
+  await second.repository.delete(`clusters/${idOf(2)}/origin.json`);
+  await expect(find(second)).rejects.toMatchObject({ code: 'E_NOT_RESTORABLE' });
+});
+
+test.each([takePoint, backUp])(
+  'a copy neither replaces nor prunes a cluster that keeps running (%#)',
+  async (work) => {
+    const { first, second } = await twoClusters();
+    await takePoint(second, 'in the copy');
+    await work(first, 'still running');
+    await expect(find(first)).rejects.toMatchObject({ code: 'E_USAGE' });
+    expect(await prune(second)).toMatchObject([{ deleted: [] }]);
+  },
+);
+
+test('init selects a successor once it has saved its configuration', async () => {
+  const { second } = await twoClusters();
+  const backups = new SetBackups({ repository: second.repository, clock: second.clock, writtenBy: 'a test' });
+  expect(await listClusters(backups)).toMatchObject([{ id: idOf(1) }]);
+  await takePoint(second, 'second');
+  expect(await listClusters(backups)).toMatchObject([{ id: idOf(2) }]);
+  expect(await listClusters(backups, idOf(1))).toMatchObject([
+    { id: idOf(1), successor: idOf(2) },
+    { id: idOf(2) },
+  ]);
+});
+
+test('a replaced cluster expires only after the retention, and once its successor has an intact point', async () => {
+  const { second, point } = await twoClusters();
+  const { repository } = second;
+  const listData = (number: number) => toArray(repository.list(allDataPrefix(idOf(number))));
+  expect(await prune(second)).toMatchObject([{ deleted: [] }]);
+  await takePoint(second, 'second');
+  expect(await prune(second, point.at)).toMatchObject([{ deleted: [] }]);
+  const [key] = await listData(2);
+  const intact = await repository.get(key);
+  await repository.put(key, Buffer.from('rotten'));
+  expect(await prune(second)).toMatchObject([{ deleted: [] }]);
+  await repository.put(key, intact);
+  await prune(second);
+  expect(await listData(1)).toEqual([]);
+  expect(await texts((await restore(second, 3)).client())).toEqual(['first', 'second']);
+});
