@@ -37,7 +37,7 @@ export const severalLogsResultDocumentSchema = plannedResult(severalLogsPlanSche
   results: z.array(severalLogsResultSchema),
 });
 
-const anyPlanSchema = z.discriminatedUnion('kind', [
+export const anyPlanSchema = z.discriminatedUnion('kind', [
   planSchema,
   sealPlanSchema,
   reconfigurePlanSchema,

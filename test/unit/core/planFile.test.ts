@@ -1,23 +1,25 @@
-import { expect, it } from 'vitest';
-import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
+import { describe, expect, it } from 'vitest';
+import { evidenceOptionsSchema, NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
 import { observeSeal } from '../../../src/engines/native/registers/seal.ts';
 import { encodePlanFile } from '../../../src/plans/file.ts';
+import { withPlanId } from '../../../src/plans/plan.ts';
 import { planAdmit } from '../../../src/verbs/admit/apply.ts';
 import { planFence } from '../../../src/verbs/fence/apply.ts';
 import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { planReconfigure } from '../../../src/verbs/reconfigure/apply.ts';
 import { planRetire } from '../../../src/verbs/retire/apply.ts';
-import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
+import { anyPlanSchema, decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { planSeal } from '../../../src/verbs/seal/native/apply.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn, planned } from '../../support/recovery.ts';
+import { listExamples } from '../../support/schemaExamples.ts';
 
-/** Returns one plan of each kind, for a cluster in which there is work to do. */
-async function everyKind() {
+/** Returns plans for a cluster in which there is work to do. */
+async function planOnCluster() {
   const world = await TestCluster.start();
   await world.client().append(payloads('a', 'b'));
   const ops = operationsOn(world);
@@ -39,8 +41,9 @@ async function everyKind() {
   return plans.map((plan) => ({ plan, evidence }));
 }
 
-it('round-trips every kind of plan with its evidence', async () => {
-  for (const kept of await everyKind()) expect(decodePlanFile('a file', encodePlanFile(kept))).toEqual(kept);
+it('round-trips the plans of a cluster with their evidence', async () => {
+  for (const kept of await planOnCluster())
+    expect(decodePlanFile('a file', encodePlanFile(kept))).toEqual(kept);
 });
 
 it('reads a rebuild plan that has a conditional step', async () => {
@@ -57,25 +60,46 @@ it('reads a rebuild plan that has a conditional step', async () => {
   expect(decodePlanFile('a file', encodePlanFile(kept))).toEqual(kept);
 });
 
-it('rejects a plan in which any value was changed', async () => {
-  for (const kept of await everyKind()) {
-    const text = encodePlanFile(kept);
-    const values = [...text.matchAll(/: ("[^"]*"|\d+|true|false)/g)];
-    expect(values.length).toBeGreaterThan(10);
-    for (const found of values) {
-      const [whole, value = ''] = found;
-      const other =
-        value === 'true' ? 'false' : value === 'false' ? 'true' : value.replace(/[0-9a-zA-Z]/, 'Z');
-      if (other === value) continue;
-      const changed =
-        text.slice(0, found.index) + whole.replace(value, other) + text.slice(found.index + whole.length);
-      expect(() => decodePlanFile('a file', changed), whole).toThrow(/not a plan that can be applied/);
+describe.each(anyPlanSchema.options.map((schema) => [schema.shape.kind.value, schema]))(
+  'a saved %s plan',
+  (kind, schema) => {
+    const [example, ...alterations] = listExamples(schema.omit({ planId: true }), kind);
+    const [evidence, ...otherEvidence] = listExamples(evidenceOptionsSchema);
+    const saved = { plan: schema.parse(withPlanId(example)), evidence, targetMetaStore: 'http://a.test' };
+    const text = encodePlanFile(saved);
+    const file = JSON.parse(text);
+
+    /** Every altered file still fits its schema, so only a digest can reject it. */
+    function expectWrongDigest(altered: object): void {
+      expect(() => decodePlanFile('a file', JSON.stringify(altered))).toThrow(
+        'does not match its own digest',
+      );
     }
-  }
-});
+
+    it('round-trips with every optional field', () => {
+      expect(decodePlanFile('a file', text)).toEqual(saved);
+    });
+
+    it('is rejected if any value is changed, added or removed', () => {
+      const { planId, fileDigest, targetMetaStore } = file;
+      expect(alterations.length).toBeGreaterThan(10);
+      for (const plan of alterations)
+        expectWrongDigest({ ...plan, planId, evidence, targetMetaStore, fileDigest });
+      for (const other of otherEvidence) expectWrongDigest({ ...file, evidence: other });
+      for (const other of ['http://b.test', undefined])
+        expectWrongDigest({ ...file, targetMetaStore: other });
+    });
+
+    it('is rejected if only one of its two digests was computed again', () => {
+      const renamed = { ...example, cluster: { ...example.cluster, name: 'another' } };
+      expectWrongDigest({ ...file, ...withPlanId(renamed) });
+      expectWrongDigest(JSON.parse(encodePlanFile({ ...saved, plan: { ...renamed, planId: file.planId } })));
+    });
+  },
+);
 
 it('rejects text that is not a plan, and a plan with an extra field', async () => {
-  const [kept] = await everyKind();
+  const [kept] = await planOnCluster();
   if (kept === undefined) throw new Error('no plan');
   const more = JSON.stringify({ ...JSON.parse(encodePlanFile(kept)), more: 1 });
   for (const text of ['', '{}', '[]', 'null', '{"kind":"seal"}', more])
