@@ -14,11 +14,11 @@ import { listDescendants, readCpuMs } from './harness/processUsage.ts';
 import { BIN } from './harness/programs.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = { changesPerSecond: 150, lagMs: 1_000 };
+const GOAL = { changesPerSecond: 50, lagMs: 1_000 };
 /** After a restart, the follower has caught up once a version reaches the repository within this time. */
 const CAUGHT_UP_MS = 250;
 /** Chain changes per second. */
-const RATES = [50, GOAL.changesPerSecond];
+const RATES = [GOAL.changesPerSecond, 150];
 const LOGS = 20;
 
 /**

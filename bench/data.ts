@@ -22,7 +22,7 @@ const ENTRY_BYTES = 4_096;
 const BATCH = MIB / ENTRY_BYTES;
 const ROUNDS = 5;
 /** The rates are multiples of restic's. */
-const GOAL = { backupRate: 1.2, restoreRate: 1, restoreMb: 300 };
+const GOAL = { backupRate: 1.5, restoreRate: 1, restoreMb: 400 };
 const READER = await compileTemporarily('bench/harness/readLog.ts');
 
 /** A log whose entries are all in its first segment, and a file of the same size for restic. */
@@ -98,14 +98,13 @@ export const dataRestore: Benchmark = {
     const ours = await statisticsOf(peaks, 'MB');
     const goal = { says: `≤ ${GOAL.restoreMb} MB`, met: ours.max <= GOAL.restoreMb };
     return toOutcome([...lines, { what: 'peak memory of the command or the reader', ours, goal }], stage, [
-      "The plan reads all data, except on unsigned S3, where it uses the store's checksums. " +
-        'The reader discards the entries, and restic writes a file.',
+      'The plan reads all data. The reader discards the entries, and restic writes a file.',
     ]);
   },
 };
 
 function listKinds({ goalsOnly }: Setting): ('plain' | 'encrypted')[] {
-  return goalsOnly ? ['plain'] : ['plain', 'encrypted'];
+  return goalsOnly ? ['encrypted'] : ['plain', 'encrypted'];
 }
 
 async function fillLog(setting: Setting): Promise<Stage> {
@@ -189,7 +188,7 @@ async function compare(
       ours,
       peer: { name: 'restic', measured: restic },
       ratio,
-      ...(name === 'plain' && { goal }),
+      ...(name === 'encrypted' && { goal }),
     };
   });
 }

@@ -59,7 +59,7 @@ export const forceNewCluster: Benchmark = {
         ours,
         peer: { name, measured },
         ratio,
-        ...(name === BY_THE_MANUAL && { goal: { says: 'at most 2 times', met: ratio <= 2 } }),
+        ...(name === BY_THE_MANUAL && { goal: { says: '≤ 30 s', met: ours.median <= 30_000 } }),
       };
     });
     return { lines };

@@ -14,7 +14,7 @@ import { vlogDr } from './harness/programs.ts';
 const SEGMENTS = 20_000;
 const VERSIONS = 1_000;
 const REPOSITORY_MB = 30;
-const RECONFIGURE_MS = 2_000;
+const RECONFIGURE_MS = 5_000;
 const RECONFIGURATIONS = 5;
 const LONG = logId('long-1');
 

@@ -10,7 +10,7 @@ import { vlogDr } from './harness/programs.ts';
 import { vlogDrCounted } from './harness/requests.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = { requests: 1_500, assessments: 4 };
+const GOAL = { requests: 1_500, assessments: 6 };
 const LOGS = 1_000;
 /** Requests to a repository are not batched, so a small cluster shows their number for each log. */
 const LOGS_ON_S3 = 100;

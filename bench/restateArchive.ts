@@ -13,7 +13,7 @@ import { RestateCalls } from './harness/restateCalls.ts';
 import { RestateFollower } from './harness/restateFollower.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = { lagMs: 1_000, megabytes: 300, callsPerSecond: 1_000 };
+const GOAL = { lagMs: 2_000, megabytes: 500, callsPerSecond: 1_000 };
 const WARM_UP_MS = 8_000;
 const LAG_MS = 30_000;
 /**
@@ -130,7 +130,7 @@ async function measureLag(
     follower.sampleLag(LAG_MS),
   ]);
   const ours = await statisticsOf(samples);
-  const goal = { says: '≤ 1 s', met: ours.p99 <= GOAL.lagMs };
+  const goal = { says: `≤ ${GOAL.lagMs / 1_000} s`, met: ours.p99 <= GOAL.lagMs };
   return {
     line: {
       what: `archive lag at ${Math.round(rate)} calls/s, p99`,

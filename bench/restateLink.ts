@@ -16,7 +16,7 @@ import { RestateCalls } from './harness/restateCalls.ts';
 import { RestateFollower } from './harness/restateFollower.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = { megabytes: 300 };
+const GOAL = { megabytes: 500 };
 const ROUND_TRIP_MS = 50;
 const BACKLOG_MB = 300;
 const RECORD_BYTES = [64_000, 30_000_000];

@@ -30,7 +30,7 @@ import {
 } from './harness/restateLab.ts';
 import { type S3Peer, s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = 2;
+const GOAL = 3;
 const MIB = 1024 * 1024;
 const ROUNDS = 3;
 

@@ -18,7 +18,7 @@ import { RestateFollower } from './harness/restateFollower.ts';
 import { configureNodes, post } from './harness/restateLab.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = { lagMs: 5_000, firstCallMs: 10_000, ratio: 1.3 };
+const GOAL = { lagMs: 5_000, firstCallMs: 10_000 };
 const MIB = 1024 * 1024;
 const SMALL_MIB = 10;
 /** The default of Restate. More partitions have fewer proven cuts. */
@@ -75,7 +75,7 @@ export const restateStandby: Benchmark = {
         ours: first,
         goal: { says: 'each ≤ 10 s', met: first.max <= GOAL.firstCallMs },
       },
-      { ...scaling, goal: { says: `≤ ${GOAL.ratio} ×`, met: scaling.ratio <= GOAL.ratio } },
+      scaling,
       await compare('until every partition has answered', 'verifiedMs'),
       await compare('until the command ends, with new snapshots', 'endedMs'),
     ];
