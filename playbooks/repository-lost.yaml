@@ -20,7 +20,7 @@ doNot:
   - command: restoring an older copy of the repository
     because: it lacks the latest segments, and a recovery could mistake its newest snapshot for the end of the log.
   - command: deleting the damaged snapshot
-    because: it is evidence of what happened. An intact snapshot is written next to it.
+    because: it is evidence of what happened. Keep a copy if you have to move it out of the repository.
 steps:
   - do: decide
     id: fate
@@ -135,7 +135,7 @@ steps:
     undo: There is nothing to undo, because this step only reads.
 afterwards:
   - when: { finding: SNAPSHOT_BROKEN }
-    text: A snapshot is still damaged. Reconfigure its log once, so that an intact snapshot becomes the newest.
+    text: A snapshot is still damaged. If its log requires snapshots, it cannot be reconfigured until that one is replaced.
   - If the repository has a new address, put it into the configuration of the follower and of every client.
   - If you also back up entries, run `vlog-dr backup --data` to write them to the new repository.
   - Run `vlog-dr backups test-restore` once a month, or use the playbook test-restore.

@@ -27,7 +27,11 @@ export function statesText(of: NonNullable<DecideStep['show']>, assessment: Asse
 function describeMembers({ metaStore }: Assessment): string[] {
   return metaStore.members.map(({ id, endpoint, state, detail }) => {
     const name = endpoint.includes(id) ? endpoint : `${id} at ${endpoint}`;
-    return describe(name, state === 'ok' ? 'answers' : 'NOT SERVING', detail);
+    return describe(
+      name,
+      state === 'ok' ? 'answers' : 'NOT SERVING',
+      detail?.replaceAll(`${endpoint}: `, ''),
+    );
   });
 }
 

@@ -13,6 +13,7 @@ import { applyRetire, observeRetire, planRetire } from '../../src/verbs/retire/a
 import { applySeal, planSeal } from '../../src/verbs/seal/native/apply.ts';
 import { LOG } from './cluster.ts';
 import { applied, planned } from './recovery.ts';
+import { listWithoutRemedy } from './remedies.ts';
 import { admit, newJournal, repair } from './repairs.ts';
 
 const MOST_COMMANDS = 15;
@@ -24,7 +25,9 @@ const MOST_COMMANDS = 15;
 export async function followAdvice(ops: Cluster, log = LOG): Promise<string[]> {
   const verbs: string[] = [];
   while (verbs.length < MOST_COMMANDS) {
-    const { next } = await assess(ops);
+    const { next, findings } = await assess(ops);
+    const [stranded] = listWithoutRemedy(findings);
+    if (stranded !== undefined) throw new Error(`${stranded} has no remedy`);
     if (next === null) return verbs;
     verbs.push(next.command.verb);
     await runCommand(ops, next.command, log);

@@ -31,6 +31,8 @@ const REMEDIES: Readonly<Partial<Record<FindingCode, string>>> = {
   BACKUP_DIFFERS: EXPORT,
   POSITIONS_REUSED: EXPORT,
   ABANDONED: EXPORT,
+  RESTORED_ENTRIES_UNREADABLE:
+    'Configure the repository that holds the entries, or a copy of it, and let `repair` copy them to the servers.',
   SEGMENT_LOST:
     'Start a server on an old disk that has the entries, or restore them from a backup. If neither ' +
     'exists, accept the loss.',
@@ -95,8 +97,8 @@ const REMEDIES: Readonly<Partial<Record<FindingCode, string>>> = {
     'Set `partitionSnapshots`, and let the follower take a new base. If that is not enough, raise ' +
     '`recoveryTimeObjective`.',
   SNAPSHOT_BROKEN:
-    'Run `vlog-dr backup`. If the finding remains, reconfigure the log and back up again, so that an ' +
-    'intact snapshot is the newest.',
+    'Run `vlog-dr backup`. If the finding remains, and the MetaStore is neither stale nor split, ' +
+    'move the damaged object out of the repository, keep it, and back up again.',
   UNSIGNED_OBJECTS:
     'Give every writer the signing key. If the objects are your own, `vlog-dr keys revoke unsigned` shows ' +
     'how to keep them. Otherwise move them out of the repository, and change its credentials.',

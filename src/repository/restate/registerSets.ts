@@ -1,4 +1,4 @@
-import { refusal } from '../../core/errors.ts';
+import { ignorePortError, refusal } from '../../core/errors.ts';
 import { type RegisterSet, registerSetDigest } from '../../core/registerSet.ts';
 import type { Clock } from '../../system/ports.ts';
 import { createObject } from '../documents.ts';
@@ -38,6 +38,8 @@ export class SetBackups {
   readonly repository: Repository;
   readonly #clock: Clock;
   readonly writtenBy: string;
+  /** The newest backup that is known to be intact, so that a follower does not read it at every check. */
+  #intactKey: string | undefined;
 
   constructor(deps: { readonly repository: Repository; readonly clock: Clock; readonly writtenBy: string }) {
     this.repository = deps.repository;
@@ -56,7 +58,8 @@ export class SetBackups {
   ): Promise<{ readonly outcome: 'written' | 'there'; readonly ref: SetRef }> {
     const setDigest = registerSetDigest(set).slice(0, DIGEST_DIGITS);
     const newest = (await this.list(owner.fingerprint)).at(-1);
-    if (newest?.setDigest === setDigest && newest.source === source) return { outcome: 'there', ref: newest };
+    if (newest?.setDigest === setDigest && newest.source === source && !(await this.#isDamaged(newest)))
+      return { outcome: 'there', ref: newest };
     // Keys must sort in the order of writing, so use a time after the newest backup even if the clock is
     // behind.
     const takenAt = Math.max(this.#clock.now(), (newest?.takenAt ?? 0) + 1);
@@ -67,7 +70,16 @@ export class SetBackups {
       key,
       encodeRegisterSet({ engine: 'restate', cluster: owner, source, set, takenAt, writtenBy }),
     );
+    this.#intactKey = key;
     return { outcome: 'written', ref: { key, takenAt, setDigest, source } };
+  }
+
+  async #isDamaged(ref: SetRef): Promise<boolean> {
+    if (ref.key === this.#intactKey) return false;
+    const item = await ignorePortError(() => this.read(ref));
+    if (item === undefined) return false;
+    if ('document' in item) this.#intactKey = ref.key;
+    return !('document' in item);
   }
 
   /** Oldest first. */
@@ -92,6 +104,7 @@ export class SetBackups {
 
   async read(ref: SetRef): Promise<SetItem> {
     const found = await readObject(this.repository, ref.key, decodeRegisterSet);
+    if (found?.ok !== true && ref.key === this.#intactKey) this.#intactKey = undefined;
     if (found === undefined) return { ref, problem: 'It no longer exists.' };
     return found.ok ? { ref, document: found.value } : { ref, problem: found.problem };
   }

@@ -8,6 +8,7 @@ import { serverId } from '../../../src/core/ids.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { LOG, payloads, TestCluster, type World } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
+import { listWithoutRemedy } from '../../support/remedies.ts';
 
 /** Starts a cluster whose log has `segments` segments with two entries each. */
 async function grown(segments: number, world: World = {}) {
@@ -22,6 +23,7 @@ async function grown(segments: number, world: World = {}) {
 
 async function assessed(cluster: TestCluster) {
   const assessment = await assess(operationsOn(cluster));
+  expect(listWithoutRemedy(assessment.findings)).toEqual([]);
   // The JSON output must match the schema.
   assessmentSchema.parse(JSON.parse(toJson(assessment)));
   return assessment;

@@ -12,6 +12,7 @@ import { assessmentPage } from '../../../../src/verbs/assess/page/page.ts';
 import { nextAfterAssess } from '../../../../src/verbs/assess/text.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { realClock } from '../../../support/realClock.ts';
+import { listWithoutRemedy } from '../../../support/remedies.ts';
 import { FINGERPRINT, REPLICATION } from '../../../support/restate/evidence.ts';
 import {
   exists,
@@ -35,6 +36,7 @@ async function assess(standing: Partial<Standing>, backups?: SetBackups) {
   });
   // The output must match the schema that `vlog-dr schema assess` publishes.
   assessmentSchema.parse(JSON.parse(toJson(assessment)));
+  expect(listWithoutRemedy(assessment.findings)).toEqual([]);
   return { ...assessment, assessment, codes: assessment.findings.map(({ code }) => code) };
 }
 
@@ -197,7 +199,7 @@ describe('assess on a Restate cluster', () => {
     expect(logs).toMatchObject([{ taking }]);
   });
 
-  test('reports a damaged newest backup as a finding instead of failing', async () => {
+  test('reports a damaged newest backup as a finding, which the next backup ends', async () => {
     const repository = new MemoryRepository();
     const backups = new SetBackups({ repository, clock: new VirtualClock(), writtenBy: 'a test' });
     const owner = { name: 'lab', fingerprint: FINGERPRINT };
@@ -205,6 +207,8 @@ describe('assess on a Restate cluster', () => {
     expect((await assess({}, backups)).codes).not.toContain('BACKUP_MISSING');
     await repository.put(ref.key, new Uint8Array([1, 2, 3]));
     expect((await assess({}, backups)).codes[0]).toBe('SNAPSHOT_BROKEN');
+    await backups.write(owner, registersOfThree(), 'store');
+    expect((await assess({}, backups)).codes).not.toContain('SNAPSHOT_BROKEN');
   });
 
   test('reports an interrupted restore point, and recommends the command that restores the settings', async () => {

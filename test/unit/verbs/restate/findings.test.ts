@@ -14,6 +14,7 @@ import type { Repository } from '../../../../src/repository/repository.ts';
 import { assessText } from '../../../../src/verbs/assess/text.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { realClock } from '../../../support/realClock.ts';
+import { listWithoutRemedy } from '../../../support/remedies.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import {
   exists,
@@ -46,6 +47,7 @@ async function assess({ override, locations = [], partitionSnapshots, ...standin
   };
   const assessment = await assessRestate({ ...parts, clock });
   const { findings } = assessmentSchema.parse(JSON.parse(toJson(assessment)));
+  expect(listWithoutRemedy(assessment.findings)).toEqual([]);
   const warnings = findings.filter(({ severity, code }) => severity !== 'info' && code !== 'BACKUP_MISSING');
   return {
     assessment,
