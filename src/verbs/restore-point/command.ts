@@ -17,6 +17,7 @@ import { findPoint } from '../../engines/restate/moments/lineage.ts';
 import { restatePoint } from '../../engines/restate/moments/points.ts';
 import { verifyPointData } from '../../engines/restate/moments/select.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';
+import { reportDamage } from '../../repository/checks/knownDamage.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 import { pickPoint, unknownPoint } from '../../repository/restorePoints.ts';
 import { retry } from '../../system/retry.ts';
@@ -163,7 +164,11 @@ async function verifyNative(connection: Connection, names: readonly string[]): P
   };
   const wanted = names.length === 0 ? refs.slice(-1) : names.map(pick);
   const points: VerifiedPoint[] = [];
-  for (const ref of wanted) points.push(await verifyPoint(held, ref, cluster.reporter));
+  for (const ref of wanted) {
+    const damage = new Map<string, string>();
+    points.push(await verifyPoint(held, ref, cluster.reporter, damage));
+    await reportDamage(cluster, { repository: held.repository, clusterId: ref.cluster }, damage);
+  }
   return points;
 }
 

@@ -4,16 +4,13 @@ import { replaceValue } from '../../cli/typed.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { logId } from '../../core/ids.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
-import { requireNative } from '../../engines/native/backup/points.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
-import { findPointToRestore } from '../../engines/native/load/choosePoint.ts';
-import { observePoint } from '../../engines/native/observe/observePoint.ts';
 import { restatePoint } from '../../engines/restate/moments/points.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
 import { chooseJob } from './job.ts';
 import { observeAndPlan, restoreKind } from './native/log/apply.ts';
-import { planRestorePoint, restorePointKind } from './native/point/apply.ts';
+import { observeAndPlanPoint, restorePointKind } from './native/point/apply.ts';
 
 /** The Restate jobs are loaded on demand, so that a native restore does not wait for the gRPC libraries. */
 export const restoreCommand: Command<App, 'restore'> = async (app, [name], options) => {
@@ -31,10 +28,11 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
     }
     case 'native point': {
       const points = openPoints(job.connection);
-      const { cluster } = job.connection;
-      const { point, leftBehind } = await findPointToRestore(points, job.wanted, cluster.clusterId);
-      const observed = await observePoint(cluster, points.repository, requireNative(point));
-      const plan = planRestorePoint({ ...observed, leftBehind });
+      const acceptLoss = new Set(options.list('acceptLoss'));
+      const plan = await observeAndPlanPoint(job.connection.cluster, points, {
+        wanted: job.wanted,
+        acceptLoss,
+      });
       return await finishPlan(app, job.connection, { plan, kind: restorePointKind }, options);
     }
     case 'volumes': {

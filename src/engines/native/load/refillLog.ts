@@ -1,4 +1,5 @@
 import { coverageOf } from '../../../core/archive.ts';
+import { canonicalJson } from '../../../core/canonical.ts';
 import type { Chain, Entry } from '../../../core/chain.ts';
 import { largest, smallest, sumBy } from '../../../core/compare.ts';
 import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
@@ -109,7 +110,7 @@ async function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
 
 /**
  * Provisions the first loglet. It reuses the loglet of an earlier run, unless one of that loglet's stores is
- * gone.
+ * gone, or the loglet is unfinished and was started with other gaps.
  */
 async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promise<Descriptor> {
   const { clusterId, logServers } = cluster;
@@ -118,7 +119,12 @@ async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promis
   for (let tries = 0; tries < MOST_TRIES; tries += 1) {
     const logletId = restoredLoglet(pointId, log.logId, tries);
     const replies = await askStates(logServers, [...logServers.keys()], logletId);
-    const held = valuesIn(replies)[0]?.descriptor;
+    const states = valuesIn(replies);
+    const held = states[0]?.descriptor;
+    const hasOtherGaps = states.some(
+      ({ corrupt = [] }) => canonicalJson(corrupt) !== canonicalJson(log.gaps ?? []),
+    );
+    if (hasOtherGaps && states.every(({ localTail }) => localTail < log.end)) continue;
     if (held !== undefined && !held.nodeset.every(({ storeId }) => stores.has(storeId))) continue;
     const restored = { point: pointId, end: log.end };
     const request = { clusterId, start: log.from, logletId, restored };

@@ -5,6 +5,7 @@ import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import { plural } from '../../../core/text.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
+import { objectKey } from '../../../repository/native/data/format.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
@@ -158,16 +159,20 @@ export interface VerifiedPoint extends Pick<PointRef, 'id' | 'name' | 'at'> {
   readonly problems: readonly string[];
 }
 
-/** Reads every byte that a point needs. Objects that two points share are read once for each point. */
+/**
+ * Reads every byte that a point needs. Objects that two points share are read once for each point. `damage`
+ * collects the problem of each damaged object, by key.
+ */
 export async function verifyPoint(
   points: RestorePoints,
   ref: PointRef,
   reporter: Reporter,
+  damage: Map<string, string> = new Map(),
 ): Promise<VerifiedPoint> {
   const { id, name, at } = ref;
   const stage = reporter.stage(`reading restore point ${name ?? id}`);
   const item = await points.read(ref);
-  const found = await verifyItem(points, item);
+  const found = await verifyItem(points, item, damage);
   stage.done(`${found.bytes} bytes`);
   return { id, at, ...(name !== undefined && { name }), ...found };
 }
@@ -175,19 +180,20 @@ export async function verifyPoint(
 async function verifyItem(
   { repository }: RestorePoints,
   item: PointItem,
+  damage: Map<string, string>,
 ): Promise<Pick<VerifiedPoint, 'bytes' | 'problems'>> {
   if ('problem' in item) return { bytes: 0, problems: [item.problem] };
   const { point } = item;
   if (point.engine !== 'native') return { bytes: 0, problems: ['It belongs to a Restate cluster.'] };
   const archive = new LogArchive({ repository, clusterId: point.cluster.id });
-  const logs = await mapLimit(point.logs, (log) => verifyLog(archive, log));
+  const logs = await mapLimit(point.logs, (log) => verifyLog(archive, log, damage));
   return {
     bytes: logs.reduce((sum, { bytes }) => sum + bytes, 0),
     problems: logs.flatMap(({ problems }) => problems),
   };
 }
 
-async function verifyLog(archive: LogArchive, log: NativePoint['logs'][number]) {
+async function verifyLog(archive: LogArchive, log: NativePoint['logs'][number], damage: Map<string, string>) {
   const { problems } = await heldLog(archive, log);
   let bytes = 0;
   if (problems.length > 0) return { bytes, problems };
@@ -200,6 +206,8 @@ async function verifyLog(archive: LogArchive, log: NativePoint['logs'][number]) 
         bytes += object.sizeBytes;
       } catch (error) {
         if (!isPortError(error, 'corrupt', 'notFound')) throw error;
+        if (error.failure === 'corrupt')
+          damage.set(objectKey(archive.clusterId, log.logId, logletId, object), error.detail);
         damaged.push(`Positions ${object.from} to ${object.to} of log ${log.logId}: ${error.message}.`);
       }
     }

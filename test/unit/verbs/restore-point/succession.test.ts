@@ -6,15 +6,15 @@ import { backupData } from '../../../../src/engines/native/backup/backupData.ts'
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/native/backup/pruneReplaced.ts';
 import { findPointToRestore } from '../../../../src/engines/native/load/choosePoint.ts';
-import { observePoint } from '../../../../src/engines/native/observe/observePoint.ts';
-import { allDataPrefix } from '../../../../src/repository/native/data/format.ts';
+import { verify } from '../../../../src/engines/native/verify/verify.ts';
+import { allDataPrefix, objectOfKey } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { listOrigins } from '../../../../src/repository/native/origins.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
-import { planRestorePoint, restorePointKind } from '../../../../src/verbs/restore/native/point/apply.ts';
+import { observeAndPlanPoint, restorePointKind } from '../../../../src/verbs/restore/native/point/apply.ts';
 import { LOG, payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 import { newJournal } from '../../../support/repairs.ts';
@@ -45,8 +45,7 @@ async function backUp(world: TestCluster, entry: string): Promise<void> {
 async function restore({ repository }: TestCluster, number: number): Promise<TestCluster> {
   const world = await TestCluster.empty({ clusterId: idOf(number), seed: number, repository });
   const { cluster, points } = open(world);
-  const { point } = await findPointToRestore(points, 'latest', world.clusterId);
-  const plan = planRestorePoint(await observePoint(cluster, repository, point));
+  const plan = await observeAndPlanPoint(cluster, points, { wanted: 'latest', acceptLoss: new Set() });
   await restorePointKind.apply(plan, { cluster, journal: newJournal(cluster).journal });
   await cluster.snapshots.ensureSnapshot(await world.metaStore.get(LOG), { lower: async () => undefined });
   return world;
@@ -134,4 +133,29 @@ test('a replaced cluster expires only after the retention, and once its successo
   await prune(second);
   expect(await listData(1)).toEqual([]);
   expect(await texts((await restore(second, 3)).client())).toEqual(['first', 'second']);
+});
+
+test('restores a point around a damaged object with consent, even after a run has stopped at it', async () => {
+  const lost = await TestCluster.start({ snapshots: 'best-effort' });
+  const { repository } = lost;
+  for (const entry of ['a', 'b', 'c']) await takePoint(lost, entry);
+  const world = await TestCluster.empty({ clusterId: idOf(2), seed: 2, repository });
+  const { cluster, points } = open(world);
+  const plan = (...logs: string[]) =>
+    observeAndPlanPoint(cluster, points, { wanted: 'latest', acceptLoss: new Set(logs) });
+  const apply = (one) => restorePointKind.apply(one, { cluster, journal: newJournal(cluster).journal });
+  const before = await plan();
+  const key = (await toArray(repository.list(''))).find((one) => objectOfKey(one)?.from === 1n);
+  await repository.put(key, Buffer.from('rotten'));
+  await expect(apply(before)).rejects.toThrow('SHA-256');
+  expect(await plan()).toMatchObject({
+    decision: 'refuse',
+    needs: ['--accept-loss 1'],
+    logs: [{ unreadable: [{ from: 1n, to: 2n }] }],
+  });
+  expect(await apply(await plan(LOG))).toMatchObject({ exit: 3 });
+  expect(await texts(world.client(), { to: 1n })).toEqual(['a']);
+  expect(await texts(world.client(), { from: 2n })).toEqual(['c']);
+  await expect(texts(world.client())).rejects.toMatchObject({ code: 'E_POSITIONS_LOST' });
+  expect((await verify(cluster)).problems.filter(({ weighs }) => weighs === 'loss')).toEqual([]);
 });

@@ -3,11 +3,13 @@ import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { encodeLogStep } from '../../../../core/logSteps.ts';
 import { describeLogGaps } from '../../../../core/restorePoint.ts';
-import { listOf, momentText, plural, truncateLines } from '../../../../core/text.ts';
+import { listOf, momentText, plural, ranges, truncateLines } from '../../../../core/text.ts';
 import { requireNative } from '../../../../engines/native/backup/points.ts';
-import { requireArchive } from '../../../../engines/native/cluster.ts';
-import { recordOrigin } from '../../../../engines/native/load/choosePoint.ts';
+import { type Cluster, requireArchive } from '../../../../engines/native/cluster.ts';
+import { findPointToRestore, recordOrigin } from '../../../../engines/native/load/choosePoint.ts';
+import { findUnreadablePositions, withoutPositions } from '../../../../engines/native/load/pointDamage.ts';
 import { type RefillLog, refillLogs } from '../../../../engines/native/load/refillLog.ts';
+import { observePoint } from '../../../../engines/native/observe/observePoint.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
@@ -39,17 +41,22 @@ function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, 
       run: ({ refill }) => refill(logId),
     }),
   );
-  const run = (input: PointApply): Promise<void> =>
-    refillLogs(input, steps, (step, refill) => runSteps([step], { ...input, refill }));
+  const lost = new Map(logs.map(({ logId, unreadable }) => [logId, unreadable]));
+  const run = (input: PointApply): Promise<void> => {
+    const readable = input.point.logs.map((log) => withoutPositions(log, lost.get(log.logId) ?? []));
+    const point = { ...input.point, logs: readable };
+    return refillLogs({ ...input, point }, steps, (step, refill) => runSteps([step], { ...input, refill }));
+  };
   return { steps: [{ inner: steps, run }], result: () => undefined };
 }
 
 export const applyRestorePoint = applier(restoreSteps);
 
 export const restorePointKind: NativePlanKind<RestorePointPlan> = {
-  recap: (plan) => [recapRollback(plan.point.at), ...leftBehindText(plan)],
+  recap: (plan) => [recapRollback(plan.point.at), ...lossText(plan), ...leftBehindText(plan)],
   steps: restoreSteps,
   text: restorePointText,
+  exitCode: ({ decision, needs }) => (decision === 'refuse' || needs.length > 0 ? EXIT.attention : EXIT.done),
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
   apply: async (plan, { cluster, journal }) => {
     const { repository } = requireArchive(cluster);
@@ -57,13 +64,16 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
     await recordOrigin(cluster, repository, point);
     await applyRestorePoint({ cluster, repository, point, plan, journal });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
+    const losses = lossText(plan);
     return {
       results: { restored },
-      text:
-        `OK: ${plan.cluster.name} has the ${plural(restored.length, 'log')} of ${pointTitle(plan.point)}, ` +
-        'restored up to that point. Appends are accepted again.',
+      text: [
+        `${losses.length === 0 ? 'OK' : 'WARN'}: ${plan.cluster.name} has the ${plural(restored.length, 'log')} of ${pointTitle(plan.point)}, ` +
+          'restored up to that point. Appends are accepted again.',
+        ...losses,
+      ].join('\n'),
       next: nextCommand('verify'),
-      exit: EXIT.done,
+      exit: losses.length === 0 ? EXIT.done : EXIT.attention,
     };
   },
 };
@@ -92,6 +102,16 @@ function restorePointText(plan: RestorePointPlan, { table }: Output): string {
   ).join('\n');
 }
 
+function lossText({ logs }: RestorePointPlan): readonly string[] {
+  return truncateLines(
+    logs.flatMap(({ logId, unreadable }) =>
+      unreadable === undefined
+        ? []
+        : `Loss: positions ${ranges(unreadable)} of log ${logId} are not restored.`,
+    ),
+  );
+}
+
 function leftBehindText({ leftBehind = [] }: RestorePointPlan): readonly string[] {
   return truncateLines(
     leftBehind.map(
@@ -102,3 +122,19 @@ function leftBehindText({ leftBehind = [] }: RestorePointPlan): readonly string[
 }
 
 export const planRestorePoint = planner(draftRestorePoint, restoreSteps);
+
+/** Selects the point, reads it, and plans its restore. Changes nothing. */
+export async function observeAndPlanPoint(
+  cluster: Cluster,
+  points: RestorePoints,
+  { wanted, acceptLoss }: { readonly wanted: string; readonly acceptLoss: ReadonlySet<string> },
+): Promise<RestorePointPlan> {
+  const { point, leftBehind } = await findPointToRestore(points, wanted, cluster.clusterId);
+  const listed = await observePoint(cluster, points.repository, requireNative(point));
+  // The read finds the missing objects again, as positions that the operator can give up.
+  const observed = { ...listed, leftBehind, logs: listed.logs.map((log) => ({ ...log, problems: [] })) };
+  const unread = planRestorePoint(observed);
+  if (unread.decision !== 'apply') return unread;
+  const unreadable = await findUnreadablePositions(points.repository, observed, cluster.reporter);
+  return planRestorePoint({ ...observed, unreadable, acceptLoss });
+}

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { Span } from '../../../../core/archive.ts';
 import { lastSegment } from '../../../../core/chain.ts';
 import {
   clusterIdSchema,
@@ -9,10 +10,11 @@ import {
   serverIdSchema,
   spanSchema,
 } from '../../../../core/codec/common.ts';
+import { planConsents } from '../../../../core/consent.ts';
 import type { LogId } from '../../../../core/ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../../core/quorum.ts';
 import { findPointDoubt, findPointObstacles, isRestoredFrom } from '../../../../core/restorePoint.ts';
-import { listOf } from '../../../../core/text.ts';
+import { listOf, ranges } from '../../../../core/text.ts';
 import type { HeldLog, PointState } from '../../../../engines/native/observe/observePoint.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
@@ -24,6 +26,8 @@ const plannedLogSchema = z.strictObject({
   end: positionSchema,
   /** The positions that the log already lacked at the point. */
   gaps: z.array(spanSchema).exactOptional(),
+  /** The positions whose objects are damaged or missing. They become gaps too. */
+  unreadable: z.array(spanSchema).exactOptional(),
   objects: z.number().int().min(0),
   bytes: z.number().int().min(0),
   /**
@@ -64,15 +68,24 @@ export const restorePointResultSchema = plannedResult(restorePointPlanSchema.sha
   restored: z.array(z.object({ logId: logIdSchema, from: positionSchema, end: positionSchema })),
 });
 
+interface PointInput extends PointState, Pick<RestorePointPlan, 'leftBehind'> {
+  readonly unreadable?: ReadonlyMap<LogId, readonly Span[]>;
+  readonly acceptLoss?: ReadonlySet<string>;
+}
+
 /** Plans to restore all logs or none, because entries in one log may depend on entries in another. Pure. */
-export function draftRestorePoint(
-  observed: PointState & Pick<RestorePointPlan, 'leftBehind'>,
-): Draft<RestorePointPlan> {
+export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan> {
   const { cluster, point, repository, servers, leftBehind = [] } = observed;
   const logs = observed.logs.map((held) => plannedLog(observed, held));
   const problems = findPointObstacles(observed);
   const open = logs.filter(({ state }) => state !== 'there');
-  const decision = problems.length > 0 ? 'refuse' : open.length > 0 ? 'apply' : 'nothing to do';
+  const damaged = [...(observed.unreadable ?? [])];
+  const { needs, given } = planConsents(
+    damaged.map(([logId]) => ({ kind: 'accept-loss', subject: logId }) as const),
+    ({ subject }) => ['all', subject].some((name) => observed.acceptLoss?.has(name)),
+  );
+  const isRefused = problems.length > 0 || given.length < needs.length;
+  const decision = isRefused ? 'refuse' : open.length > 0 ? 'apply' : 'nothing to do';
   const held = new Set(point.logs.map(({ logId }) => logId));
   return {
     schemaVersion: 1,
@@ -80,9 +93,9 @@ export function draftRestorePoint(
     command: 'restore',
     cluster: { id: cluster.clusterId, name: cluster.name },
     decision,
-    problems,
-    needs: [],
-    given: [],
+    problems: [...problems, ...damaged.map(([logId, spans]) => describeDamage(logId, spans))],
+    needs,
+    given,
     assumptions:
       decision === 'apply'
         ? listOf(...ASSUMPTIONS, ...unsignedAssumption(observed), findPointDoubt(point))
@@ -101,16 +114,24 @@ export function draftRestorePoint(
   };
 }
 
+function describeDamage(logId: LogId, spans: readonly Span[]): string {
+  return (
+    `Positions ${ranges(spans)} of log ${logId} are no longer in the repository, or are damaged. ` +
+    'Later entries, also in other logs, may depend on them. Another restore point may be intact.'
+  );
+}
+
 const ASSUMPTIONS = [
   'The lost cluster is gone or no longer in use. ' +
     'The restored cluster is a separate cluster, and the two are unaware of each other.',
   'Data that applications keep outside the logs (snapshots, databases) is not newer than the restore point.',
 ];
 
-function plannedLog(observed: PointState, held: HeldLog): RestorePointPlan['logs'][number] {
+function plannedLog(observed: PointInput, held: HeldLog): RestorePointPlan['logs'][number] {
   const { log, objects, bytes, heldTo } = held;
   const { logId, from, end, gaps } = log;
   const state = stateOf(observed, logId);
+  const unreadable = observed.unreadable?.get(logId);
   return {
     logId,
     from,
@@ -119,6 +140,7 @@ function plannedLog(observed: PointState, held: HeldLog): RestorePointPlan['logs
     bytes,
     state,
     ...(gaps && { gaps }),
+    ...(unreadable && { unreadable }),
     ...(heldTo > end && { laterTo: heldTo }),
   };
 }
