@@ -91,6 +91,7 @@ describeWith('zookeeper', 'a log on a real ensemble', () => {
     await expect.poll(warnings).toContain('SEGMENT_LOST');
     await sandbox.must(3, 'restore', '1', '--accept-loss', '1', '--apply', '--yes');
     await apply('admit', 'zk');
+    await apply('repair');
     await load();
     await verify();
   });

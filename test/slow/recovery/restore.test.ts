@@ -57,10 +57,12 @@ describe('a segment whose servers are all lost', () => {
     await sandbox.here(0, acked());
     await sandbox.here(0, ['backups', 'verify']);
 
+    await sandbox.here(3, ['repair', '--apply', '--yes']);
+
     // Commands that can do nothing about the unreachable servers do not claim that all is well.
     for (const command of ['repair', 'fence'])
       expect(await sandbox.here(3, [command])).toContain('cannot resolve the problems above');
-    // The repository holds segment 0, so `repair` misses only the copies of the other segments.
+    // Segment 0 has new copies, so `repair` misses only the copies of the other segments.
     const { left } = await sandbox.hereJson<{ left: { index: number }[] }>(3, 'repair');
     expect(new Set(left.map(({ index }) => index))).toEqual(new Set([1, 2]));
     await sandbox.here(0, ['repair', '--replace', members.join(), '--apply', '--yes']);

@@ -66,6 +66,7 @@ describeWith('zookeeper', 'a log on a ZooKeeper server that loses data', () => {
     expect(await worst()).toMatchObject({ code: 'TAIL_WENT_BACK', severity: 'critical' });
     await sandbox.here(4, ['verify']);
     await apply(3, 'restore', '1', '--accept-loss', '1');
+    await apply(0, 'repair');
     await append('d');
     expect(await read()).toEqual(['a', 'b', 'c', 'd']);
   });
@@ -91,6 +92,8 @@ describeWith('zookeeper', 'a log on a ZooKeeper server that loses data', () => {
     await apply(3, 'seal', '1', '--accept-loss', '1');
     await apply(0, 'reconfigure', '1');
     await apply(0, 'restore', '1');
+    await apply(0, 'repair');
+    expect((await worst())?.code).not.toBe('SEGMENT_ONLY_IN_REPOSITORY');
     await append('after');
     expect(await read()).toEqual(['a', 'b', 'c', 'd', 'new', 'lost', 'after']);
   });
