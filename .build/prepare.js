@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /**
@@ -18,6 +18,7 @@ import { fileURLToPath } from 'node:url';
  * That is the only reason why package.json bundles one small library.
  */
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
+const IS_TEMPORARY_CLONE = /[\\/]tmp[\\/]git-clone\w+[\\/]$/.test(ROOT);
 const SOURCES = ['package.json', 'package-lock.json', 'tsconfig.json', '.build', 'bin', 'src'];
 
 /**
@@ -33,17 +34,22 @@ if (isLinkedToTemporaryClone()) {
   );
   process.exit(1);
 }
+if (isBuiltClone()) process.exit(0);
 if (['typescript', 'esbuild'].every((name) => existsSync(join(ROOT, 'node_modules', name)))) build(ROOT);
 else buildInCopy();
+
+/**
+ * npm runs this script twice in its temporary clone: after installing the dependencies, and before packing.
+ * The manual page is the last file that the build writes.
+ */
+function isBuiltClone() {
+  return IS_TEMPORARY_CLONE && existsSync(join(ROOT, 'dist/vlog-dr.1'));
+}
 
 /** Without `--install-links`, a global installation from git reports success and leaves a dangling link. */
 function isLinkedToTemporaryClone() {
   const installed = join(process.env.npm_config_global_prefix ?? '', 'lib/node_modules/vlog-dr');
-  return (
-    basename(ROOT).startsWith('git-clone') &&
-    existsSync(installed) &&
-    realpathSync(installed) === realpathSync(ROOT)
-  );
+  return IS_TEMPORARY_CLONE && existsSync(installed) && realpathSync(installed) === realpathSync(ROOT);
 }
 
 function buildInCopy() {

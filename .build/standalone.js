@@ -1,18 +1,18 @@
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-
-const ROOT = fileURLToPath(new URL('..', import.meta.url));
+import { COMMON_JS, ROOT } from './options.js';
 
 /**
- * Maps each large, rarely used SDK to its own file. The SDKs are kept out of the main bundle, because every
+ * Maps each large SDK to its own file. The SDKs are kept out of the main bundle, because every
  * command reads all of that bundle. An SDK's file is read when the module that imports it first runs.
  */
 const SDKS = {
+  '@aws-sdk/client-s3': 'aws-s3.cjs',
   '@azure/identity': 'azure-identity.cjs',
   '@azure/storage-blob': 'azure-blob.cjs',
   '@google-cloud/storage': 'google-storage.cjs',
   '@kubernetes/client-node': 'kubernetes.cjs',
+  fastify: 'fastify.cjs',
   'node-zookeeper-client': 'zookeeper.cjs',
 };
 
@@ -43,28 +43,13 @@ const bundledPackages = {
 
 /** The build of the standalone archives. It bundles every library except the native addons. */
 export const standalonePackages = {
-  sourcemap: false,
-  forLibrary: { plugins: [bundledPackages] },
-  forProgram: () => ({ plugins: [bundledPackages] }),
-  writeSdks: (outdir) => Promise.all(Object.keys(SDKS).map((name) => writeSdk(name, outdir))),
+  options: { plugins: [bundledPackages] },
+  writeSdks: (outdir) =>
+    Object.entries(SDKS).map(([name, file]) =>
+      build({
+        ...COMMON_JS,
+        stdin: { contents: `export * from '${name}';`, resolveDir: ROOT },
+        outfile: join(outdir, file),
+      }),
+    ),
 };
-
-function writeSdk(name, outdir) {
-  return build({
-    stdin: { contents: `export * from '${name}';`, resolveDir: ROOT },
-    absWorkingDir: ROOT,
-    outfile: join(outdir, SDKS[name]),
-    bundle: true,
-    platform: 'node',
-    target: 'node20.18',
-    format: 'cjs',
-    conditions: ['node'],
-    define: { 'import.meta.url': 'bundledUrl' },
-    banner: { js: "'use strict';\nconst bundledUrl = require('node:url').pathToFileURL(__filename).href;" },
-    minifyWhitespace: true,
-    minifySyntax: true,
-    legalComments: 'none',
-    logLevel: 'warning',
-    metafile: true,
-  });
-}

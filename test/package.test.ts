@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
+import { argsToRequireLibraries } from './support/requiredLibraries.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const read = (path: string) => readFileSync(join(ROOT, path), 'utf8');
@@ -52,4 +53,9 @@ test('the CommonJS entry point connects without require() of ES modules, as on N
     "require('vlog-dr').connect({ config: 'absent.yaml' }).catch(({ code }) => console.log(code))";
   const args = ['--no-experimental-require-module', '-e', script];
   expect((await promisify(execFile)(process.execPath, args, { cwd: ROOT })).stdout).toBe('E_CONFIG\n');
+});
+
+test('the CLI loads a library that exists only as an ES module with import(), for Node 20.18', async () => {
+  const loading = promisify(execFile)(process.execPath, argsToRequireLibraries(ROOT), { cwd: ROOT });
+  await expect(loading).resolves.toMatchObject({ stdout: '' });
 });

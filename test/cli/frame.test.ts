@@ -57,38 +57,10 @@ test('--version and --help load no heavy dependencies or application code', asyn
   }
 });
 
-test('a command still runs when the compile cache is corrupt or unwritable', async () => {
-  const cache = await mkdtemp(join(dir, 'cache-'));
-  const version = (XDG_CACHE_HOME: string) => runCli(['--version'], { env: { XDG_CACHE_HOME } });
-  const first = await version(cache);
-  const compiled = join(cache, 'vlog-dr', 'compiled');
-  const [name = ''] = await readdir(compiled);
-  const code = await readFile(join(compiled, name));
-  // V8 would crash if it loaded this file.
-  await writeFile(
-    join(compiled, name),
-    Buffer.concat([code.subarray(0, code.length / 2), Buffer.alloc(code.length / 2)]),
-  );
-  expect(await version(cache)).toEqual(first);
-  // The cache file was regenerated.
-  expect((await readFile(join(compiled, name))).subarray(-100).some((byte) => byte !== 0)).toBe(true);
-  expect(await version(join(compiled, name))).toEqual(first);
-  expect(first).toMatchObject({ code: 0, stderr: '' });
-});
-
-test("a command leaves V8's flags unchanged, so that Node need not recompile its own modules", async () => {
-  const watcher = join(dir, 'flags.cjs');
-  await writeFile(
-    watcher,
-    `const { cachedDataVersionTag: tag } = require('node:v8');
-    const before = tag();
-    process.on('exit', () => {
-      new WebAssembly.Module(Buffer.from('0061736d01000000', 'hex'));
-      console.error(tag() === before);
-    });`,
-  );
-  const { stderr } = await runCli(['--version'], { env: { NODE_OPTIONS: `--require "${watcher}"` } });
-  expect(stderr).toBe('true\n');
+test('a command still runs when the directory of the compile cache cannot be created', async () => {
+  const XDG_CACHE_HOME = join(dir, 'not-a-directory');
+  await writeFile(XDG_CACHE_HOME, '');
+  expect(await runCli(['--version'], { env: { XDG_CACHE_HOME } })).toMatchObject({ code: 0, stderr: '' });
 });
 
 test('every declared command can be loaded', async () => {

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ES_ONLY } from '../../.build/installed.js';
 import manifest from '../../package.json' with { type: 'json' };
 import { CHECKOUT } from '../compat/support/build.ts';
+import { argsToRequireLibraries } from '../support/requiredLibraries.ts';
 
 /**
  * Installs the last commit in every documented way, outside the checkout, and runs the drill from each
@@ -84,9 +84,10 @@ test.each(['tarball', 'git'] as const)(
     // The project resolves the dependencies without our lock file, so it may get newer versions of them.
     const loadAll = `(async () => {
       for (const name of Object.keys(require('vlog-dr/package.json').dependencies))
-        ${JSON.stringify(ES_ONLY)}.includes(name) ? await import(name) : require(name);
+        await import(name);
     })()`;
     await run(project, process.execPath, '--no-experimental-require-module', '-e', loadAll);
+    await run(project, process.execPath, ...argsToRequireLibraries(join(project, 'node_modules/vlog-dr')));
   },
 );
 

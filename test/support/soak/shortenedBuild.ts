@@ -1,8 +1,8 @@
-import { cp, mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
+import type { Plugin } from 'esbuild';
 import { onTestFinished } from 'vitest';
-import { writeBundles } from '../../../.build/bundle.js';
-import { installedPackages } from '../../../.build/installed.js';
+import { installedPackages, writeBundles } from '../../../.build/bundle.js';
 
 const ROOT = new URL('../../..', import.meta.url).pathname;
 
@@ -32,9 +32,19 @@ export async function buildShortened(): Promise<string> {
   onTestFinished(() => rm(dir, { recursive: true }));
   for (const part of ['bin', 'dist', 'playbooks', 'package.json'])
     await cp(join(ROOT, part), join(dir, part), { recursive: true });
-  await writeBundles(join(dir, 'dist/bundle'), installedPackages, shorten);
+  const options = { ...installedPackages.options, plugins: [shortening] };
+  await writeBundles(join(dir, 'dist/bundle'), { options });
   return join(dir, 'bin/vlog-dr.js');
 }
+
+const shortening: Plugin = {
+  name: 'shortening',
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /\.ts$/ }, async ({ path }) => ({
+      contents: shorten(path, await readFile(path, 'utf8')),
+      loader: 'ts',
+    })),
+};
 
 function shorten(path: string, source: string): string {
   return Object.entries(SHORTENED[relative(join(ROOT, 'src'), path)] ?? {}).reduce((text, [name, value]) => {
