@@ -65,12 +65,6 @@ export interface Repository {
    */
   storedAt?(key: string): Promise<number | undefined>;
 
-  /**
-   * The SHA-256 that the store recorded when the object was written, if it reports one and the object can be
-   * read now. This does not show whether the store's own disks have damaged the object since.
-   */
-  storedDigest?(key: string): Promise<string | undefined>;
-
   /** Reads a part of an object, if the engine can. Signed and encrypted repositories cannot. */
   getRange?(key: string, range: ByteRange): Promise<Uint8Array | undefined>;
 

@@ -1,13 +1,11 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import { takeBuffer } from './bufferPool.ts';
 import { Semaphore } from './concurrency.ts';
+import { ownsProcess } from './ownProcess.ts';
 
 type Collector = (options?: { readonly type: 'minor' }) => void;
 
 const GROWTH_BYTES = 36 * 1024 * 1024;
-const DISCARDED_BYTES = 8 * 1024 * 1024;
 const CHECK_MS = 50;
 const LARGE_BYTES = 16 * 1024 * 1024;
 /**
@@ -21,15 +19,13 @@ let timer: NodeJS.Timeout | undefined;
 let collector: Collector | undefined;
 /** The smallest size of all buffers since the last collection. */
 let lowest = 0;
-let closedPort: MessagePort | undefined;
-let discarded = 0;
 
 /**
  * From now on, collects garbage whenever buffers have grown by 36 MiB. V8 by itself lets well over 100 MB of
  * dead buffers pile up, and every large record leaves several behind.
  */
 export function collectBuffersPromptly(): void {
-  if (timer !== undefined) return;
+  if (timer !== undefined || !ownsProcess()) return;
   timer = setInterval(() => {
     if (measureGrowth() < GROWTH_BYTES / 4) return;
     sweepInForeground();
@@ -40,35 +36,11 @@ export function collectBuffersPromptly(): void {
 }
 
 /**
- * Reports that the buffers of a bulk transfer are no longer needed, so that they are freed while they are young.
- * Otherwise V8 marks its whole heap for every 24 MB of buffers, which costs more than the transfer.
- */
-export function discardTransferred(bytes: number): void {
-  discarded += bytes;
-  if (discarded < DISCARDED_BYTES) return;
-  discarded = 0;
-  // glibc keeps at most twice as much free memory as the largest block that it has unmapped. If it kept less
-  // than a collection frees, the next buffers would all cause page faults.
-  if (collector === undefined) freeBuffer(new ArrayBuffer(DISCARDED_BYTES));
-  loadCollector()({ type: 'minor' });
-}
-
-/** Frees a buffer at once, and empties every view of it. No I/O may be using it. */
-export function freeBuffer(buffer: ArrayBuffer): void {
-  if (closedPort === undefined) {
-    closedPort = new MessageChannel().port1;
-    closedPort.close();
-  }
-  // A closed port takes over the buffer and drops it. Node 20 has no `ArrayBuffer.prototype.transfer`.
-  closedPort.postMessage(undefined, [buffer]);
-}
-
-/**
  * Returns an uninitialised buffer. Dead buffers are freed before a large one is filled, so that the earlier
  * copies of a large record do not add to the peak memory.
  */
 export function allocateBuffer(size: number): Buffer {
-  if (size < LARGE_BYTES) return takeBuffer(size);
+  if (size < LARGE_BYTES || !ownsProcess()) return Buffer.allocUnsafeSlow(size);
   const buffer = Buffer.allocUnsafeSlow(Math.max(size, MAPPED_BYTES));
   collect();
   return buffer.subarray(0, size);

@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Repository } from '../../src/repository/repository.ts';
-import { recycleBuffer } from '../../src/system/bufferPool.ts';
 import { collect } from '../support/snapshots.ts';
 
 /** A new, empty repository, and a way to open more clients of it. */
@@ -49,7 +48,7 @@ export function repositoryContract(name: string, start: () => Promise<Repository
       await repository.putIfAbsent('k', written);
       written.fill(0);
       const [first, second] = await Promise.all([repository.get('k'), repository.get('k')]);
-      recycleBuffer(first);
+      first.fill(0);
       expect([second, await repository.get('k')].map((read) => content.equals(read))).toEqual([true, true]);
     });
 

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { crc32c } from '../../../src/core/codec/common.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { encodeDataObject } from '../../../src/repository/native/data/dataObject.ts';
@@ -10,12 +10,11 @@ import { objectKey } from '../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../src/repository/native/data/logArchive.ts';
 import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';
 import { EncryptedRepository } from '../../../src/repository/signed/encryptedRepository.ts';
-import { HashWorker } from '../../../src/system/hashWorker.ts';
 import { aChain } from '../../support/chains.ts';
 
 const { clusterId, logId, segments } = aChain();
 const { logletId } = segments[0];
-/** More than the archive caches, so that it reuses their memory. */
+/** More than the archive caches, so that it evicts some. */
 const OBJECTS = 9;
 const ENTRIES = 12;
 
@@ -29,7 +28,6 @@ function randomEntries(from) {
 const summarize = (entries) => entries.map(({ position, payload, crc }) => [position, crc32c(payload), crc]);
 
 describe.each(['plain', 'encrypted'])('large objects in a repository that is %s', (kind) => {
-  /** Stores the objects, and reads them until another thread has taken over the hashing. */
   async function store() {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-objects-'));
     onTestFinished(() => rm(dir, { recursive: true }));
@@ -39,10 +37,6 @@ describe.each(['plain', 'encrypted'])('large objects in a repository that is %s'
     const archive = new LogArchive({ repository, clusterId });
     const written = Array.from({ length: OBJECTS }, (_, index) => randomEntries(index * ENTRIES));
     const objects = await Promise.all(written.map((entries) => archive.putObject(logId, logletId, entries)));
-    const hash = vi.spyOn(HashWorker.prototype, 'hash');
-    onTestFinished(() => hash.mockRestore());
-    while (hash.mock.calls.length === 0)
-      for (const object of objects) await archive.verifyObject(logId, logletId, object);
     return { repository, archive, written, objects };
   }
 

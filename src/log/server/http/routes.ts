@@ -9,7 +9,6 @@ import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import { discardTransferred } from '../../../system/garbage.ts';
 import type { Answer, SealedLoglet, StripePart } from '../../logServer.ts';
 import type { Outcome } from '../../serving/access.ts';
 import { sendBatch } from '../../serving/batch.ts';
@@ -77,8 +76,6 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
     if (!answer.ok) return sendAnswer(reply, answer);
     const { entries, knownCommitted } = answer.value;
     const frame = encodeFrame({ mark: knownCommitted, entries });
-    // Each entry was copied out of the store, and then into the frame.
-    discardTransferred(2 * frame.length);
     return reply.type(FRAME_TYPE).send(frame);
   });
   on('acknowledgedTail', async ({ params, query }, reply) => {
