@@ -1,4 +1,4 @@
-import { mkdir, readdir, rename, rm } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { exists, syncDirectory } from '../../system/durableFile.ts';
 import { orDiskError, replaceFileAt } from '../../system/files.ts';
@@ -19,6 +19,8 @@ export interface Run {
  */
 const OPENED = 'opened';
 const SCRATCH = 'look-';
+/** No command uses a temporary copy for this long. */
+const ABANDONED_AFTER_MS = 24 * 60 * 60_000;
 
 /** The directory in which recoveries of a MetaStore keep their copies, one subdirectory for each run. */
 export class WorkDir {
@@ -63,6 +65,7 @@ export class WorkDir {
   /** Provides a run that is removed afterwards. No recovery ever takes its copies for survivors. */
   withTrialRun<T>(use: (run: Run) => Promise<T>): Promise<T> {
     return this.withScratch('rehearsal', async (dir) => {
+      await this.#removeAbandoned();
       await orDiskError(dir, () => mkdir(dir, { recursive: true, mode: 0o700 }));
       return await use({ runId: basename(dir), dir });
     });
@@ -71,6 +74,17 @@ export class WorkDir {
   /** Removes the temporary copies of an interrupted command. */
   async close(): Promise<void> {
     await Promise.all([...this.#scratch].map((dir) => this.#remove(dir)));
+  }
+
+  /** A scheduled rehearsal that keeps being killed would otherwise fill the disk that a recovery needs. */
+  async #removeAbandoned(): Promise<void> {
+    const names = await readdir(this.#dir).catch(() => []);
+    for (const name of names.filter((one) => one.startsWith(SCRATCH))) {
+      const dir = join(this.#dir, name);
+      const found = await stat(dir).catch(() => undefined);
+      if (found !== undefined && this.#clock.now() - found.mtimeMs > ABANDONED_AFTER_MS)
+        await this.#remove(dir);
+    }
   }
 
   async #remove(dir: string): Promise<void> {

@@ -1,4 +1,4 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -9,7 +9,9 @@ import { chooseRevision } from '../../../src/engines/metastore/etcd/private/newC
 import { chooseInstallation } from '../../../src/engines/metastore/etcd/private/programs.ts';
 import { assertCarriedOver } from '../../../src/engines/metastore/privateRestore.ts';
 import { recordRehearsal } from '../../../src/engines/metastore/rehearsalRecord.ts';
+import { WorkDir } from '../../../src/engines/metastore/workDir.ts';
 import { listDiffering } from '../../../src/engines/metastore/zookeeper/znodeTree.ts';
+import { toArray } from '../../../src/system/concurrency.ts';
 
 const NOW = Date.UTC(2030, 0, 1);
 const DAY_MS = 86_400_000;
@@ -114,6 +116,18 @@ describe('a rehearsal', () => {
     [{ host: { state: 'unchecked' } }, ['Host of m1: warning']],
   ])('on a site with %j reports %j', async (site, expected) => {
     expect(await listObjections(site)).toEqual(expected);
+  });
+
+  test('is never taken for an unfinished recovery, and removes only abandoned temporary copies', async () => {
+    const workDir = await mkdtemp(join(tmpdir(), 'vlog-dr-rehearsal-'));
+    onTestFinished(() => rm(workDir, { recursive: true }));
+    for (const [name, days] of Object.entries({ '01RUN': 9, 'look-1-old': 2, 'look-2-busy': 0 })) {
+      await mkdir(join(workDir, name));
+      await utimes(join(workDir, name), 0, new Date(NOW - days * DAY_MS));
+    }
+    const work = new WorkDir({ workDir, clock: { now: () => NOW } as never });
+    expect(await work.withTrialRun(() => toArray(work.unfinished()))).toMatchObject([{ runId: '01RUN' }]);
+    expect(await readdir(workDir)).toEqual(['01RUN', 'look-2-busy']);
   });
 
   test('appears in doctor with its age and outcome', async () => {
