@@ -66,7 +66,7 @@ describe.each(EVERY_LAYOUT)('a %s loglet that ends below its backup', (layout) =
     expect((await verify(ops)).verdict).toBe('loss');
     expect(await backUp()).toMatchObject({ outcome: 'partly', problem: { code: 'E_CONTRADICTION' } });
     await expect(observeReconfigure(ops, LOG, {})).rejects.toMatchObject({ code: 'E_CONTRADICTION' });
-    expect(await followAdvice(ops)).toEqual(['seal', 'reconfigure', 'restore']);
+    expect(await followAdvice(ops)).toEqual(['seal', 'reconfigure', 'restore', 'repair']);
     await append('after');
     expect(await texts(client())).toEqual([...BACKED_UP, 'after']);
     expect(await openFindings(ops)).toEqual([]);

@@ -2,9 +2,12 @@ import { describe, expect, test } from 'vitest';
 import { type ArchiveRef, type Span, spanAt } from '../../../../src/core/archive.ts';
 import { sha256 } from '../../../../src/core/canonical.ts';
 import type { Segment } from '../../../../src/core/chain.ts';
+import { logletId } from '../../../../src/core/ids.ts';
 import { liveCopies } from '../../../../src/core/reconstruct/candidates.ts';
+import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
 import { mergeLoglets } from '../../../../src/core/reconstruct/logletInfo.ts';
 import { copiesOf } from '../../../../src/core/reconstruct/order.ts';
+import { reconstructLog } from '../../../../src/core/reconstruct/reconstruct.ts';
 import { uncovered } from '../../../../src/core/reconstruct/segments.ts';
 import {
   healthyWorld,
@@ -58,17 +61,21 @@ describe('an archive', () => {
     return world;
   }
 
-  test('survives the loss of the register, and its entries are not lost', () => {
+  const rebuildFinding = (world: World, ...spans: Span[]) =>
+    reconstructLog({ ...world.observe(), archives: [{ logletId: logletId('B'), spans }] }, LOG, NO_CONSENT);
+
+  test('survives the loss of the register, and its entries are safe if the repository has them', () => {
     const archive = archiveOf(span(10n, 20n));
     const world = archived(archive);
     expect(rebuiltB(world)).toMatchObject({ kind: 'archive', archive });
-    expect(world.rebuild().loss).toMatchObject({ lost: [], safe: [{ from: 0n }] });
+    expect(rebuildFinding(world, span(10n, 16n)).loss.lost).toEqual([span(16n, 20n)]);
+    expect(rebuildFinding(world, span(10n, 20n)).loss).toMatchObject({ lost: [], safe: [{ from: 0n }] });
   });
 
   test('of part of a segment leaves the rest possibly lost while a member is unreachable', () => {
     const world = archived(archiveOf(span(10n, 16n)));
     world.silence('s3');
-    const { segments, loss } = world.rebuild();
+    const { segments, loss } = rebuildFinding(world, span(10n, 16n));
     expect(segments[1]?.state).toBe('archived');
     expect(loss).toMatchObject({ lost: [], possiblyLost: [span(16n, 20n)] });
   });
@@ -102,14 +109,14 @@ describe('later copies', () => {
     expect(rebuiltB(world)?.copies).toEqual(members(world, 's4'));
   });
 
-  test('are listed only if they hold every untrimmed entry', () => {
+  test('are listed only if they span all untrimmed positions, even with a damaged entry', () => {
     const world = ended();
     copyB(world, 's4', { firstHeld: 12n });
     copyB(world, 's5', { localTail: 19n });
     copyB(world, 's6', { corrupt: [spanAt(15n)] });
-    expect(rebuiltB(world)).not.toHaveProperty('copies');
+    expect(rebuiltB(world)?.copies).toEqual(members(world, 's6'));
     world.trim(12n);
-    expect(rebuiltB(world)?.copies).toEqual(members(world, 's4'));
+    expect(rebuiltB(world)?.copies).toEqual(members(world, 's4', 's6'));
   });
 
   test('stay listed while their server is unreachable, and are dropped if the server answers without them', () => {
