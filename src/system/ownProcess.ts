@@ -2,7 +2,7 @@ let isOwn = false;
 
 /**
  * Declares that the process runs only vlog-dr. The library never calls this, because it shares its process
- * with an application, and must leave the environment, V8's flags and the garbage collector alone.
+ * with an application, and must leave the environment alone.
  */
 export function claimProcess(): void {
   isOwn = true;

@@ -1,7 +1,7 @@
 import { sha256 } from '../../core/canonical.ts';
 import type { Decoded } from '../../core/codec/chain.ts';
 import { ArchivedObject, UnknownVersion } from '../../core/errors.ts';
-import { withRoomFor } from '../../system/garbage.ts';
+import { withRoomFor } from '../../system/largeObjects.ts';
 import { decodeDataManifest } from '../native/data/format.ts';
 import { decodeLogDocument } from '../native/snapshots/format.ts';
 import { decodePart, digestSegments } from '../native/snapshots/parts.ts';

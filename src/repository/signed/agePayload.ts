@@ -1,7 +1,6 @@
 import { createCipheriv, createDecipheriv, getCiphers, hkdfSync, randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { sumBy } from '../../core/compare.ts';
-import { allocateBuffer } from '../../system/garbage.ts';
 
 /**
  * The payload of an age file (https://age-encryption.org/v1): a nonce, and then chunks of 64 KiB that each end
@@ -28,7 +27,9 @@ export async function encryptPayload(
   const key = deriveKey(fileKey, nonce);
   const size = sumBy(pieces, ({ length }) => length);
   const chunks = Math.max(1, Math.ceil(size / CHUNK_BYTES));
-  const file = new Output(allocateBuffer(header.length + NONCE_BYTES + size + chunks * TAG.authTagLength));
+  const file = new Output(
+    Buffer.allocUnsafeSlow(header.length + NONCE_BYTES + size + chunks * TAG.authTagLength),
+  );
   file.add(header, nonce);
   for (let index = 0; index < chunks; index += 1) {
     if ((index + 1) % CHUNKS_PER_TURN === 0) await nextTurn();

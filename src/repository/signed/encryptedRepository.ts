@@ -1,5 +1,5 @@
 import { ignorePortError, PortError } from '../../core/errors.ts';
-import { joinBuffers } from '../../system/garbage.ts';
+import { joinBuffers } from '../../system/largeObjects.ts';
 import type { Locks, ObjectLocation, Repository, RepositoryGuarantees } from '../repository.ts';
 import type { AgeKeys } from './age.ts';
 

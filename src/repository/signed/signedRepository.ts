@@ -1,6 +1,6 @@
 import { PortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { joinBuffers } from '../../system/garbage.ts';
+import { joinBuffers } from '../../system/largeObjects.ts';
 import {
   assertRepositoryKey,
   isProbe,

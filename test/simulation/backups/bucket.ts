@@ -86,7 +86,6 @@ export class Bucket {
       },
       delete: (key) => call(`delete ${key}`, () => void this.#objects.delete(key)),
       storedAt: async (key) => this.#objects.get(key)?.storedAt,
-      storedDigest: async (key) => this.#objects.get(key) && objectOfKey(key)?.sha256,
       probe: async () => ({ createIfAbsent: true, readAfterWrite: true, listAfterWrite: true, problems: [] }),
       close: async () => {},
     };

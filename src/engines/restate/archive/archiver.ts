@@ -11,7 +11,6 @@ import type { HistoryWriter } from '../../../repository/restate/records/historyW
 import { findEndByRecords } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { collectBuffersPromptly } from '../../../system/garbage.ts';
 import type { BackedUpRestate } from '../context.ts';
 import { ArchiveClock } from './archiveClock.ts';
 import { type ClusterView, ClusterWatch } from './clusterWatch.ts';
@@ -147,7 +146,6 @@ export class Archiver {
 
   /** The result is `undefined` if the cluster has changed, which is left to an ordinary round. */
   #readAhead(session: Session, extents: readonly LogExtent[]): ReadAhead<RoundReads | undefined> {
-    collectBuffersPromptly();
     return new ReadAhead(this.clock, async (isTaken) => {
       const { view, at } = await this.#poll();
       if (view.revision !== session.revision || view.nodes.fingerprint !== session.archive.fingerprint)

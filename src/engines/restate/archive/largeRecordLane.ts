@@ -1,6 +1,6 @@
 import { sumBy } from '../../../core/compare.ts';
 import { Semaphore } from '../../../system/concurrency.ts';
-import { withRoomFor } from '../../../system/garbage.ts';
+import { withRoomFor } from '../../../system/largeObjects.ts';
 import type { RecordBatch } from '../cluster.ts';
 
 /** The limits of one attempt to read a log. */

@@ -18,8 +18,8 @@ import {
 } from '@aws-sdk/client-s3';
 import { sha256 } from '../../../core/canonical.ts';
 import { PortError } from '../../../core/errors.ts';
-import { joinBuffers } from '../../../system/garbage.ts';
 import { sha256InBackground } from '../../../system/hashing.ts';
+import { joinBuffers } from '../../../system/largeObjects.ts';
 import type { ByteRange, ObjectLocation, TaggedObject } from '../../repository.ts';
 import type { StoreFailure } from '../bucketFailures.ts';
 import type { BucketClient, CopiedPart, Page, Part, StagedPart, Upload } from '../bucketRepository.ts';

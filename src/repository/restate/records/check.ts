@@ -1,6 +1,6 @@
 import { findExtent, type History } from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { withRoomFor } from '../../../system/garbage.ts';
+import { withRoomFor } from '../../../system/largeObjects.ts';
 import { withMethods } from '../../../system/ports.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import { toMissing } from '../../checks/problem.ts';

@@ -7,7 +7,6 @@ import { digestSchema, positionSchema, toBuffer, toJson } from '../../../core/co
 import { sumBy } from '../../../core/compare.ts';
 import { UnknownVersion } from '../../../core/errors.ts';
 import type { History, Progress } from '../../../core/restate/restore/history.ts';
-import { allocateBuffer } from '../../../system/garbage.ts';
 import type { ObjectProblem } from '../../checks/problem.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
 import { type Repository, readObject } from '../../repository.ts';
@@ -199,7 +198,9 @@ async function encode(
   const head = Buffer.concat([Buffer.alloc(LENGTH_BYTES), json]);
   head.writeUInt32BE(json.length);
   // Every copy of a large record adds to the follower's peak memory, so the result is assembled in place.
-  const stored = allocateBuffer(MAGIC.length + deflatedBound(head, runs) + index.length + DIGEST_BYTES);
+  const stored = Buffer.allocUnsafeSlow(
+    MAGIC.length + deflatedBound(head, runs) + index.length + DIGEST_BYTES,
+  );
   MAGIC.copy(stored);
   const { size, packed } = await deflateInto(stored.subarray(MAGIC.length), head, runs);
   stored.set(index, MAGIC.length + size);

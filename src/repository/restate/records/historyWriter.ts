@@ -7,7 +7,7 @@ import {
   type Progress,
 } from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { withRoomFor } from '../../../system/garbage.ts';
+import { withRoomFor } from '../../../system/largeObjects.ts';
 import { listed, type Repository } from '../../repository.ts';
 import type { DecodeFacts } from './factIndex.ts';
 import { encodeBatch, encodeCheckpoint, encodeChunk, readCheckpoint } from './format.ts';

@@ -1,6 +1,5 @@
 import { ascending, largest, smallest, sumBy } from '../../../core/compare.ts';
 import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
-import { allocateBuffer } from '../../../system/garbage.ts';
 import type { TimedSpan } from './keys.ts';
 
 /**
@@ -21,7 +20,7 @@ export function encodeRun(logId: number, records: readonly ArchivedRecord[]): Ru
   if (first === undefined || records.some(({ lsn }, index) => lsn !== first.lsn + BigInt(index)))
     throw new RangeError(`the records of log ${logId} are not consecutive`);
   const size = sumBy(records, ({ keys, body }) => RECORD_HEAD_BYTES + keys.length + body.length);
-  const bytes = allocateBuffer(size);
+  const bytes = Buffer.allocUnsafeSlow(size);
   let [at, oldest, newest] = [0, first.createdAt, first.createdAt];
   for (const { createdAt, keys, body } of records) {
     at = bytes.writeBigUInt64BE(createdAt, at);

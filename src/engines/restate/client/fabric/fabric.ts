@@ -2,7 +2,6 @@ import { largest } from '../../../../core/compare.ts';
 import { isPortError, PortError } from '../../../../core/errors.ts';
 import { splitLogletId } from '../../../../core/restate/logs/loglets.ts';
 import type { NewRecord, StoredRecord } from '../../../../core/restate/logs/records.ts';
-import { collectBuffersPromptly } from '../../../../system/garbage.ts';
 import { systemClock } from '../../../../system/machine.ts';
 import { retry } from '../../../../system/retry.ts';
 import type { LogletWrite, RecordAccess, RecordBatch } from '../../cluster.ts';
@@ -70,7 +69,6 @@ export class Fabric implements RecordAccess {
       return decoded(address, () => decodeBatch(reply, range));
     } catch (error) {
       if (!(error instanceof OversizedReply)) throw error;
-      collectBuffersPromptly();
       return { records: [], next: from, isFull: true, isOversized: true };
     }
   }
@@ -227,7 +225,6 @@ export class Fabric implements RecordAccess {
       () => connection.call(call),
       (error) => isPortError(error, 'unavailable') && connection.isOpen,
     );
-    if (reply.length > 2 * READ_BYTES) collectBuffersPromptly();
     return decoded(address, () => new Message(reply));
   }
 

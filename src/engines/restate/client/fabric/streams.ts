@@ -4,7 +4,6 @@ import { unescape as decodePercents } from 'node:querystring';
 import { type Client, status } from '@grpc/grpc-js';
 import { socketPath } from '../../../../config/restateAddresses.ts';
 import { sumBy } from '../../../../core/compare.ts';
-import { allocateBuffer } from '../../../../system/garbage.ts';
 import { MESSAGE_BYTES } from '../client.ts';
 import type { Endpoint } from '../dialer.ts';
 import { UncompressedReplies } from '../uncompressedReplies.ts';
@@ -170,7 +169,9 @@ export class MessageReader {
       this.#target = Buffer.allocUnsafe(Math.min(this.#size, START_BYTES));
       this.#filled = 0;
     } else if (full !== undefined && full.length < this.#size) {
-      this.#target = this.#listener.accepts(full, this.#size) ? allocateBuffer(this.#size) : undefined;
+      this.#target = this.#listener.accepts(full, this.#size)
+        ? Buffer.allocUnsafeSlow(this.#size)
+        : undefined;
       this.#target?.set(full);
     } else {
       this.#target = this.#prefix;
