@@ -105,6 +105,11 @@ export function describeObstacles(hosts: readonly MemberHost[]): string {
 export interface SurvivorSource {
   readonly origin: 'member' | 'data directory' | 'snapshot';
   readonly name: string;
+  /**
+   * Set for the result of an unfinished run. It has the newest registers even if that run started from old data
+   * or from none, so it is only evidence. The run has also kept the copies that it started from.
+   */
+  readonly isRebuilt?: true;
 }
 
 export interface SurvivorCopy {

@@ -87,13 +87,14 @@ export async function inspectRemains<Registers extends Closable, Contents extend
   const isUnique = ({ contents }: FoundSurvivor<Contents>): boolean => {
     if (contents === undefined || contents === future || contents.otherKeys === 0) return false;
     // Data without registers is not an earlier state of the MetaStore, but that of another cluster.
-    if (future === undefined || rules.count(contents) === 0) return true;
+    if (rules.count(contents) === 0) return true;
+    if (future === undefined || future.otherKeys === 0) return true;
     return (
       serving.length > 0 && (contents.otherKeys > future.otherKeys || rules.compare(contents, future) < 0)
     );
   };
   const isLeftOut = (one: FoundSurvivor<Contents>) =>
-    serving.length > 0 && context.given.some(({ name }) => name === one.name) && isUnique(one);
+    hasData && context.given.some(({ name }) => name === one.name) && isUnique(one);
   return {
     members,
     serving,
@@ -194,12 +195,15 @@ class Inventory<Registers, Contents extends SurvivorCopy> {
     const usable = this.survivors.flatMap((survivor) => {
       const { contents } = survivor;
       if (!contents?.sound || contents.engine === 'file') return [];
+      if (this.#unnamed.some(({ name, isRebuilt }) => isRebuilt && name === survivor.name)) return [];
       return this.#listOwners(survivor).some(isExcluded) ? [] : { survivor, contents };
     });
     return usable.sort(
       (a, b) =>
         rules.compare(a.contents, b.contents) ||
         ascending(BigInt(b.contents.revision ?? 0), BigInt(a.contents.revision ?? 0)) ||
+        // An unfinished run may have left a copy of the same data.
+        this.#listOwners(b.survivor).length - this.#listOwners(a.survivor).length ||
         // Break ties by name, so that the same evidence always gives the same choice.
         (a.survivor.name < b.survivor.name ? -1 : 1),
     )[0]?.survivor;

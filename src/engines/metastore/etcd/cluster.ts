@@ -134,11 +134,7 @@ export class EtcdCalls {
 
   /** Counts all keys of this etcd with a linearizable read. */
   async countAll(member: Pick<MemberConfig, 'clientUrl'>): Promise<number> {
-    return await this.#count(member, '\0', '\0');
-  }
-
-  async #count(member: Pick<MemberConfig, 'clientUrl'>, from: string, to: string): Promise<number> {
-    const [key, range_end] = [encodeText(from), encodeText(to)];
+    const [key, range_end] = [encodeText('\0'), encodeText('\0')];
     return Number((await this.#ask(member, COUNT, { key, range_end, count_only: true })).count);
   }
 

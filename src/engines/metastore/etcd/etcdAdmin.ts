@@ -150,9 +150,13 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     const found: SurvivorSource[] = [];
     for await (const { dir } of this.#work.unfinished()) {
       const copies = await readdir(join(dir, 'copies')).catch(() => []);
-      for (const name of [join(dir, SAVED), ...copies.map((one) => join(dir, 'copies', one, 'survivor.db'))])
-        if (await isFile(name)) found.push({ origin: 'snapshot', name });
-      if (found.length > 0) break;
+      for (const path of [SAVED, ...copies.map((one) => join('copies', one, 'survivor.db'))]) {
+        const name = join(dir, path);
+        // A copy is named after its source, which may be the result of a still earlier run.
+        if (await isFile(name))
+          found.push({ origin: 'snapshot', name, ...(path.includes(SAVED) && { isRebuilt: true }) });
+      }
+      if (found.some(({ isRebuilt }) => !isRebuilt)) break;
     }
     return found;
   }

@@ -78,6 +78,8 @@ function describeRisk(made: NewMetaStore, host: PlannedHost): string | undefined
       return listOf(
         `${name} holds ${plural(otherKeys, 'key')} of other applications that the MetaStore will not have in that form.`,
         made.start === 'empty' && state === 'own cluster' && `To keep its data, stop ${name} and plan again.`,
+        made.start !== 'empty' &&
+          `To start from its data instead, stop all members, and name the others with --replace.`,
         `With ${consent}, its data is set aside.`,
       ).join(' ');
     case 'in use':

@@ -1,4 +1,5 @@
-import { join } from 'node:path';
+import { readdir } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import type { ZooKeeperMetaStoreConfig } from '../../../config/config.ts';
 import type { MemberConfig } from '../../../config/members.ts';
 import { listZooKeeperMembers, type ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
@@ -138,16 +139,26 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
 
   async findUnnamed(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
     const dirs = this.#hosts === undefined ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
-    for await (const run of this.#work.unfinished()) {
-      if (!(await exists(seedDir(run)))) continue;
-      dirs.push(seedDir(run));
-      break;
-    }
     const found = listMembersWithData(await this.inspectHosts(), silent);
     for (const name of dirs)
       if ((await listStateFiles(name)).some(({ kind }) => kind === 'snapshot'))
         found.push({ origin: 'data directory', name });
-    return found;
+    return [...found, ...(await this.#unfinished())];
+  }
+
+  async #unfinished(): Promise<SurvivorSource[]> {
+    for await (const run of this.#work.unfinished()) {
+      if (!(await exists(seedDir(run)))) continue;
+      const seed = basename(seedDir(run));
+      const copies = await readdir(join(run.dir, 'copies')).catch(() => []);
+      // A copy is named after its source, which may be the seed of a still earlier run.
+      return [seed, ...copies.map((one) => join('copies', one))].map((path) => ({
+        origin: 'data directory',
+        name: join(run.dir, path),
+        ...(path.endsWith(seed) && { isRebuilt: true }),
+      }));
+    }
+    return [];
   }
 
   async read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<SurvivorContents> {

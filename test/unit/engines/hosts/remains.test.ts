@@ -178,6 +178,24 @@ describe('after a recovery that had no data of other applications', () => {
     });
   });
 
+  test('its unused result is not preferred to the data that has turned up since', async () => {
+    const result = { origin: 'snapshot', name: '/run/recovered.db', isRebuilt: true };
+    const choose = async (m1: Machine) => {
+      const admin = { ...(adminOf([m1, {}, {}], REBUILT) as object), findUnnamed: async () => [result] };
+      return (await observeEtcd(admin as never, { given: [], replace: [] })).chosen?.name;
+    };
+    expect(await choose({ data: OLD, status: { state: 'alone' } })).toBe('m1');
+    expect(await choose({})).toBeUndefined();
+  });
+
+  test('a stopped member of its cluster does not displace the old data silently', async () => {
+    expect(await plan([{ data: OLD }, { data: REBUILT }, {}])).toMatchObject({ consents: ['m1'] });
+    expect(await plan([{ data: OLD }, { data: REBUILT }, {}], { replace: ['m2'] })).toMatchObject({
+      from: 'm1',
+    });
+    expect(await plan([{}, { data: REBUILT }, {}], { snapshot: OLD })).toMatchObject({ leavesWork: true });
+  });
+
   test('a snapshot is not ignored silently, and the advice restores it', async () => {
     expect(
       await plan(
