@@ -1,0 +1,238 @@
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, onTestFailed, onTestFinished } from 'vitest';
+import { parse, stringify } from 'yaml';
+import { BIN } from '../../../src/system/machine.ts';
+import { CliSandbox } from '../cli.ts';
+import { Operator, oneLine } from '../site/operator.ts';
+import { TmuxTerminal } from '../tmux.ts';
+import { copyByHand, pasteBlock, run, runAndPaste } from './disaster.ts';
+import { type Host, until } from './host.ts';
+import { causeIncident, type Incident, isIntact, kill } from './incident.ts';
+import { Lab } from './lab.ts';
+import {
+  type Certificate,
+  etcdctl,
+  etcdMembers,
+  type Members,
+  NEWER_ETCD,
+  setUpHost,
+  zooKeeperMembers,
+} from './members.ts';
+import { startOtherApplication } from './otherApplication.ts';
+
+/** Members that have all started empty are filled in place, so nothing can be done for other applications. */
+const NAMES_REFILL = /Other applications start without their data, and their clients must restart/;
+
+/**
+ * Rehearses the recovery of a site, causes the incident, and recovers as an operator who obeys the screen. The
+ * result is judged after every member's host has restarted.
+ */
+export async function checkIncident(incident: Incident): Promise<void> {
+  const site = await DrawnSite.start(incident);
+  const main = site.members.hosts[incident.main];
+  const application = await startOtherApplication(site.members, main);
+  onTestFinished(() => application.stop());
+  await site.must('drill', 'shadow', '--rehearse-metastore');
+  if (incident.hasSnapshot) await etcdctl(site.members.access(main), 'snapshot', 'save', site.snapshot);
+  await application.advance();
+
+  await causeIncident(site.members, incident);
+  await site.configure(incident.control);
+  const shown = oneLine(await (incident.isGuided ? site.guide() : site.force()));
+  await site.must('reconfigure', '1', '--apply', '--yes');
+  if (incident.fates.includes('is gone')) await site.growLater();
+
+  const { members } = site;
+  await Promise.all(members.hosts.map((host) => host.crash().then(() => host.boot())));
+  await site.untilServing();
+  await members.put(main, '/one-cluster', 'yes');
+  for (const host of members.hosts) expect(await members.get(host, '/one-cluster'), host.name).toBe('yes');
+  expect(JSON.parse(await site.must('force-new-cluster', '--json'))).toMatchObject({
+    decision: 'nothing to do',
+    hostStates: members.hosts.map(({ name }) => ({ name, state: 'voter' })),
+  });
+  await site.must('verify', '--acked', site.sandbox.file('acked.jsonl'));
+  if (incident.product === 'etcd' && incident.site.hasLogins)
+    await expect(etcdctl({ ...members.access(main), login: undefined }, 'get', '/')).rejects.toThrow(
+      /user name/,
+    );
+
+  // A plan may name a loss only if the operator had no data to offer.
+  const hadData = incident.hasSnapshot || incident.fates.some(isIntact);
+  if (hadData || !NAMES_REFILL.test(shown)) await application.check(members.hosts, hadData ? '' : shown);
+}
+
+/** A MetaStore on three hosts. Its LogServers are those of a sandbox, which costs much less than three more hosts. */
+class DrawnSite {
+  readonly lab: Lab;
+  readonly sandbox: CliSandbox;
+  readonly configFile: string;
+  readonly snapshot: string;
+  members: Members;
+  readonly #incident: Incident;
+  readonly #certificate: Certificate;
+
+  private constructor(
+    incident: Incident,
+    lab: Lab,
+    sandbox: CliSandbox,
+    hosts: Host[],
+    certificate: Certificate,
+  ) {
+    this.lab = lab;
+    this.sandbox = sandbox;
+    this.configFile = sandbox.file('site.yaml');
+    this.snapshot = join(lab.dir, 'nightly.db');
+    this.#incident = incident;
+    this.#certificate = certificate;
+    this.members = (incident.product === 'etcd' ? etcdMembers : zooKeeperMembers)(
+      hosts,
+      incident.site,
+      certificate,
+    );
+  }
+
+  static async start(incident: Incident): Promise<DrawnSite> {
+    onTestFailed(() => console.log(incident));
+    const lab = await Lab.create();
+    onTestFinished(() => lab.destroy());
+    if (incident.site.etcdVersion === '3.5') lab.env.PATH += `:${NEWER_ETCD}`;
+    const sandbox = await CliSandbox.up('--servers', '3');
+    onTestFinished(() => sandbox.down());
+    const site = new DrawnSite(
+      incident,
+      lab,
+      sandbox,
+      await lab.add('m1', 'm2', 'm3'),
+      await lab.makeCertificate(),
+    );
+    const { members } = site;
+    await Promise.all([
+      ...members.hosts.map((host) => setUpHost(members, host, 'started')),
+      sandbox.must(0, 'sandbox', 'load', '--entries', '20', '--reconfigure-every', '10'),
+    ]);
+    await site.untilServing();
+    await members.createLogins();
+    await site.configure('driver');
+    await site.must('rebuild-metastore', '--from-loglets', '--apply', '--yes');
+    return site;
+  }
+
+  async configure(control: Incident['control']): Promise<void> {
+    const ssh = { automatic: true, sudo: true, ssh: { configFile: this.lab.sshConfig } };
+    const processControl = {
+      kind: 'systemd',
+      unit: this.members.site.unit,
+      ...(control === 'driver' && ssh),
+    };
+    const metaStore = { ...this.members.config(control === 'printed'), processControl };
+    await writeFile(
+      this.configFile,
+      stringify({ ...parse(await this.sandbox.text('vlog-dr.yaml')), metaStore }),
+    );
+  }
+
+  async untilServing(): Promise<void> {
+    for (const host of this.members.hosts)
+      await until(`${host.name} to serve`, () => this.members.serves(host));
+  }
+
+  async must(...args: string[]): Promise<string> {
+    const { code, stdout, stderr } = await run(this, args);
+    expect(code, `${args.join(' ')}\n${stdout}${stderr}`).toBe(0);
+    return stdout;
+  }
+
+  /** Recovers with the command, and returns what it has shown. */
+  async force(): Promise<string> {
+    const { hasSnapshot, fates } = this.#incident;
+    const command = ['force-new-cluster', '--json', ...(hasSnapshot ? ['--snapshot', this.snapshot] : [])];
+    const planned = await run(this, command);
+    expect([0, 3], planned.stdout).toContain(planned.code);
+    const { needs, inputs = [] } = JSON.parse(planned.stdout);
+    for (const flag of needs) expect(flag.slice(2), planned.stdout).toMatch(this.#justifiedConsents());
+    const isAsked = inputs.some(({ flag }) => flag === '--data-dir');
+    const copy = isAsked && fates.some(isIntact) ? await this.#copySurvivor() : [];
+    const args = [
+      ...command,
+      ...copy,
+      ...needs.flatMap((flag: string) => flag.split(' ')),
+      '--apply',
+      '--yes',
+    ];
+    const { code, stdout, stderr } = await runAndPaste(this, this.members.hosts, args, (host, block) =>
+      this.#paste(host, block),
+    );
+    onTestFailed(() => console.log(stderr));
+    expect(code, stdout).toBe(fates.includes('is gone') ? 3 : 0);
+    return stderr;
+  }
+
+  /** Recovers with `guide` in a terminal, and returns its screens. */
+  async guide(): Promise<string> {
+    const { hasSnapshot, fates } = this.#incident;
+    const hasSurvivor = fates.some(isIntact);
+    const operator = new Operator({
+      open: (line) =>
+        TmuxTerminal.start(
+          `${line.replace('vlog-dr', `${process.execPath} ${BIN}`)} --config ${this.configFile}`,
+          this.lab.env,
+          { columns: 200, rows: 100 },
+        ),
+      paste: (name, block) =>
+        this.#paste(this.members.hosts.find((host) => host.name === name) as Host, block),
+    });
+    onTestFailed(() => console.log(operator.transcript));
+    return await operator.guide({
+      consents: this.#justifiedConsents(),
+      chores: hasSurvivor
+        ? [[/copy of a surviving member's data directory/, () => this.#copySurvivor()]]
+        : [],
+      answers: [
+        [/^Can a majority of the members be started/, /^No/],
+        [/copy of a surviving member's data directory/, hasSurvivor ? join(this.lab.dir, 'copy') : ''],
+        [/snapshot of the old MetaStore/, hasSnapshot ? this.snapshot : ''],
+      ],
+    });
+  }
+
+  /** The replacements of the hosts that are gone arrive. Those of etcd have new names and addresses. */
+  async growLater(): Promise<void> {
+    const { product, fates, site } = this.#incident;
+    const gone = [...fates.keys()].filter((index) => fates[index] === 'is gone');
+    if (product === 'etcd') {
+      const hosts = [...this.members.hosts];
+      for (const index of gone) [hosts[index]] = await this.lab.add(`m${index + 4}`);
+      this.members = etcdMembers(hosts, site, this.#certificate);
+      await this.configure('driver');
+    }
+    await Promise.all(gone.map((index) => setUpHost(this.members, this.members.hosts[index], 'bare')));
+    await this.must('force-new-cluster', '--apply', '--yes');
+  }
+
+  #justifiedConsents(): RegExp {
+    const damaged = this.members.hosts.filter((_, index) => this.#incident.fates[index] === 'is damaged');
+    return new RegExp(
+      `^(${['old-metastore-destroyed', ...damaged.map(({ name }) => `set-aside ${name}`)].join('|')})$`,
+    );
+  }
+
+  async #copySurvivor(): Promise<string[]> {
+    const survivor = this.members.hosts[this.#incident.main];
+    await kill(survivor, this.members.site);
+    return await copyByHand(this, survivor);
+  }
+
+  /** The commands may ask for consent only where there is data that the operator has not passed. */
+  async #paste(host: Host, block: string): Promise<void> {
+    const { fates, main } = this.#incident;
+    const index = this.members.hosts.indexOf(host);
+    const hasUnseenData = index !== main && ['is stopped', 'is damaged'].includes(fates[index]);
+    await pasteBlock(host, block).catch((error: Error) => {
+      const [consent] = /export SET_ASIDE=\w+(?= and paste)/.exec(error.message) ?? [];
+      if (consent === undefined || !hasUnseenData) throw error;
+      return pasteBlock(host, `${consent}\n${block}`);
+    });
+  }
+}
