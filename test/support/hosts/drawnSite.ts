@@ -148,19 +148,20 @@ class DrawnSite {
   async force(): Promise<string> {
     const { hasSnapshot, fates } = this.#incident;
     const command = ['force-new-cluster', '--json', ...(hasSnapshot ? ['--snapshot', this.snapshot] : [])];
-    const planned = await run(this, command);
-    expect([0, 3], planned.stdout).toContain(planned.code);
-    const { needs, inputs = [] } = JSON.parse(planned.stdout);
-    for (const flag of needs) expect(flag.slice(2), planned.stdout).toMatch(this.#justifiedConsents());
-    const isAsked = inputs.some(({ flag }) => flag === '--data-dir');
-    const copy = isAsked && fates.some(isIntact) ? await this.#copySurvivor() : [];
-    const args = [
-      ...command,
-      ...copy,
-      ...needs.flatMap((flag: string) => flag.split(' ')),
-      '--apply',
-      '--yes',
-    ];
+    const plan = async () => {
+      const { code, stdout } = await run(this, command);
+      expect([0, 3], stdout).toContain(code);
+      return JSON.parse(stdout);
+    };
+    let planned = await plan();
+    if (planned.inputs?.some(({ flag }) => flag === '--data-dir') && fates.some(isIntact)) {
+      command.push(...(await this.#copySurvivor()));
+      planned = await plan();
+    }
+    const needs: string[] = planned.needs;
+    for (const flag of needs)
+      expect(flag.slice(2), planned.problems.join(' ')).toMatch(this.#justifiedConsents());
+    const args = [...command, ...needs.flatMap((flag) => flag.split(' ')), '--apply', '--yes'];
     const { code, stdout, stderr } = await runAndPaste(this, this.members.hosts, args, (host, block) =>
       this.#paste(host, block),
     );
@@ -212,9 +213,14 @@ class DrawnSite {
   }
 
   #justifiedConsents(): RegExp {
-    const damaged = this.members.hosts.filter((_, index) => this.#incident.fates[index] === 'is damaged');
+    const { product, control, fates } = this.#incident;
+    // From outside, an empty ZooKeeper server without a quorum looks like a survivor.
+    const isOpaque = product === 'zookeeper' && control === 'printed';
+    const unread = this.members.hosts.filter(
+      (_, index) => fates[index] === 'is damaged' || (isOpaque && fates[index] === 'starts empty'),
+    );
     return new RegExp(
-      `^(${['old-metastore-destroyed', ...damaged.map(({ name }) => `set-aside ${name}`)].join('|')})$`,
+      `^(${['old-metastore-destroyed', ...unread.map(({ name }) => `set-aside ${name}`)].join('|')})$`,
     );
   }
 

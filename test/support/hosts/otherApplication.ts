@@ -126,6 +126,8 @@ async function subscribeToZooKeeper(members: Members, via: Host): Promise<Subscr
     hasExpired = true;
   });
   client.connect();
+  // A request that is queued earlier would be sent before the login.
+  await new Promise<void>((resolve) => client.once('connected', resolve));
   await new Promise((resolve, reject) =>
     client.create(LEASED, Buffer.from('held'), CreateMode.EPHEMERAL, (error, path) =>
       error ? reject(error) : resolve(path),

@@ -52,7 +52,9 @@ export function converge(site: Site): Changes | undefined {
  */
 function found({ engine, hosts, growTo, source }: Site): Changes | undefined {
   const usable = hosts.filter(({ access }) => access !== 'none');
-  const first = usable.find(({ name }) => name === source) ?? usable[0];
+  // A running ZooKeeper server would take over the new data before the commands for its host could check the old.
+  const unread = usable.find(({ state, answers }) => state === 'not inspected' && answers);
+  const first = usable.find(({ name }) => name === source) ?? unread ?? usable[0];
   if (first === undefined) return undefined;
   if (engine === 'zookeeper' && !isMajority(usable.length, hosts.length)) return undefined;
   const others = spread([first], usable, growTo - 1);

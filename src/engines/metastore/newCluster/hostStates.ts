@@ -34,8 +34,8 @@ export function classifyHost({ member, host, data }: HostObservation, serving: S
 /**
  * Says why replacing the member needs the operator's consent, or returns `undefined` if it does not.
  *
- * A host that vlog-dr cannot inspect needs none in advance. The commands for that host look for data
- * themselves, and a consent would turn that check off just when the operator is mistaken about the host.
+ * A silent member on a host that vlog-dr cannot inspect needs none in advance. The commands for that host look
+ * for data themselves, and a consent would turn that check off just when the operator is mistaken.
  */
 export function findRisk(
   { member, host, data }: HostObservation,
@@ -46,7 +46,8 @@ export function findRisk(
     case 'none':
       return undefined;
     case 'inaccessible':
-      return host?.state === 'unchecked' ? undefined : 'unread';
+      // Only the host can tell whether one of the operator's copies is of its data.
+      return host?.state === 'unchecked' && start !== 'empty' ? undefined : 'unread';
     case 'damaged':
       return start === 'empty' ? 'unread' : undefined;
     case 'read':

@@ -90,13 +90,15 @@ function observeHost({ hosts, data, serving }: PlacementInput, member: MemberSta
 
 function describeHost(
   host: Host & HostObservation,
-  { members, replace = [], setAside = [] }: PlacementInput,
+  { engine, members, replace = [], setAside = [] }: PlacementInput,
   { founders, additions, removals }: Changes,
   start: NewMetaStore['start'],
 ): PlannedHost {
   const { name, state, member, data, listing } = host;
   const isListed = listing !== undefined && !removals.some(({ id }) => id === listing.id);
   const isChanged = founders.includes(name) || additions.includes(name);
+  // A ZooKeeper server without a quorum joins the new ensemble by itself, and drops its own data.
+  const losesData = isChanged || (engine === 'zookeeper' && start !== 'running' && member.state === 'alone');
   const isGivenUp = replace.includes(name) || setAside.includes(name);
   return {
     name,
@@ -105,7 +107,7 @@ function describeHost(
     ...(data.kind === 'read' && { otherKeys: data.otherKeys }),
     ...(isChanged && { oldData: isGivenUp ? 'expendable' : expectOldData(host) }),
     ...omitUndefined({
-      risk: isChanged && !replace.includes(name) ? findRisk(host, start) : undefined,
+      risk: losesData && !replace.includes(name) ? findRisk(host, start) : undefined,
       keyCount: state === 'own cluster' && data.kind === 'none' ? member.keyCount : undefined,
       defect: state === 'own cluster' ? findDefect([member], members.length) : undefined,
     }),

@@ -31,10 +31,12 @@ export function describePostponed(names: readonly string[]): string {
   );
 }
 
-/** The members that the plan replaces although vlog-dr has not seen their data. */
-function listUninspected({ hostStates = [] }: NewMetaStore): string[] {
-  return hostStates.flatMap(({ name, state, oldData, risk }) =>
-    state === 'not inspected' && oldData === 'unexpected' && risk === undefined ? name : [],
+/** The members that the operator replaces with printed commands, although vlog-dr has not seen their data. */
+function listUninspected({ hostStates = [], hosts = [] }: NewMetaStore): string[] {
+  const isUnchecked = (name: string) =>
+    hosts.some((host) => host.name === name && host.state === 'unchecked');
+  return hostStates.flatMap(({ name, state, oldData }) =>
+    state === 'not inspected' && oldData === 'unexpected' && isUnchecked(name) ? name : [],
   );
 }
 

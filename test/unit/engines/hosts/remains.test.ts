@@ -152,6 +152,18 @@ describe('data that was not read', () => {
     });
   });
 
+  test('needs consent in advance if its member runs and no copy is passed, and is replaced first', async () => {
+    const unchecked = { host: 'unchecked' } as const;
+    const running: Machine = {
+      ...unchecked,
+      status: { state: 'alone' },
+      data: new PortError('unavailable', failure),
+    };
+    const machines = [unchecked, running, unchecked];
+    expect(await plan(machines)).toMatchObject({ consents: ['m2'] });
+    expect(await plan(machines, { snapshot: OLD })).toMatchObject({ consents: [], first: { name: 'm2' } });
+  });
+
   test('needs consent if it could not be copied', async () => {
     const machines = [{ data: OLD }, { data: new PortError('unavailable', failure) }, {}];
     expect(await plan(machines)).toMatchObject({
