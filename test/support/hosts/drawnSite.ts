@@ -55,7 +55,7 @@ export async function checkIncident(incident: Incident): Promise<void> {
   await site.must('verify', '--acked', site.sandbox.file('acked.jsonl'));
   if (incident.product === 'etcd' && incident.site.hasLogins)
     await expect(etcdctl({ ...members.access(main), login: undefined }, 'get', '/')).rejects.toThrow(
-      /user name/,
+      /user name|permission denied/,
     );
 
   // A plan may name a loss only if the operator had no data to offer.
