@@ -13,6 +13,11 @@ export function listVoters(members: readonly Member[]): Member[] {
   return members.filter(({ isMember, isVoter }) => isMember !== false && isVoter !== false);
 }
 
+/** The voters that do not serve. A voter that has never started has no name, and no data to return with. */
+export function listDownVoters(members: readonly Member[]): Member[] {
+  return listVoters(members).filter(({ id, state }) => state !== 'ok' && id !== '');
+}
+
 /** Whether the MetaStore would survive more failures if its learners or observers had a vote. */
 export function lacksVoters(members: readonly Member[]): boolean {
   const voters = listVoters(members).length;

@@ -1,6 +1,7 @@
 import { decodeConsent, isConsentFlag } from '../core/consent.ts';
 import { DrError } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
+import { listDownVoters } from '../core/voters.ts';
 import type { GuidedQuestion } from '../system/ports.ts';
 import { unfit } from './choose.ts';
 import { holds } from './conditions.ts';
@@ -187,12 +188,16 @@ export async function askFor(context: Context, step: AskStep): Promise<void> {
 }
 
 function takesSeveral({ of }: AskStep): boolean {
-  return of === 'servers' || of === 'sides';
+  return of === 'servers' || of === 'members' || of === 'sides';
 }
 
 /** Returns the choices for a question, or `undefined` if it takes free text. */
-function offered({ of, from }: AskStep, { findings, logs, logServers }: Assessment): string[] | undefined {
+function offered(
+  { of, from }: AskStep,
+  { findings, logs, logServers, metaStore }: Assessment,
+): string[] | undefined {
   if (of === 'path' || of === 'text' || of === 'moment') return undefined;
+  if (of === 'members') return listDownVoters(metaStore.members).map(({ id }) => id);
   if (of === 'sides') return findings.flatMap((finding) => finding.sides ?? []);
   const about = findings.filter((finding) => from?.finding?.includes(finding.code) === true);
   if (of === 'log') {

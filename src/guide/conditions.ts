@@ -3,6 +3,7 @@ import type { Assessment } from '../core/findings/assessment.ts';
 import { NOT_EXAMINED } from '../core/findings/margin.ts';
 import { isEnsemble } from '../core/logletKinds.ts';
 import { splitList } from '../core/quantities.ts';
+import { listDownVoters } from '../core/voters.ts';
 import type { Condition } from './format.ts';
 import type { AnswerValue } from './progress.ts';
 
@@ -100,6 +101,16 @@ const CHECKS: {
     const actual = metaStore.kind.replace(/^file-http$/, 'file');
     const isSo = wanted.some((kind) => kind === actual);
     return unless(isSo, `The MetaStore is of kind ${actual}.`);
+  },
+
+  memberDown: (wanted, { assessment: { metaStore } }) => {
+    const down = listDownVoters(metaStore.members).map(({ id }) => id);
+    return asWanted(
+      wanted,
+      down.length > 0,
+      `These members do not serve: ${down.join(', ')}.`,
+      'No voting member is down.',
+    );
   },
 
   rebuild: (wanted, { assessment: { logs } }) => {

@@ -40,6 +40,8 @@ const atomsSchema = z.strictObject({
   backup: z.enum(['some', 'none']).optional(),
   metaStore: oneOrMore(z.enum(['ok', 'degraded', 'lost'])).optional(),
   metaStoreKind: oneOrMore(z.enum(['file', 'etcd', 'zookeeper', 'restate'])).optional(),
+  /** A voting member of the MetaStore does not serve. */
+  memberDown: z.boolean().optional(),
   /** The weakest verdict, over all logs, that a rebuild would reach now. */
   rebuild: oneOrMore(z.enum(['proven', 'unproven', 'contradiction'])).optional(),
   /** Whether the cluster has any logs. */
@@ -179,7 +181,7 @@ const askStepSchema = z.strictObject({
   ...stepHead,
   question: line,
   /** `servers` and `sides` take several values. `sides` offers the sides of every forked log. */
-  of: z.enum(['log', 'server', 'servers', 'sides', 'path', 'text', 'moment']),
+  of: z.enum(['log', 'server', 'servers', 'members', 'sides', 'path', 'text', 'moment']),
   /**
    * Limits the choices to those that a finding concerns, or that are in a given state. By default, all are
    * offered.

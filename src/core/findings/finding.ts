@@ -65,7 +65,11 @@ const CODES = {
   SWITCHOVER_UNFINISHED: { severity: 'critical' },
   PROMOTION_UNFINISHED: { severity: 'critical' },
   PRODUCTION_SILENT: { severity: 'critical' },
-  METASTORE_SPLIT: { severity: 'critical', next: nextCommand('force-new-cluster') },
+  METASTORE_SPLIT: {
+    severity: 'critical',
+    playbook: 'metastore-split',
+    next: nextCommand('force-new-cluster'),
+  },
   ENSEMBLE_SPLIT: { severity: 'critical' },
   CLUSTER_LOST: { severity: 'critical', playbook: 'all-disks-lost', next: nextCommand('restore-point list') },
   ENTRIES_ONLY_IN_REPOSITORY: { severity: 'critical', playbook: 'restore-in-place' },
@@ -353,7 +357,7 @@ const CODES = {
       'A log whose register is full cannot be reconfigured. ' +
       '`vlog-dr assess --verbose` shows the sizes and the remedies.',
   },
-  METASTORE_DEGRADED: { severity: 'warning', next: nextCommand('doctor') },
+  METASTORE_DEGRADED: { severity: 'warning', playbook: 'metastore-member-lost' },
   ARCHIVE_GAP: { severity: 'critical' },
   ARCHIVE_BEHIND: { severity: 'critical' },
   LOG_ROLLED_BACK: { severity: 'warning' },

@@ -1,8 +1,9 @@
 import type { MetaStoreHealth } from '../codec/chain.ts';
-import { shellText } from '../commandLine.ts';
+import { nextCommand, shellText } from '../commandLine.ts';
 import { grouped, largest } from '../compare.ts';
 import { metaStoreTraits } from '../metaStoreKinds.ts';
 import { listed } from '../text.ts';
+import { listDownVoters } from '../voters.ts';
 import type { Finding } from './finding.ts';
 
 type Members = Pick<MetaStoreHealth, 'members'>;
@@ -26,6 +27,19 @@ export function findSplit({ kind, members }: Members & { readonly kind?: string 
     'and vlog-dr writes to none of them. Decide which cluster is current. ' +
     'Then stop the members of the others, or remove their endpoints from every configuration.';
   return [{ code: 'METASTORE_SPLIT', message }];
+}
+
+const MEMBER_PLAYBOOK = 'metastore-member-lost';
+
+/** The remedy for a degraded etcd or ZooKeeper. Only the operator can give a ZooKeeper observer a vote. */
+export function adviseOnMembers({
+  kind,
+  members,
+}: Members & { readonly kind: string }): Pick<Finding, 'playbook' | 'next'> {
+  const helps = kind === 'etcd' || (kind === 'zookeeper' && listDownVoters(members).length > 0);
+  return helps
+    ? { playbook: MEMBER_PLAYBOOK, next: nextCommand('playbook run', MEMBER_PLAYBOOK) }
+    : { playbook: null, next: null };
 }
 
 /** The commands that free space in etcd, ready to be typed. */

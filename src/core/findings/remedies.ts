@@ -17,6 +17,8 @@ const REMEDIES: Readonly<Partial<Record<FindingCode, string>>> = {
   PROMOTION_UNFINISHED: 'Finish the promotion or abandon it, with the configuration of the standby.',
   PRODUCTION_SILENT:
     "Bring back production's follower and its repository. If production is lost, promote the standby.",
+  METASTORE_SPLIT:
+    'Stop the members of the outdated clusters. `vlog-dr guide` then adds them to the current one.',
   ENSEMBLE_SPLIT:
     'Stop the members that run without the majority, move their data aside, and start them with the ' +
     "ensemble's configuration.",
@@ -76,7 +78,8 @@ const REMEDIES: Readonly<Partial<Record<FindingCode, string>>> = {
   METASTORE_FILLING: 'Free space in the MetaStore as the finding describes.',
   REGISTER_FILLING:
     "Trim the log, or raise the MetaStore's size limit both on its members and in the configuration.",
-  METASTORE_DEGRADED: 'Start the missing members with their data, or replace them one at a time.',
+  METASTORE_DEGRADED:
+    'Start the missing members with their data, or replace them one at a time. Give every observer a vote.',
   ARCHIVE_GAP:
     'Keep the follower running with --data, so that it takes a new base. The finding then becomes a note ' +
     'after a day.',

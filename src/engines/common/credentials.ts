@@ -114,7 +114,7 @@ export function etcdOptions(
   context: EtcdClientSettings,
   report?: Report,
 ): EtcdMetaStoreOptions {
-  const { endpoints, prefix, passwordFile, maxRequestBytes } = etcd;
+  const { endpoints, prefix, passwordFile, maxRequestBytes, members } = etcd;
   const tls = credentialsNow(etcd, report);
   const open = passwordFile === undefined ? undefined : endpoints.find(isOverheard);
   if (open !== undefined)
@@ -126,5 +126,5 @@ export function etcdOptions(
     });
   const login = loginNow(etcd, report);
   const user = login && (() => ({ name: login().username, password: login().password }));
-  return { endpoints, prefix, ...context, tls, ...omitUndefined({ user, maxRequestBytes }) };
+  return { endpoints, prefix, ...context, tls, ...omitUndefined({ user, maxRequestBytes, members }) };
 }

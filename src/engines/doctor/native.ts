@@ -9,7 +9,7 @@ import type { ClockReading } from '../../system/ports.ts';
 import { assessNative } from '../assess/native.ts';
 import type { Cluster } from '../native/cluster.ts';
 import { clockChecks } from './clocks.ts';
-import { type DoctorCheck, failed, passed, warned } from './result.ts';
+import { type DoctorCheck, failed, passed, preventing, warned } from './result.ts';
 
 /**
  * Checks whether a recovery could be run from this machine. It queries every component and makes no lasting
@@ -36,7 +36,7 @@ export async function examineNative(
   return [
     ...servers.map(({ id, check }) => ({ ...withState(id, check, observed), part: 'server' as const })),
     checkMetaStore(cluster, observed),
-    { ...repository, part: 'repository' },
+    { ...preventing(repository, 'restore'), part: 'repository' },
     ...clockChecks(clocks),
   ];
 }

@@ -16,7 +16,7 @@ import { assertTakesChains } from '../restate/registers/extend.ts';
 import { findCurrentCluster, observeStandby } from '../restate/standby/observe.ts';
 import { readState } from '../restate/standby/state.ts';
 import { clockChecks, readNodeClocks } from './clocks.ts';
-import { type DoctorCheck, failed, passed, warned } from './result.ts';
+import { type DoctorCheck, failed, passed, preventing, warned } from './result.ts';
 
 /**
  * Checks whether a recovery could be run from this machine. It covers the nodes, the metadata store, the
@@ -39,10 +39,10 @@ export async function examineRestate(context: RestateContext): Promise<DoctorChe
     ...(standby ? [checkStandby(standby), ...(await checkCompaction(context))] : []),
     ...checkVersions(nodes),
     ...clockChecks(await readNodeClocks(context, answering)),
-    await checkAdminApi(context),
+    preventing(await checkAdminApi(context), 'objects'),
     await checkStore(context),
-    await checkBackups(context),
-    await checkProcessControl(context),
+    preventing(await checkBackups(context), 'restore', 'objects'),
+    preventing(await checkProcessControl(context), 'nodes'),
   ];
 }
 

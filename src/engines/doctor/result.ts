@@ -1,5 +1,8 @@
 import { z } from 'zod';
 
+const recoverySchema = z.enum(['all', 'lost-majority', 'lost-member', 'nodes', 'restore', 'objects']);
+export type Recovery = z.output<typeof recoverySchema>;
+
 export const doctorResultSchema = z.object({
   ok: z.boolean(),
   checks: z.array(
@@ -12,6 +15,8 @@ export const doctorResultSchema = z.object({
        */
       state: z.enum(['ok', 'warning', 'failed']),
       detail: z.string(),
+      /** The recoveries that could not run from this machine, because this check has failed. */
+      prevents: z.array(recoverySchema).exactOptional(),
     }),
   ),
 });
@@ -23,3 +28,8 @@ export type DoctorCheck = DoctorResult['checks'][number];
 export const passed = (check: string, detail: string): DoctorCheck => ({ check, state: 'ok', detail });
 export const warned = (check: string, detail: string): DoctorCheck => ({ check, state: 'warning', detail });
 export const failed = (check: string, detail: string): DoctorCheck => ({ check, state: 'failed', detail });
+
+/** Names the recoveries that need this check, if it has failed. */
+export function preventing(check: DoctorCheck, ...prevents: Recovery[]): DoctorCheck {
+  return check.state === 'failed' ? { ...check, prevents } : check;
+}

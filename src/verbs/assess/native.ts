@@ -69,6 +69,7 @@ const ORDER: readonly (readonly [verb: string, helps: Helps, flag?: string])[] =
   ['restore-point create', always],
   ['backups verify', always],
   ['backups test-restore', always],
+  ['playbook run', always],
   ['doctor', always],
   ['verify', always],
 ];

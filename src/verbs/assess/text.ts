@@ -139,7 +139,8 @@ export function nextAfterAssess(assessment: Assessment): string {
   if (next === null && assessment.logs.some(({ taking }) => taking === CUT_OFF))
     return 'restore the connections between the servers as described above, and assess again.';
   if (next === null) return withoutCommand(assessment);
-  const playbook = next.playbook === null ? '' : ` (playbook ${next.playbook})`;
+  const playbook =
+    next.playbook === null || next.command.verb === 'playbook run' ? '' : ` (playbook ${next.playbook})`;
   const command = `\`${next.command}\`${playbook}`;
   const remedy = next.playbook === null && isDiagnostic(next.command) ? findRemedy(next.because) : undefined;
   if (remedy !== undefined) return `${command} shows the details. ${remedy}`;

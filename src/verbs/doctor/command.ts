@@ -6,11 +6,18 @@ import { folded, inflect, plural } from '../../core/text.ts';
 import { checkStoredBackups } from '../../engines/doctor/backups.ts';
 import { checkCertificates } from '../../engines/doctor/certificates.ts';
 import { checkLastRehearsal } from '../../engines/doctor/lastRehearsal.ts';
-import { checkMemberHosts } from '../../engines/doctor/members.ts';
 import { examineNative } from '../../engines/doctor/native.ts';
 import { checkProxy } from '../../engines/doctor/proxy.ts';
+import { checkRecoveries } from '../../engines/doctor/recoveries.ts';
 import { examineRestate } from '../../engines/doctor/restate.ts';
-import { type DoctorCheck, failed, passed, warned } from '../../engines/doctor/result.ts';
+import {
+  type DoctorCheck,
+  failed,
+  passed,
+  preventing,
+  type Recovery,
+  warned,
+} from '../../engines/doctor/result.ts';
 import { listUnfinished } from '../../runs/store.ts';
 import type { App } from '../app.ts';
 
@@ -22,13 +29,10 @@ export const doctorCommand: Command<App> = async (app) => {
   const [clusterChecks, certificates] = await Promise.all([checkCluster(app), app.certificates(config)]);
   const checks = [
     checkIdentity(config),
-    state,
+    preventing(state, 'all'),
     ...checkProxy(config),
     ...clusterChecks,
     ...checkCertificates(certificates, app.clock.now()),
-    ...(await checkMemberHosts(config, () =>
-      config.driver === 'native' ? app.openMetaStoreAdmin(config) : app.openRegisterStoreAdmin(config),
-    )),
     ...(await checkLastRehearsal(config, app.clock.now())),
   ];
   const ok = checks.every(({ state }) => state === 'ok');
@@ -37,10 +41,30 @@ export const doctorCommand: Command<App> = async (app) => {
     const lines = checks.flatMap(({ check, state, detail }) =>
       folded(`${check}: ${detail}`, `${words[state].padEnd(6)}  `),
     );
-    return [...lines, ok ? 'Ready.' : 'Some checks did not pass; see above.'].join('\n');
+    return [...lines, ok ? 'Ready.' : 'Some checks did not pass; see above.', ...listPrevented(checks)].join(
+      '\n',
+    );
   });
   return toExitCode(checks);
 };
+
+const RECOVERIES: Readonly<Record<Recovery, string>> = {
+  all: 'every recovery that applies a plan',
+  'lost-majority': 'replacing a lost majority of the MetaStore (force-new-cluster)',
+  'lost-member': 'replacing one member of the MetaStore (force-new-cluster --replace)',
+  nodes: 'every recovery that restarts nodes (rebuild-metastore, repair, empty-nodes)',
+  restore: 'restoring the newest backup (restore)',
+  objects: 'repairing objects after a bad deployment (restore --service)',
+};
+
+function listPrevented(checks: readonly DoctorCheck[]): string[] {
+  const prevented = new Set(checks.flatMap(({ prevents = [] }) => prevents));
+  if (prevented.size === 0) return [];
+  return [
+    'These recoveries could not run from this machine:',
+    ...[...prevented].map((recovery) => `  - ${RECOVERIES[recovery]}`),
+  ];
+}
 
 function checkIdentity(config: AnyConfig): DoctorCheck {
   const check = `Configuration ${config.file}`;
@@ -55,17 +79,18 @@ function checkIdentity(config: AnyConfig): DoctorCheck {
 async function checkCluster(app: App): Promise<DoctorCheck[]> {
   try {
     const connection = await app.connectAny();
-    const checks =
+    const [checks, recoveries] = await Promise.all([
       connection.engine === 'restate'
-        ? await examineRestate(connection)
-        : await examineNative(connection.cluster, `vlog-dr ${app.version}`, () =>
-            app.clocks(connection.config),
-          );
+        ? examineRestate(connection)
+        : examineNative(connection.cluster, `vlog-dr ${app.version}`, () => app.clocks(connection.config)),
+      checkRecoveries(app, connection),
+    ]);
     // Skip the restore point if the repository check failed, so that the problem is reported only once.
     const isRead = checks.every(({ part, state }) => state !== 'failed' || part !== 'repository');
-    return isRead ? [...checks, ...(await checkStoredBackups(connection, app.clock.now()))] : checks;
+    const stored = isRead ? await checkStoredBackups(connection, app.clock.now()) : [];
+    return [...checks, ...stored.map((check) => preventing(check, 'restore')), ...recoveries];
   } catch (error) {
-    return [failed('Connection', asFailure(error).message)];
+    return [preventing(failed('Connection', asFailure(error).message), 'all')];
   }
 }
 

@@ -7,6 +7,7 @@ import { recoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import { inflect, listOf, plural } from '../../core/text.ts';
+import { requireMembers } from '../../engines/clusters/members.ts';
 import type { MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
 import { listMembership } from '../../engines/metastore/newCluster/clusters.ts';
 import type { MembersRequest } from '../../engines/metastore/newCluster/plan.ts';
@@ -22,6 +23,7 @@ import { observeRemains, type Remains } from './observe.ts';
 /** `force-new-cluster`: replaces a MetaStore that has lost its majority, using a survivor and the loglets. */
 export const forceNewClusterCommand: Command<App, 'force-new-cluster'> = async (app, _, options) => {
   const connection = await app.connectAny();
+  await requireMembers(connection);
   if (connection.engine === 'restate') return forceRestate(app, connection, options);
   const { cluster, config } = connection;
   const rebuild = options.forCommand('rebuild-metastore');

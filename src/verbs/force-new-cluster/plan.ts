@@ -50,14 +50,21 @@ export function draftForceNewCluster(
   const { cluster, remains, consent, recoveryId } = input;
   const { engine, controlledBy, chosen, serving } = remains;
   const start = serving.length > 0 || engine === 'file' ? 'running' : chosen ? 'survivor' : 'empty';
-  const rebuild = planRebuild({
+  const request: PlanInput = {
     observation: remains.observation,
     clusterName: cluster.name,
     consent,
     recoveryId,
     // The lost majority may come back later, so the new generation must be higher than the old cluster's.
     renew: start !== 'running',
-  });
+  };
+  // A member is often lost together with a LogServer. Replacing it must not fence every log, or ask to accept
+  // a loss, just because some log awaits an ordinary reconfiguration.
+  const replacesMember = start === 'running' && (input.replace ?? []).length > 0;
+  const lenient = replacesMember ? planRebuild({ ...request, ignoresAppends: true }) : undefined;
+  const rebuild = lenient?.logs.every(({ decision }) => decision === 'nothing to do')
+    ? lenient
+    : planRebuild(request);
   const placement = placeMembers({ ...input, ...remains }, start);
   const placed = placedMembers(input, placement);
   const members = remains.members.map((member) => describeMember(member, serving));

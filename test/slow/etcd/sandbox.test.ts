@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { CliSandbox, runCli } from '../../support/cli.ts';
+import { replaceLostMember } from '../../support/lostMember.ts';
 import { describeWith } from '../../support/programs.ts';
 
 interface Status {
@@ -42,6 +43,9 @@ describeWith('etcd', 'a sandbox whose MetaStore is an etcd', () => {
     await sandbox.must(0, 'sandbox', 'start', 'm2');
     expect(await members()).toEqual(['running', 'running', 'running']);
   });
+
+  test('gets a member back through the playbook after the loss of its disk', () =>
+    replaceLostMember(sandbox));
 
   test('lets a wiped member rejoin the cluster', async () => {
     await sandbox.must(0, 'sandbox', 'wipe', 'm3');

@@ -4,13 +4,13 @@ import { name as nameSchema } from '../../../config/schema/values.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import { translated } from '../../../log/metastore/etcd/failures.ts';
 import { EtcdGateway, type ListedMember, MEMBERS } from '../../../log/metastore/etcd/gateway.ts';
-import { isLoopback } from '../../../system/network.ts';
+import { isLoopback, isOverheard } from '../../../system/network.ts';
 import { etcdOptions } from '../../common/credentials.ts';
 import type { MemberList } from './memberList.ts';
 
 type Etcd = Omit<EtcdConfig, 'prefix'>;
 
-/** The reply of one configured endpoint. */
+/** The reply from one configured address. */
 export interface EndpointReply {
   readonly endpoint: string;
   readonly memberId: string;
@@ -27,12 +27,25 @@ export async function readEtcdMembers(
     const { members } = await gateway.ask(endpoint, MEMBERS, {});
     return { endpoint, memberId: header.member_id, members };
   };
+  const addresses = new Set([...etcd.endpoints, ...(etcd.members ?? []).map(({ clientUrl }) => clientUrl)]);
   const results = await Promise.all(
-    etcd.endpoints.map((endpoint) => attempt(() => translated('member list', () => ask(endpoint)))),
+    [...addresses]
+      .filter((address) => etcd.passwordFile === undefined || !isOverheard(address))
+      .map((address) => attempt(() => translated('member list', () => ask(address)))),
   ).finally(() => gateway.close());
-  const replies = results.flatMap((result) => (isPortError(result) ? [] : result));
+  const all = results.flatMap((result) => (isPortError(result) ? [] : result));
+  const replies = all.filter(({ endpoint }) => etcd.endpoints.includes(endpoint));
   if (replies.length === 0) throw results[0];
-  return toMemberList(etcd, replies);
+  const misdirected = (etcd.members ?? []).filter((member) => isMisdirected(member, all));
+  return { ...toMemberList(etcd, replies), misdirected: misdirected.map(({ name }) => name) };
+}
+
+/** A member that answers nowhere may just be down. */
+function isMisdirected({ clientUrl, peerUrl }: MemberConfig, replies: readonly EndpointReply[]): boolean {
+  const id = replies[0]?.members.find(({ peerURLs }) => peerURLs.includes(peerUrl))?.ID;
+  const reply = replies.find(({ endpoint }) => endpoint === clientUrl);
+  if (reply === undefined) return replies.some(({ memberId }) => memberId === id);
+  return id !== undefined && reply.memberId !== id;
 }
 
 /** Throws `PortError` if the endpoints disagree, because nothing shows which of them is right. */

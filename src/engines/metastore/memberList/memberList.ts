@@ -8,6 +8,8 @@ export interface MemberList<Member = object> {
   readonly unlocated: readonly string[];
   /** The voters that the configuration lacks. A recovery would neither stop nor restore them. */
   readonly unconfigured: readonly string[];
+  /** etcd: the configured members that are running, but not at their `clientUrl`. */
+  readonly misdirected?: readonly string[];
 }
 
 /** Formats each setting as one line of YAML in backticks, which can be pasted at any indentation. */

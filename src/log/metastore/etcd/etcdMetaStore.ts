@@ -37,11 +37,13 @@ const QUOTA_MARGIN_BYTES = 32 * 1024;
 export class EtcdMetaStore implements MetaStore {
   readonly description;
   readonly #limit: RegisterLimit;
+  readonly #members: GatewayOptions['members'];
   readonly #gateway: EtcdGateway;
   readonly #registers: EtcdRegisters;
 
   constructor(options: EtcdMetaStoreOptions) {
     this.#limit = { of: 'etcd', bytes: (options.maxRequestBytes ?? MAX_REQUEST_BYTES) - AROUND_BYTES };
+    this.#members = options.members;
     this.description = { kind: 'etcd', endpoints: options.endpoints, registerLimit: this.#limit };
     this.#gateway = new EtcdGateway(options);
     this.#registers = new EtcdRegisters(this.#gateway, options.prefix, options.clusterId);
@@ -121,7 +123,7 @@ export class EtcdMetaStore implements MetaStore {
   }
 
   health(): Promise<MetaStoreHealth> {
-    return checkHealth(this.#gateway, this.description.endpoints, () => this.list());
+    return checkHealth(this.#gateway, this.description.endpoints, () => this.list(), this.#members);
   }
 
   async close(): Promise<void> {

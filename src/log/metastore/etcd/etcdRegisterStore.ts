@@ -152,7 +152,7 @@ export class EtcdRegisterStore implements RegisterStore {
   }
 
   health(): Promise<MetaStoreHealth> {
-    return checkHealth(this.#gateway, this.#options.endpoints, () => this.#names());
+    return checkHealth(this.#gateway, this.#options.endpoints, () => this.#names(), this.#options.members);
   }
 
   async close(): Promise<void> {

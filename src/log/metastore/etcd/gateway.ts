@@ -12,6 +12,8 @@ import { SplitGuard } from './split.ts';
 
 export interface GatewayOptions {
   readonly endpoints: readonly string[];
+  /** The configured members. They identify an endpoint that does not answer. */
+  readonly members?: readonly { readonly clientUrl: string; readonly peerUrl: string }[];
   readonly requestTimeoutMs: number;
   /** All values are in PEM format. */
   readonly tls?: Renewable<Omit<Credentials, 'token'>>;

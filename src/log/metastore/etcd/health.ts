@@ -5,7 +5,14 @@ import { roomIn } from '../../../system/files.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
 import { type Identity, nameClusters, toIdentity } from './clusterNames.ts';
 import { isFromLearner, isLoginDisabled } from './failures.ts';
-import { type EtcdGateway, type ListedMember, MEMBERS, STATUS, type Status } from './gateway.ts';
+import {
+  type EtcdGateway,
+  type GatewayOptions,
+  type ListedMember,
+  MEMBERS,
+  STATUS,
+  type Status,
+} from './gateway.ts';
 
 type Member = MetaStoreHealth['members'][number];
 
@@ -23,12 +30,16 @@ export async function checkHealth(
   gateway: EtcdGateway,
   endpoints: readonly string[],
   read: () => Promise<unknown>,
+  known: GatewayOptions['members'] = [],
 ): Promise<MetaStoreHealth> {
   const [configured, problem] = await Promise.all([
     askAll(gateway, endpoints),
     read().then(() => undefined, messageOf),
   ]);
-  const listed = await listMembers(gateway, configured);
+  const silent = known.filter(({ clientUrl }) =>
+    configured.some(({ endpoint, memberId }) => endpoint === clientUrl && memberId === undefined),
+  );
+  const listed = (await listMembers(gateway, configured)).map((member) => withKnownUrls(member, silent));
   const others = await Promise.all(
     listed
       .filter((member) => !configured.some((answer) => isAnswerOf(member, answer)))
@@ -64,6 +75,15 @@ export async function checkHealth(
       isVoter === false ? !endpoints.includes(endpoint) : state === 'ok',
     );
   return { health: problem !== undefined ? 'lost' : isWhole ? 'ok' : 'degraded', members };
+}
+
+/** A member that is down cannot report its id, and may have advertised another address than its endpoint. */
+function withKnownUrls(member: ListedMember, known: NonNullable<GatewayOptions['members']>): ListedMember {
+  if (member.clientURLs.length === 0) return member;
+  const urls = known
+    .filter(({ peerUrl }) => member.peerURLs.includes(peerUrl))
+    .map(({ clientUrl }) => clientUrl);
+  return { ...member, clientURLs: [...member.clientURLs, ...urls] };
 }
 
 function isAnswerOf({ ID, clientURLs }: ListedMember, { memberId, endpoint }: Answer): boolean {

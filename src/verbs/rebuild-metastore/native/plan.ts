@@ -47,6 +47,8 @@ export interface PlanInput {
    * back.
    */
   readonly renew?: boolean;
+  /** A register with the right chain needs no rebuild, even if its last loglet accepts no appends. */
+  readonly ignoresAppends?: boolean;
   /** Continue each log in a new loglet, even if the last one accepts appends. */
   readonly reconfigure?: boolean;
   /** The directory for the entries of a fork's discarded side. Required if a side is chosen. */
@@ -156,7 +158,7 @@ function planEach(input: PlanInput, generation: Generation, forks: readonly LogP
     const plan = planLog(input, generation, rebuilt);
     // Releasing the log from a destroyed repository is a change to apply, even if nothing else is wrong.
     const isReleased = plan.repositoryMissing !== undefined && consent.repositoryDestroyed === true;
-    const isRight = !isReleased && registerIsRight(rebuilt, observation);
+    const isRight = !isReleased && registerIsRight(rebuilt, input);
     return {
       plan: isRight && plan.decision === 'install' ? { ...plan, renewed: true } : plan,
       isOpen: input.renew === true || !isRight,
@@ -298,11 +300,12 @@ function snapshotRule(
  * A register is correct if no available evidence is newer, it holds the rebuilt segments at the highest
  * version seen, its last loglet accepts appends, and the loglets alone would show the same side of any fork.
  */
-function registerIsRight(rebuilt: Reconstruction, observation: Observation): boolean {
+function registerIsRight(rebuilt: Reconstruction, { observation, ignoresAppends }: PlanInput): boolean {
   const before = registerOf(observation, rebuilt.logId);
   if (before === undefined) return !hasLoglets(rebuilt);
   if (before.frozen === true || rebuilt.verdict === 'contradiction') return false;
-  if (rebuilt.end?.last.state !== 'active' || rebuilt.end.last.activate) return false;
+  const isActive = rebuilt.end?.last.state === 'active' && !rebuilt.end.last.activate;
+  if (!isActive && !ignoresAppends) return false;
   if (rebuilt.isForkedOnServers) return false;
   const sameSegments =
     before.segments.map((segment) => segment.logletId).join() ===

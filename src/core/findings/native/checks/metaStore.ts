@@ -4,7 +4,7 @@ import { describeWaysForward, measureRegister } from '../../../registerSize.ts';
 import { inflect, listed, plural } from '../../../text.ts';
 import { describeNonVoters, listVoters } from '../../../voters.ts';
 import type { Check } from '../../finding.ts';
-import { findFilling, findSplit } from '../../metaStore.ts';
+import { adviseOnMembers, findFilling, findSplit } from '../../metaStore.ts';
 import type { ClusterState } from '../clusterState.ts';
 import { outdated } from '../outdated.ts';
 import { eachLog } from './each.ts';
@@ -14,7 +14,7 @@ const metaStoreDegraded: Check<ClusterState> = ({ metaStore, observation }) => {
     const message =
       'The MetaStore answered one read and failed another. ' +
       'It may be electing a leader: run `vlog-dr assess` again.';
-    return { code: 'METASTORE_DEGRADED', message };
+    return { code: 'METASTORE_DEGRADED', playbook: null, next: nextCommand('doctor'), message };
   }
   if (metaStore.health !== 'degraded') return [];
   // etcd's own member list decides the size of the majority. The configuration may name members that were
@@ -32,7 +32,11 @@ const metaStoreDegraded: Check<ClusterState> = ({ metaStore, observation }) => {
         `${listed(listedByEtcd)}. Add the missing members to etcd, or remove them from the configuration.`,
     describeNonVoters(metaStore),
   ];
-  return { code: 'METASTORE_DEGRADED', message: sentences.filter(Boolean).join(' ') };
+  return {
+    code: 'METASTORE_DEGRADED',
+    ...adviseOnMembers(metaStore),
+    message: sentences.filter(Boolean).join(' '),
+  };
 };
 
 /**

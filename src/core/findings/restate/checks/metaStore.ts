@@ -5,7 +5,7 @@ import { type ClusterNode, SCHEMA } from '../../../restate/values.ts';
 import { inflect, listed } from '../../../text.ts';
 import { describeNonVoters } from '../../../voters.ts';
 import type { Check } from '../../finding.ts';
-import { findFilling, findSplit } from '../../metaStore.ts';
+import { adviseOnMembers, findFilling, findSplit } from '../../metaStore.ts';
 import type { RestateState } from '../clusterState.ts';
 import { isDown, isStoreCutOffByMove } from './nodes.ts';
 
@@ -103,6 +103,7 @@ const metaStoreDegraded: Check<RestateState> = ({ metaStore, logServers, evidenc
   const nonVoters = describeNonVoters(metaStore)?.concat(' ') ?? '';
   return {
     code: 'METASTORE_DEGRADED',
+    ...adviseOnMembers(metaStore),
     message:
       `The metadata store is working without ${listed(down.map(({ id }) => id))}. ` +
       `${nonVoters}Do not restart a node until every ` +

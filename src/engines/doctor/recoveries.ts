@@ -1,0 +1,116 @@
+import type { AnyConfig } from '../../config/config.ts';
+import { shellText } from '../../core/commandLine.ts';
+import { asFailure, DrError, ignorePortError, reasonOf } from '../../core/errors.ts';
+import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
+import { listed, listOf } from '../../core/text.ts';
+import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
+import type { AnyConnection } from '../clusters/connection.ts';
+import type { Drivers } from '../clusters/drivers.ts';
+import { requireMembers } from '../clusters/members.ts';
+import type { MetaStoreAdmin } from '../metastore/admin.ts';
+import { formatSettings } from '../metastore/memberList/memberList.ts';
+import type { RestateConnection } from '../restate/connection.ts';
+import { checkMemberHosts } from './members.ts';
+import { type DoctorCheck, failed, passed, preventing, type Recovery, warned } from './result.ts';
+
+type Deps = Pick<Drivers, 'openMetaStoreAdmin' | 'openRegisterStoreAdmin' | 'readMemberList'>;
+
+const MEMBERS = "The MetaStore's members";
+const OF_MEMBERS: readonly Recovery[] = ['lost-majority', 'lost-member'];
+
+/** Runs the preconditions that only a recovery has, which everyday commands would never reveal. */
+export async function checkRecoveries(deps: Deps, connection: AnyConnection): Promise<DoctorCheck[]> {
+  const { config } = connection;
+  const checks = await Promise.all([
+    metaStoreTraits(config.metaStore.kind).isReplicated ? checkNewCluster(deps, connection) : [],
+    checkEtcdUser(config),
+    connection.engine === 'restate' ? checkTemporaryNode(connection) : [],
+  ]);
+  return checks.flat();
+}
+
+async function checkNewCluster(deps: Deps, connection: AnyConnection): Promise<DoctorCheck[]> {
+  const { config } = connection;
+  try {
+    await requireMembers(connection);
+    const admin = await (config.driver === 'native'
+      ? deps.openMetaStoreAdmin(config)
+      : deps.openRegisterStoreAdmin(config));
+    if (admin === undefined) return [];
+    const programs = `Programs for a private ${metaStoreTraits(admin.kind).product}`;
+    const [members, hosts, installed] = await Promise.all([
+      runCheck(MEMBERS, () => compareMembers(deps, config, admin)),
+      checkMemberHosts(config, async () => admin),
+      runCheck(programs, async () => passed(programs, await admin.checkPrograms())),
+    ]);
+    return [
+      ...[members, ...hosts].map((one) => preventing(one, ...OF_MEMBERS)),
+      preventing(installed, 'lost-majority'),
+    ];
+  } catch (error) {
+    return [preventing(describeFailure(MEMBERS, error), ...OF_MEMBERS)];
+  }
+}
+
+/** Nothing else uses the members' addresses before a recovery, so a mistake in them would go unnoticed. */
+async function compareMembers(
+  deps: Deps,
+  config: AnyConfig,
+  admin: Pick<MetaStoreAdmin, 'kind' | 'members'>,
+): Promise<DoctorCheck> {
+  const { product } = metaStoreTraits(admin.kind);
+  const list = await deps.readMemberList(config);
+  if (list !== undefined && list.unconfigured.length > 0) {
+    const detail = listOf(
+      `${product} lists ${listed(list.unconfigured)}, but the configuration does not.`,
+      list.unlocated.length > 0
+        ? 'Add every member to `metaStore`.'
+        : `Unless you are moving a member, make \`metaStore\` agree with ${formatSettings(list.settings)}`,
+    );
+    return failed(MEMBERS, detail.join(' '));
+  }
+  const [misdirected] = list?.misdirected ?? [];
+  if (misdirected !== undefined)
+    return failed(MEMBERS, `the clientUrl of ${misdirected} does not lead to that member`);
+  return passed(MEMBERS, `${listed(admin.members.map(({ name }) => name))}; ${product} has no other voter`);
+}
+
+async function checkEtcdUser({ metaStore, timeouts }: AnyConfig): Promise<DoctorCheck[]> {
+  if (metaStore.kind !== 'etcd' || metaStore.username === undefined) return [];
+  const { username } = metaStore;
+  const check = `etcd user ${username}`;
+  const { hasRootRole } = await import('../metastore/etcd/rootRole.ts');
+  const grant = shellText(['etcdctl', 'user', 'grant-role', username, 'root']);
+  const problem =
+    'it may neither take a snapshot nor change the members, and no role can be granted once the majority is ' +
+    `lost. On the machine for recoveries, configure a user with the role root, or run \`${grant}\``;
+  const result = await runCheck(check, async () =>
+    (await hasRootRole(metaStore, username, timeouts.requestMs))
+      ? passed(check, 'has the role root')
+      : failed(check, problem),
+  );
+  return [preventing(result, ...OF_MEMBERS)];
+}
+
+/** Earlier states of objects are read by replaying the record archive in a node on this machine. */
+async function checkTemporaryNode({ backups, fingerprint }: RestateConnection): Promise<DoctorCheck[]> {
+  if (backups === undefined || fingerprint === undefined) return [];
+  const archive = new RecordArchive(backups.repository, fingerprint);
+  if ((await ignorePortError(() => archive.isEmpty())) !== false) return [];
+  const check = 'Program for a temporary Restate node';
+  const { serverProgram } = await import('../restate/nodes/local.ts');
+  return [preventing(await runCheck(check, async () => passed(check, await serverProgram())), 'objects')];
+}
+
+function runCheck(check: string, run: () => Promise<DoctorCheck>): Promise<DoctorCheck> {
+  return run().catch((error: unknown) => describeFailure(check, error));
+}
+
+/** A MetaStore that does not answer prevents no recovery, but it leaves the precondition unknown. */
+function describeFailure(check: string, error: unknown): DoctorCheck {
+  const failure = asFailure(error);
+  if (failure instanceof DrError) return failed(check, `${failure.problem} ${failure.hint}`);
+  return failure.failure === 'denied'
+    ? failed(check, failure.message)
+    : warned(check, `not checked. ${reasonOf(failure)}`);
+}
