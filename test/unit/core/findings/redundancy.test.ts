@@ -184,10 +184,10 @@ describe('a new copy', () => {
     expect(planned(world, ['s3'])).toMatchObject([{ newCopies: ['s6'] }]);
   });
 
-  test('is not made for an empty segment', () => {
+  test('is made for an empty segment too, because proofs need its descriptor', () => {
     const world = moved();
     world.reconfigure('C');
-    expect(planned(world, ['s4'])[1]).toMatchObject({ loglet: 'B', newCopies: [] });
+    expect(planned(world, ['s4'])[1]).toMatchObject({ loglet: 'B', newCopies: ['s1'] });
   });
 
   test('is added until the segment has one copy for each member of its nodeset', () => {
