@@ -12,7 +12,7 @@ const MEMBER_LOST = 'metastore-member-lost';
 
 type Member = MetaStoreHealth['members'][number];
 
-// A member that etcd does not list may have the data of an old cluster, so nobody is asked to start it.
+// A member that etcd does not list may have the data of an old cluster, so the operator must not start it.
 test.each<[string, string, Partial<Member>, string | undefined, string | undefined]>([
   ['etcd', 'is down', { state: 'unreachable' }, MEMBER_LOST, 'member'],
   ['etcd', 'is not listed', { state: 'unreachable', isMember: false }, MEMBER_LOST, 'add'],

@@ -304,9 +304,10 @@ function registerIsRight(rebuilt: Reconstruction, { observation, ignoresAppends 
   const before = registerOf(observation, rebuilt.logId);
   if (before === undefined) return !hasLoglets(rebuilt);
   if (before.frozen === true || rebuilt.verdict === 'contradiction') return false;
-  const isActive = rebuilt.end?.last.state === 'active' && !rebuilt.end.last.activate;
-  if (!isActive && !ignoresAppends) return false;
   if (rebuilt.isForkedOnServers) return false;
+  // An interrupted reconfiguration leaves an unused loglet with a higher version, which outdates no register.
+  if (ignoresAppends) return outdated(before, observation, rebuilt) === undefined;
+  if (rebuilt.end?.last.state !== 'active' || rebuilt.end.last.activate) return false;
   const sameSegments =
     before.segments.map((segment) => segment.logletId).join() ===
     rebuilt.chain?.segments.map((segment) => segment.logletId).join();
