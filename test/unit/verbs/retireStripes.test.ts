@@ -26,16 +26,17 @@ async function noticesOfRetiring(ops: Cluster, server: string): Promise<readonly
 }
 
 test.each([
-  { servers: 4, retired: ['s1'], commands: [] },
-  { servers: 4, retired: ['s1', 's3'], commands: [] },
-  { servers: 5, retired: ['s1'], commands: ['repair'] },
-  { servers: 5, retired: ['s1', 's3'], commands: ['repair'] },
+  { servers: 4, retired: ['s1'], newCopies: 0 },
+  { servers: 4, retired: ['s1', 's3'], newCopies: 0 },
+  { servers: 5, retired: ['s1'], newCopies: 1 },
+  { servers: 5, retired: ['s1', 's3'], newCopies: 1 },
 ])(
   'no finding remains after retiring $retired of $servers servers',
-  async ({ servers, retired, commands }) => {
+  async ({ servers, retired, newCopies }) => {
     const { cluster, ops } = await withEndedStripes(servers);
     for (const server of retired) await runCommand(ops, nextCommand('retire', server));
-    expect((await followAdvice(ops)).filter((verb) => verb === 'repair')).toEqual(commands);
+    await followAdvice(ops);
+    expect((await cluster.client().chain()).segments[1].copies ?? []).toHaveLength(newCopies);
     expect(await openFindings(ops)).toEqual([]);
     for (const server of retired) cluster.server(server).kill();
     expect(await texts(cluster.client())).toEqual(['a', 'b', 'c', 'd']);
