@@ -113,7 +113,7 @@ async function startEtcdWithDefaults(members: Members, host: Host): Promise<void
     systemctl enable --now ${unit}`);
 }
 
-/** The package starts a standalone server, and nobody restarts it when the host gets the site's settings. */
+/** The package starts a standalone server, which is not restarted when the host gets the site's settings. */
 async function startStandalone(members: Members, host: Host): Promise<void> {
   const { site } = members;
   const settings = await readFile(host.path(zooConfigFile(site)), 'utf8');

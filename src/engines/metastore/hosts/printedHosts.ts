@@ -74,7 +74,8 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
     const remarks = [
       `Stop ${name}, rename its old data to ${product.stateDir}.${runId}.old, install the new data, and start it.`,
       ...data.remarks,
-      'It is safe to run these commands again.',
+      // Without line editing, a terminal cuts a line off after 4,095 characters.
+      'Use bash, because the line is long. It is safe to run these commands again.',
     ].map((remark) => `# ${remark}`);
     const lines =
       control.kind === 'systemd'

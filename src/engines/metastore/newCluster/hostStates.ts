@@ -4,7 +4,7 @@ import type { HostState } from './schema.ts';
 
 /** What is known about the data of a member that does not serve the MetaStore. */
 export type MemberData =
-  /** Nobody has looked at it. */
+  /** The data was not inspected. */
   | { readonly kind: 'unknown' }
   /** The member has no files, or files without a single key. */
   | { readonly kind: 'none' }
