@@ -13,7 +13,14 @@ export function fitting(playbooks: readonly Playbook[], assessment: Assessment):
     .filter(
       ({ drivers, appliesWhen }) => drivers.includes(assessment.cluster.engine) && holds(appliesWhen, input),
     )
+    .filter((playbook) => playbook.severity === 'planned' || !fitsOnlyNotes(playbook, assessment))
     .sort((a, b) => urgency(a, assessment) - urgency(b, assessment));
+}
+
+/** A note describes the chosen design of the cluster, such as a thin margin, and no recovery ends it. */
+function fitsOnlyNotes(playbook: Playbook, assessment: Assessment): boolean {
+  const reasons = reasonsFor(playbook, assessment);
+  return reasons.length > 0 && reasons.every(({ severity }) => severity === 'info');
 }
 
 /** Findings that make a playbook fit, worst first. */

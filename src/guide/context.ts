@@ -16,6 +16,8 @@ export interface PlaybookOptions {
   readonly dryRun: boolean;
   /** Also shows the steps that do not apply, and the reason for each command. */
   readonly isVerbose?: boolean;
+  /** Clients could work when the run began, so the return of service is not announced. */
+  readonly wasServing?: boolean;
   /** A second person must approve every plan. A resumed run inherits this from its start. */
   readonly twoPerson?: boolean;
 }

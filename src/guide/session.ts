@@ -181,6 +181,7 @@ async function doStep(context: Context, step: Step): Promise<void> {
 /** Whether this is the first step after those that ended an outage. */
 function followsRecovery({ playbook, progress, options }: Context, step: Step): boolean {
   if (options.dryRun || playbook.severity !== 'critical' || step.phase !== 'reconstitution') return false;
+  if (options.wasServing === true) return false;
   const finished = progress.events.filter((event) => event.type === 'finished');
   const last = finished.findLast(({ outcome }) => outcome !== 'left out');
   return playbook.steps.some(({ id, phase }) => id === last?.step && phase === 'recovery');

@@ -26,13 +26,15 @@ export async function startPlaybook(
   { runner, playbooks, playbook }: Given & { readonly playbook: Playbook },
 ): Promise<ExitCode> {
   const answers = await answersFor(app, options, playbook);
-  assertFits(playbook, await runner.observe(), playbooks);
+  const assessment = await runner.observe();
+  assertFits(playbook, assessment, playbooks);
+  const wasServing = describeServiceBack(assessment) !== undefined;
   const [dryRun, twoPerson] = [options.flag('dryRun'), options.flag('twoPerson')];
   const { isVerbose } = app.out;
   runner.say(isVerbose || dryRun ? introText(playbook) : shortIntroText(playbook));
-  const request = { answers, yes: app.flags.yes, dryRun, twoPerson, isVerbose };
+  const request = { answers, yes: app.flags.yes, dryRun, twoPerson, isVerbose, wasServing };
   const result = await beginPlaybook(app, { runner, playbook, playbooks, options: request });
-  return conclude(app, { runner, playbooks }, playbook, result);
+  return conclude(app, { runner, playbooks }, playbook, result, wasServing);
 }
 
 /** Resumes a run at the step where it stopped. */
@@ -72,6 +74,7 @@ async function conclude(
   { runner, playbooks }: Given,
   playbook: Playbook,
   result: Ended,
+  wasServing = false,
 ): Promise<ExitCode> {
   const assessment = await runner.observe();
   const { outcome, because, runId, events } = result;
@@ -90,7 +93,7 @@ async function conclude(
       .map((event) => ({ key: answerKey(event), value: event.value, by: event.by })),
     findings: assessment.findings,
   };
-  const hasRecovered = outcome === 'done' && playbook.severity === 'critical';
+  const hasRecovered = !wasServing && outcome === 'done' && playbook.severity === 'critical';
   const text = concludedText(playbook, document, {
     afterwards: afterwardsNow(playbook, assessment),
     service: hasRecovered ? describeServiceBack(assessment) : undefined,

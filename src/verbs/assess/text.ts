@@ -139,6 +139,9 @@ export function nextAfterAssess(assessment: Assessment): string {
   if (next === null && assessment.logs.some(({ taking }) => taking === CUT_OFF))
     return 'restore the connections between the servers as described above, and assess again.';
   if (next === null) return withoutCommand(assessment);
+  // A backup cannot replace a damaged object that occupies the key of the current version.
+  if (next.command.verb === 'backup' && findings[0]?.code === 'SNAPSHOT_BROKEN')
+    return adviseRemedy(findings);
   const playbook =
     next.playbook === null || next.command.verb === 'playbook run' ? '' : ` (playbook ${next.playbook})`;
   const command = `\`${next.command}\`${playbook}`;

@@ -145,7 +145,9 @@ export function describeRef(ref: SnapshotRef): string {
 
 export function badSnapshot(store: SnapshotStore, ref: SnapshotRef, problem: string): DrError {
   return new DrError('E_BAD_SNAPSHOT', {
-    message: `The snapshot of ${describeRef(ref)} in ${store.repository.url} cannot be used. ${problem}`,
+    message:
+      `The snapshot of ${describeRef(ref)} in ${store.repository.url} cannot be used. ${problem} ` +
+      `Its key is ${documentKey(store.clusterId, ref)}.`,
     context: { key: documentKey(store.clusterId, ref) },
   });
 }

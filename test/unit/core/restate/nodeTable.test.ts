@@ -29,10 +29,15 @@ describe('nodes that no configuration lists', () => {
     [waiting(2, false), 'The node id of n2 (http://n2/), which answers, is unknown'],
     [{ address: 'http://n2/' }, 'The node id of http://n2/ is unknown'],
   ])('are not given an id if no source reports one (%#)', (look, words) => {
-    expect(makeNodeTable([look])).toEqual({
+    expect(makeNodeTable([look])).toMatchObject({
       nodes: [],
       problems: [{ weighs: 'contradiction', message: expect.stringContaining(words) }],
     });
+  });
+
+  test('can be given their id by the operator', () => {
+    const { problems } = makeNodeTable([{ address: 'http://n2/', name: 'n2' }]);
+    expect(problems).toMatchObject([{ input: { flag: '--node', subject: 'n2' } }]);
   });
 });
 
