@@ -117,7 +117,7 @@ type ChainOutcome = Omit<LogDataBackup, 'sentObjects' | 'sentBytes'>;
 function describeDoubt(logId: LogId, { from, because }: Doubt): string {
   return (
     `Entries from position ${from} on may have been acknowledged, but cannot be confirmed: ${because}. ` +
-    `Start any stopped servers or run \`vlog-dr reconfigure ${logId}\`, and then repeat the backup.`
+    `Start any stopped servers or run \`vlog-dr reconfigure ${logId} --apply\`, and then repeat the backup.`
   );
 }
 

@@ -28,9 +28,13 @@ interface PointSource extends DataBackup {
 type PointLog = NativePoint['logs'][number];
 type Created = CreatedPoint<NewPoint<NativePoint>>;
 
-/** A log was trimmed after the moment, and the repository may lack the trimmed entries. */
+/** The reason why a moment cannot become a point, although a later moment may. */
 interface Overtaken {
-  readonly trimmed: LogId;
+  readonly because: string;
+}
+
+function overtakenByTrim(logId: LogId): Overtaken {
+  return { because: `log ${logId} was trimmed before its entries were saved` };
 }
 
 /** Each further moment needs only the entries since the previous one, so a trim has less time to overtake it. */
@@ -52,13 +56,13 @@ export async function createNativePoint(deps: PointSource, name?: string): Promi
   for (let moments = 1; ; moments += 1) {
     const outcome = await saveMoment(deps, name);
     if ('point' in outcome) return outcome;
-    const because = `log ${outcome.trimmed} was trimmed before its entries were saved`;
+    const { because } = outcome;
     if (moments === MOST_MOMENTS)
-      throw new DrError('E_TRIMMED', {
+      throw new DrError('E_NO_INSTANT', {
         message:
           `No restore point was created in ${moments} attempts: ${because}. ` +
           'All logs accept appends; no entry was changed.',
-        hint: 'Let the application keep its entries for longer than a backup takes, and run the command again.',
+        hint: 'Run the command again. An application must keep its entries for longer than their upload takes.',
       });
     cluster.reporter.note(`Choosing a new moment, because ${because}.`);
   }
@@ -66,12 +70,15 @@ export async function createNativePoint(deps: PointSource, name?: string): Promi
 
 async function saveMoment(deps: PointSource, name: string | undefined): Promise<Created | Overtaken> {
   const { cluster, points, writtenBy } = deps;
+  const newest = (await points.list(cluster.clusterId)).at(-1);
   const { at, pauseMs, tries, ...moment } = await findMoment(cluster);
   const logs = await saveLogs(deps, moment.logs);
-  if ('trimmed' in logs) return logs;
+  if ('because' in logs) return logs;
   // Object Lock may prevent the removal of a point, so the check below is also made before the write.
   const pruned = await findPruned(cluster, logs);
   if (pruned !== undefined) return pruned;
+  if (await isSuperseded(deps, logs, newest?.id))
+    return { because: 'a point of a later moment was finished first' };
   const point = await points.write<NewPoint<NativePoint>>({
     schemaVersion: 1,
     kind: 'restore-point',
@@ -88,6 +95,19 @@ async function saveMoment(deps: PointSource, name: string | undefined): Promise<
   if (prunedSince === undefined) return { point, tries, warnings: describeLogGaps(logs) };
   for (const ref of await points.list(cluster.clusterId)) if (ref.id === point.id) await points.remove(ref);
   return prunedSince;
+}
+
+/** The point that is written last becomes `latest`, so it must not be behind one that was created meanwhile. */
+async function isSuperseded(
+  { cluster, points }: PointSource,
+  logs: readonly PointLog[],
+  newestBefore: string | undefined,
+): Promise<boolean> {
+  const newest = (await points.list(cluster.clusterId)).at(-1);
+  if (newest === undefined || newest.id === newestBefore) return false;
+  const item = await points.read(newest);
+  const ends = new Map(logs.map(({ logId, end }) => [logId, end]));
+  return 'point' in item && item.point.logs.some(({ logId, end }) => end > (ends.get(logId) ?? -1n));
 }
 
 async function saveLogs(deps: DataBackup, moment: readonly LogAtMoment[]): Promise<PointLog[] | Overtaken> {
@@ -109,7 +129,7 @@ async function saveLogs(deps: DataBackup, moment: readonly LogAtMoment[]): Promi
     const log = await describeLog(deps, { chain, end });
     if (log !== undefined) logs.push(log);
     else if ((await requireRegister(deps.cluster, logId)).trimPoint > chain.trimPoint)
-      return { trimmed: logId };
+      return overtakenByTrim(logId);
     else throw notHeld(logId, copied.find((one) => one.logId === logId)?.problem?.message);
   }
   return logs;
@@ -146,7 +166,7 @@ async function findPruned(cluster: Cluster, logs: readonly PointLog[]): Promise<
   const found = await mapLimit(logs, async ({ logId, from }) => {
     if ((await requireRegister(cluster, logId)).trimPoint <= from) return [];
     for await (const item of snapshots.list(logId))
-      if ('document' in item) return item.document.chain.trimPoint > from ? [{ trimmed: logId }] : [];
+      if ('document' in item) return item.document.chain.trimPoint > from ? [overtakenByTrim(logId)] : [];
     return [];
   });
   return found.flat()[0];

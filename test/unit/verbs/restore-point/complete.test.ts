@@ -91,7 +91,7 @@ test.each([
 test('creates no point if a trim overtakes every moment', async () => {
   const { deps, hooks, compact } = await start();
   hooks.before = async (key) => key.endsWith('/') && (await compact());
-  await expect(createNativePoint(deps)).rejects.toMatchObject({ code: 'E_TRIMMED' });
+  await expect(createNativePoint(deps)).rejects.toMatchObject({ code: 'E_NO_INSTANT' });
   expect(await deps.points.list()).toEqual([]);
 });
 
@@ -105,6 +105,16 @@ test('replaces a point whose entries are trimmed and pruned while it is written'
   await createNativePoint(deps, 'named');
   expect(await points.list()).toHaveLength(1);
   expect(await texts(await restore())).toEqual(['checkpoint']);
+});
+
+test('a slow point does not replace a point of a later moment as the latest', async () => {
+  const { client, deps, once, restore } = await start();
+  once(/\.entries$/, async () => {
+    await client.append(payloads('d'));
+    await createNativePoint(deps);
+  });
+  await createNativePoint(deps);
+  expect(await texts(await restore())).toEqual(['a', 'b', 'c', 'd']);
 });
 
 test('a data backup that a trim overtakes saves the checkpoint', async () => {
