@@ -1,5 +1,8 @@
 import type { Span } from '../../../src/core/archive.ts';
 import type { LogId } from '../../../src/core/ids.ts';
+import type { StoreFailure } from '../../../src/repository/backends/bucketFailures.ts';
+import type { Attempt } from '../../../src/repository/backends/progress.ts';
+import { download } from '../../../src/repository/backends/unreadable.ts';
 import { ensureRepositoryIdentity } from '../../../src/repository/identity.ts';
 import { objectOfKey } from '../../../src/repository/native/data/format.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
@@ -7,7 +10,7 @@ import { failure } from '../sim/network.ts';
 import type { SimProcess } from '../sim/simProcess.ts';
 import type { BackupWorld } from './world.ts';
 
-/** A `rotten` object has other bytes than the store's checksum says. Every download of an `aborted` one fails. */
+/** A `rotten` object is returned with wrong bytes. Every download of an `aborted` one fails. */
 export type DamageKind = 'deleted' | 'rotten' | 'aborted';
 
 export interface Damage extends Span {
@@ -80,7 +83,10 @@ export class Bucket {
         const sent = new Uint8Array(bytes);
         return call(`put ${key}`, () => this.#put(key, sent));
       },
-      get: (key) => call(`get ${key}`, () => this.#get(key)),
+      get: (key) =>
+        this.damage.get(key)?.kind === 'aborted'
+          ? this.#download(key)
+          : call(`get ${key}`, () => this.#get(key)),
       async *list(prefix) {
         yield* await list(prefix);
       },
@@ -89,6 +95,19 @@ export class Bucket {
       probe: async () => ({ createIfAbsent: true, readAfterWrite: true, listAfterWrite: true, problems: [] }),
       close: async () => {},
     };
+  }
+
+  /** The drivers of real stores decide in `download` whether a failure is an outage or damage. */
+  #download(key: string): Promise<Uint8Array | undefined> {
+    const attempt = { signal: new AbortController().signal } as Attempt;
+    const client = {
+      describe: () => ({ name: 'Error', codes: ['ECONNRESET'] }) as unknown as StoreFailure,
+      read: async (name: string) => this.#get(name),
+      list: async (prefix: string) => ({ names: this.#list(prefix) }),
+    };
+    return download({ client, prefix: '', requests: { read: (_, request) => request(attempt) } }, key, () =>
+      client.read(key),
+    );
   }
 
   #put(key: string, bytes: Uint8Array): void {

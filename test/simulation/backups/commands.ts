@@ -6,6 +6,7 @@ import { requireNative } from '../../../src/engines/native/backup/points.ts';
 import { applyPrune, planPruneBackups } from '../../../src/engines/native/backup/prune.ts';
 import { prepareDataBackup } from '../../../src/engines/native/backup/repairData.ts';
 import type { BackedUpCluster, Cluster } from '../../../src/engines/native/cluster.ts';
+import { recordOrigin } from '../../../src/engines/native/load/choosePoint.ts';
 import { observeCluster } from '../../../src/engines/native/observe/clusterState.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { observePoint } from '../../../src/engines/native/observe/observePoint.ts';
@@ -54,16 +55,21 @@ export async function restorePoint(cluster: BackedUpCluster, wanted: string): Pr
   const { repository } = cluster.archive;
   const point = requireNative(await new RestorePoints(repository).find(wanted));
   const plan = planRestorePoint(await observePoint(cluster, repository, point));
-  if (plan.decision === 'apply') await applyRestorePoint({ ...toRun(cluster), repository, point, plan });
+  if (plan.decision === 'apply') {
+    await recordOrigin(cluster, repository, point);
+    await applyRestorePoint({ ...toRun(cluster), repository, point, plan });
+  }
   for (const problem of plan.problems) cluster.reporter.warn(problem);
   return plan.decision !== 'refuse';
 }
 
+/** Returns the positions that the command reports as restored. */
 export async function restoreLog(cluster: BackedUpCluster, logId: LogId, acceptsLoss: boolean) {
   const { archive } = cluster;
   const plan = await observeAndPlan({ cluster, archive }, logId, new Set(acceptsLoss ? [logId] : []));
   if (plan.decision === 'apply') await applyRestore({ ...toRun(cluster), archive, plan });
   for (const problem of plan.problems) cluster.reporter.warn(problem);
+  return plan.decision === 'apply' ? plan.segments.flatMap(({ held }) => held) : [];
 }
 
 export async function rebuildWithLoss(cluster: Cluster, logIds: readonly LogId[]): Promise<void> {

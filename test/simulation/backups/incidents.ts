@@ -5,9 +5,16 @@ import { readRegisters } from '../../../src/engines/native/cluster.ts';
 import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { findUnreadable } from '../../../src/repository/checks/content.ts';
 import { KnownDamage } from '../../../src/repository/checks/knownDamage.ts';
-import { Bucket } from './bucket.ts';
-import { admit, backUp, restoreLog, sealWithLoss } from './commands.ts';
-import { beginClaim, checkBackup, type History, restoreCluster, restoreInPlace } from './oracle.ts';
+import { admit, backUp, sealWithLoss } from './commands.ts';
+import {
+  beginClaim,
+  checkBackup,
+  checkLatest,
+  type History,
+  restoreAndRead,
+  restoreCluster,
+  restoreInPlace,
+} from './oracle.ts';
 import { includes, type LogSpan, outside, readAll, withoutTrimmed } from './record.ts';
 import { appendToAll } from './routine.ts';
 import type { Site } from './site.ts';
@@ -40,20 +47,21 @@ export async function acceptLosses(history: History): Promise<void> {
   await strikeLost(history);
 }
 
-async function replaceDisks(site: Site, ids: readonly ServerId[]): Promise<void> {
+export async function replaceDisks(site: Site, ids: readonly ServerId[]): Promise<void> {
   for (const id of ids) site.servers.get(id)?.wipe();
+  site.world.hasLostDisks = true;
   site.startAll();
   for (const id of ids) await admit(site.open(), id);
 }
 
 /** Entries that no backup has, in a segment that has ended, become a gap if their servers are lost. */
-async function failOver(history: History): Promise<void> {
+export async function failOver(history: History): Promise<void> {
   const { world, site } = history;
   await appendToAll(history);
   for (const logId of world.logIds) await world.attempt(site.client(logId).reconfigure());
 }
 
-async function pickNodeset({ world: { rng, logIds }, site }: History): Promise<ServerId[]> {
+export async function pickNodeset({ world: { rng, logIds }, site }: History): Promise<ServerId[]> {
   const { segments } = await site.client(rng.pick(logIds)).refresh();
   return rng.pick(segments).nodeset.map(({ serverId }) => serverId);
 }
@@ -66,7 +74,7 @@ const loseNodeset: Incident = async (history) => {
   for (const logId of world.logIds) {
     await sealWithLoss(site.open(), logId);
     await site.client(logId).reconfigure();
-    if (isRestored) await world.attempt(restoreLog(site.open(), logId, true));
+    if (isRestored) await restoreAndRead(site, logId);
   }
   if (isRestored) await checkBackup(history, site);
   await acceptLosses(history);
@@ -75,6 +83,7 @@ const loseNodeset: Incident = async (history) => {
 async function moveTo(history: History, site: Site): Promise<void> {
   history.site.killAll();
   history.site = site;
+  history.world.hasLostDisks = true;
   await strikeLost(history);
   history.record.trims = [];
 }
@@ -90,13 +99,15 @@ const loseAllAndRestoreInPlace: Incident = async (history) => {
 
 const loseAllAndRestorePoint: Incident = async (history) => {
   const { world, site, points, record } = history;
+  await checkLatest(history);
   const claim = points.at(-1);
-  const restored = claim && (await restoreCluster(world, site.bucket, { claim }));
+  const restored = claim && (await restoreCluster(world, site.bucket, claim));
   if (restored === undefined) return;
   history.backup = undefined;
   await moveTo(history, restored);
   // The point may be older than a trim or an accepted loss, and bring those entries back.
   record.entries = await readAll(restored);
+  history.inherited = [...record.entries];
   const losses = (await verify(restored.open())).problems.filter(({ weighs }) => weighs === 'loss');
   world.require('a restored point needs no new consent', losses.length === 0, losses[0]?.message ?? '');
   world.note('total loss');
@@ -132,15 +143,8 @@ export async function scrub({ world, site: { bucket, clusterId } }: History): Pr
 
 const damageObject: Incident = async (history) => {
   const { world, site } = history;
-  site.bucket.damageOne(world.rng.pick(['deleted', 'rotten']));
+  site.bucket.damageOne(world.rng.pick(['deleted', 'rotten', 'aborted']));
   if (world.rng.chance(0.6)) await scrub(history);
-};
-
-const changeRepository: Incident = async (history) => {
-  const { world, site } = history;
-  site.bucket = await Bucket.create(world);
-  history.backup = undefined;
-  history.points = [];
 };
 
 export const INCIDENTS: readonly Incident[] = [
@@ -149,5 +153,4 @@ export const INCIDENTS: readonly Incident[] = [
   loseAllAndRestorePoint,
   backUpDuringOutage,
   damageObject,
-  changeRepository,
 ];

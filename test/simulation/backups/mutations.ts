@@ -40,4 +40,39 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     'const missing = gaps;',
   ),
   mutation('backup: a restored chain forgets its gaps', 'const lost = log.gaps;', 'const lost = undefined;'),
+  mutation(
+    'backup: an archive counts because the chain names it',
+    'if (segments.length === 0) return []; if (typeof source',
+    'return segments.map(({ segment, ref }) => ({ logletId: segment.logletId, spans: ref.spans })); if (typeof source',
+  ),
+  mutation(
+    'backup: a restore counts an object without reading it',
+    'isIntact.set(object, await archive.isIntact(logId, logletId, object));',
+    'isIntact.set(object, true);',
+  ),
+  mutation(
+    'backup: a retirement counts an object without reading it',
+    'archive.isIntact(one.logId, one.segment.logletId, object)',
+    'Promise.resolve(true)',
+  ),
+  mutation(
+    'backup: an object that keeps failing counts as an outage',
+    'if (!(await servesOthers(store, key))) throw first;',
+    'throw first;',
+  ),
+  mutation(
+    'backup: latest ignores the entries of a successor',
+    'if (successor === undefined) return { point, leftBehind };',
+    'return { point, leftBehind };',
+  ),
+  mutation(
+    'backup: a repair leaves restored segments in the repository',
+    'const isNeeded = !isEmpty || isEmptyAndDescribed(info, { from, to: end });',
+    'const isNeeded = info.archive === undefined && (!isEmpty || isEmptyAndDescribed(info, { from, to: end }));',
+  ),
+  mutation(
+    'backup: a repair does not copy empty segments',
+    '!isEmpty || isEmptyAndDescribed(info, { from, to: end })',
+    '!isEmpty',
+  ),
 ];

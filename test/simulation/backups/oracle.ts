@@ -1,5 +1,8 @@
+import { clusterId, type LogId } from '../../../src/core/ids.ts';
+import { findPointToRestore } from '../../../src/engines/native/load/choosePoint.ts';
 import { verifyPoint } from '../../../src/engines/native/observe/observePoint.ts';
-import { RestorePoints } from '../../../src/repository/restorePoints.ts';
+import { clusterKey, RestorePoints } from '../../../src/repository/restorePoints.ts';
+import { toArray } from '../../../src/system/concurrency.ts';
 import type { Bucket, Damage } from './bucket.ts';
 import { admit, rebuildWithLoss, restoreLog, restorePoint } from './commands.ts';
 import {
@@ -23,6 +26,7 @@ export interface Claim {
 
 export interface PointClaim extends Claim {
   readonly id: string;
+  readonly clusterId: string;
   /** The trims that were requested before the point's moment. */
   readonly trims: readonly Trim[];
 }
@@ -36,6 +40,8 @@ export interface History {
   backup: Claim | undefined;
   /** The points in the current repository, oldest first. */
   points: PointClaim[];
+  /** The entries that this cluster got from a point of another one. */
+  inherited: readonly KnownEntry[];
 }
 
 export function beginClaim({ world, record }: History): Claim {
@@ -66,13 +72,46 @@ export async function checkBackup({ world, record, backup }: History, site: Site
   world.note('backup restored');
 }
 
+/** With the operator's consent to any loss, a restore must succeed, and its report must be true. */
+export async function restoreAndRead(site: Site, logId: LogId): Promise<void> {
+  const { world } = site;
+  const read = async () => {
+    for (const span of await restoreLog(site.open(), logId, true))
+      await toArray(site.client(logId).read(span));
+    return true;
+  };
+  world.require('restored entries can be read', (await world.attempt(read())) === true, `in ${logId}`);
+}
+
+/** `latest` must not select a point of a replaced cluster if the current one has backed up anything newer. */
+export async function checkLatest({
+  world,
+  site,
+  points,
+  backup,
+  inherited,
+  record,
+}: History): Promise<void> {
+  const hasPoint = points.some(({ clusterId }) => clusterId === site.clusterId);
+  const saved = outside(withoutTrimmed(backup?.entries ?? [], record.trims), [
+    ...site.bucket.damage.values(),
+  ]);
+  if (!hasPoint && saved.every((entry) => includes(inherited, entry))) return;
+  const target = clusterId(world.process('init').random.uuid());
+  const chosen = await world.attempt(
+    findPointToRestore(new RestorePoints(site.bucket.open()), 'latest', target),
+  );
+  const isRight = chosen === undefined ? !hasPoint : clusterKey(chosen.point.cluster) === site.clusterId;
+  world.require('latest is the latest backup', isRight, `it selects ${chosen?.point.id ?? 'no point'}`);
+}
+
 /** Runs the playbook `restore-in-place` on empty disks, and checks the result. */
 export async function restoreInPlace(history: History, bucket: Bucket): Promise<Site> {
   const { world } = history;
-  const site = new Site(world, bucket, history.site.clusterId);
+  const site = new Site(world, bucket, history.site);
   for (const id of site.servers.keys()) await admit(site.open(), id);
   await rebuildWithLoss(site.open(), world.logIds);
-  for (const logId of world.logIds) await world.attempt(restoreLog(site.open(), logId, true));
+  for (const logId of world.logIds) await restoreAndRead(site, logId);
   await checkBackup(history, site);
   return site;
 }
@@ -81,16 +120,16 @@ export async function restoreInPlace(history: History, bucket: Bucket): Promise<
 export async function restoreCluster(
   world: BackupWorld,
   bucket: Bucket,
-  { claim, wanted = claim.id }: { readonly claim: PointClaim; readonly wanted?: string },
+  claim: PointClaim,
 ): Promise<Site | undefined> {
   const site = new Site(world, bucket);
   if (world.rng.chance(0.15)) {
     const killed = world.process('restore');
     killed.killAtCall(world.rng.between(20, 80), true);
-    await killed.whileAlive(world.attempt(restorePoint(site.open(killed), wanted)));
+    await killed.whileAlive(world.attempt(restorePoint(site.open(killed), claim.id)));
     await world.sleep(20);
   }
-  if ((await world.attempt(restorePoint(site.open(), wanted))) !== true) {
+  if ((await world.attempt(restorePoint(site.open(), claim.id))) !== true) {
     const isExcused = listLaterDamage(bucket, claim).length > 0 && (await isReported(site, claim));
     world.require('a restore point can be restored', isExcused, `${claim.id} cannot be restored`);
     world.note('damaged point refused');

@@ -56,7 +56,7 @@ export async function takePoint(history: History, process?: SimProcess): Promise
   world.note(point ? 'point created' : 'point refused', point?.id);
   if (point === undefined) return false;
   const trims = record.trims.filter(({ requestedAt }) => epoch + Math.floor(requestedAt) <= point.at);
-  history.points.push({ ...claim, id: point.id, trims });
+  history.points.push({ ...claim, id: point.id, clusterId: site.clusterId, trims });
   return true;
 }
 
@@ -108,5 +108,5 @@ export async function runRoutine(history: History): Promise<void> {
   site.startAll();
   if (history.backup !== backup) await restoreInPlace(history, site.bucket.copy());
   for (const claim of history.points.filter((one) => !before.includes(one)))
-    await restoreCluster(world, site.bucket.copy(), { claim });
+    await restoreCluster(world, site.bucket.copy(), claim);
 }

@@ -2,7 +2,8 @@ import { Stuck } from '../sim/scheduler.ts';
 import type { RunReport } from '../tally.ts';
 import { Bucket } from './bucket.ts';
 import { acceptLosses, INCIDENTS, scrub } from './incidents.ts';
-import { type History, restoreCluster, restoreInPlace } from './oracle.ts';
+import { MAINTENANCE } from './maintenance.ts';
+import { checkLatest, type History, restoreCluster, restoreInPlace } from './oracle.ts';
 import { appendToAll, runRoutine, takeBackup, takePoint } from './routine.ts';
 import { Site } from './site.ts';
 import { BackupWorld } from './world.ts';
@@ -47,12 +48,19 @@ export async function runBackupSeed(seed: number, { told = false } = {}): Promis
 async function live(world: BackupWorld): Promise<void> {
   const { rng } = world;
   const site = new Site(world, await Bucket.create(world));
-  const history: History = { world, site, record: { entries: [], trims: [] }, backup: undefined, points: [] };
+  const history: History = {
+    world,
+    site,
+    record: { entries: [], trims: [] },
+    backup: undefined,
+    points: [],
+    inherited: [],
+  };
   for (const logId of world.logIds) await site.client(logId).create({ clusterId: site.clusterId });
-  for (let rounds = rng.between(1, 3); rounds > 0; rounds -= 1) {
+  for (let rounds = rng.pick([1, 1, 1, 2, 4]); rounds > 0; rounds -= 1) {
     await appendToAll(history);
     await runRoutine(history);
-    for (const incident of rng.some(INCIDENTS, rng.between(1, 2))) {
+    for (const incident of rng.some([...INCIDENTS, ...MAINTENANCE], rng.between(1, 2))) {
       if (world.violations.length > 0) return;
       world.story.tell(() => `== ${incident.name}`);
       await incident(history);
@@ -67,7 +75,7 @@ async function finish(history: History): Promise<void> {
   const { world, site } = history;
   world.story.tell(() => '== finish');
   for (const claim of world.rng.some(history.points, 1))
-    await restoreCluster(world, site.bucket.copy(), { claim });
+    await restoreCluster(world, site.bucket.copy(), claim);
   await appendToAll(history);
   await scrub(history);
   await acceptLosses(history);
@@ -75,6 +83,7 @@ async function finish(history: History): Promise<void> {
   const isDone = await take(history);
   world.require('a healthy cluster can be backed up', isDone, `${take.name} failed`);
   if (!isDone) return;
+  await checkLatest(history);
   const claim = take === takePoint ? history.points.at(-1) : undefined;
-  await (claim ? restoreCluster(world, site.bucket, { claim }) : restoreInPlace(history, site.bucket));
+  await (claim ? restoreCluster(world, site.bucket, claim) : restoreInPlace(history, site.bucket));
 }

@@ -29,29 +29,32 @@ export class Site {
   readonly metaStore = new SimMetaStore('metastore', new MemoryMetaStore(), () => {});
   bucket: Bucket;
 
-  /** A site that takes the id of a lost cluster starts with disks that must be admitted. */
-  constructor(world: BackupWorld, bucket: Bucket, lostId?: ClusterId) {
+  /** A site that takes the ids of a lost one starts with disks that must be admitted. */
+  constructor(world: BackupWorld, bucket: Bucket, lost?: Site) {
     this.world = world;
     this.bucket = bucket;
-    this.clusterId = lostId ?? clusterId(world.process('init').random.uuid());
-    for (let index = 1; index <= world.servers; index += 1) {
-      const id = serverId(`s${index}`);
-      const process = world.process(id);
-      const server = new MemoryLogServer({
-        serverId: id,
-        clusterId: this.clusterId,
-        location: `r1/z${index}`,
-        ...(lostId === undefined && { generation: FIRST_GENERATION }),
-        clock: process.clock,
-        random: process.random,
-        appendTimeoutMs: 2_000,
-        connect: (peer) => {
-          const target = this.servers.get(peer);
-          return target && this.#seenBy(process, target);
-        },
-      });
-      this.servers.set(id, server);
-    }
+    this.clusterId = lost?.clusterId ?? clusterId(world.process('init').random.uuid());
+    const ids =
+      lost?.servers.keys() ?? Array.from({ length: world.servers }, (_, n) => serverId(`s${n + 1}`));
+    for (const id of ids) this.addServer(id, lost === undefined);
+  }
+
+  addServer(id: ServerId, isAdmitted = false): void {
+    const process = this.world.process(id);
+    const server = new MemoryLogServer({
+      serverId: id,
+      clusterId: this.clusterId,
+      location: `r1/${id}`,
+      ...(isAdmitted && { generation: FIRST_GENERATION }),
+      clock: process.clock,
+      random: process.random,
+      appendTimeoutMs: 2_000,
+      connect: (peer) => {
+        const target = this.servers.get(peer);
+        return target && this.#seenBy(process, target);
+      },
+    });
+    this.servers.set(id, server);
   }
 
   /** The calls of a process go through the network. Direct calls, without a process, cost much less. */

@@ -21,6 +21,7 @@ export class BackupWorld {
   readonly violations: Violation[] = [];
   /** How often each outcome occurred. It shows whether the histories reach what they are meant to test. */
   readonly outcomes: Record<string, number> = {};
+  hasLostDisks = false;
   readonly #seed: number;
   #processes = 0;
 

@@ -1,11 +1,16 @@
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Chain, identityOf } from '../../../src/core/chain.ts';
+import { requireNative } from '../../../src/engines/native/backup/points.ts';
 import {
   type TestRestoreResult,
   testRestore,
   testRestoreResultSchema,
 } from '../../../src/engines/native/backup/testSnapshots.ts';
+import { FileRepository } from '../../../src/repository/backends/file.ts';
+import { LogArchive } from '../../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
+import { RestorePoints } from '../../../src/repository/restorePoints.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../support/cluster.ts';
@@ -39,10 +44,28 @@ describe('backups test-restore on real processes', () => {
     expect(logs).toMatchObject([{ version: 1, restored: true, register: 'behind', behind: 2 }]);
   });
 
+  it('fails for a point of an earlier release that lacks live entries, which verify names', async () => {
+    const { repository } = await sandbox.json(0, 'restore-point', 'create', '--name', 'whole');
+    const points = new RestorePoints(new FileRepository(fileURLToPath(String(repository))));
+    const { digest: _, ...point } = requireNative(await points.find('whole'));
+    const logs = point.logs.map((log) => ({ ...log, from: 10n, segments: log.segments.slice(1) }));
+    await points.write({ ...point, id: '0'.repeat(26), name: 'short', writtenBy: 'vlog-dr 0.5.0', logs });
+    expect(await sandbox.json(0, 'restore-point', 'verify')).toMatchObject({ doubtful: [{ name: 'short' }] });
+    expect(await sandbox.json(0, 'restore-point', 'verify', 'whole')).not.toHaveProperty('doubtful');
+    // A follower runs this command for its scheduled test.
+    expect(await sandbox.json(4, 'backups', 'test-restore', '--record')).toMatchObject({
+      logs: [{ liveEnd: '30' }],
+      problems: ['The live log 1 has positions 0 to 10, but the point lacks them.'],
+    });
+  });
+
   it('restores the snapshot and reports the register as unknown when the MetaStore is down', async () => {
     await sandbox.must(0, 'sandbox', 'kill', 'm1');
     const { logs } = await restored(3);
     expect(logs).toMatchObject([{ restored: true, register: 'unknown', confirmed: 3 }]);
+    expect(await sandbox.json(0, 'backups', 'test-restore', '--point', 'whole')).toMatchObject({
+      warnings: [expect.stringContaining('not compared')],
+    });
   });
 });
 
@@ -65,7 +88,13 @@ describe('a test restore reports a mismatch when', () => {
     const chains = await collect(metaStore.history(LOG));
     const run = (live: MemoryMetaStore) =>
       testRestore({
-        deps: { metaStore: live, snapshots, reporter: silentReporter, logServers: servers },
+        deps: {
+          metaStore: live,
+          snapshots,
+          reporter: silentReporter,
+          logServers: servers,
+          archive: new LogArchive({ repository, clusterId: CLUSTER_ID }),
+        },
         into: new MemoryMetaStore(),
         clock,
       });
