@@ -382,7 +382,7 @@ export const MUTATIONS: readonly Mutation[] = [
     profiles: ['repository', 'long'],
     edits: [
       {
-        code: 'const isRight = !isReleased && registerIsRight(rebuilt, observation);',
+        code: 'const isRight = !isReleased && registerIsRight(rebuilt, input);',
         instead: 'const isRight = !isReleased && registerOf(observation, logId) !== undefined;',
       },
     ],

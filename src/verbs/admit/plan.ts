@@ -132,6 +132,17 @@ function storeProblems(
   ];
 }
 
+/** A retired store takes part in no later recovery, and once it has left the configuration it cannot be asked. */
+function isRemoved(
+  observation: Observation,
+  { serverId, configured }: Observation['servers'][number],
+): boolean {
+  if (configured) return false;
+  const retired = storesRetired(observation);
+  const stores = [...storesNamed(observation, serverId)];
+  return stores.length > 0 && stores.every((store) => retired.has(store));
+}
+
 /** A damaged register may have held a later generation. */
 function hasDamagedRegister({ rejected }: Observation): boolean {
   return rejected.some(({ source }) => source === 'register');
@@ -146,7 +157,9 @@ function generationProblems(input: AdmitPlanInput, seen: GenerationsSeen): strin
         'If it is an empty directory, mount its share, or remove the directory so that it is created again.',
     ];
   const { generation, registered } = seen;
-  const silent = observation.servers.filter((one) => one.serverId !== server && one.answer.kind === 'silent');
+  const silent = observation.servers.filter(
+    (one) => one.serverId !== server && one.answer.kind === 'silent' && !isRemoved(observation, one),
+  );
   const isKnown = silent.length === 0 || (registered !== undefined && !hasDamagedRegister(observation));
   if (generation === undefined || !isKnown) {
     const undamaged = observation.registerReadable ? 'is empty' : 'is unreachable';

@@ -96,6 +96,7 @@ export async function sealWithLoss(cluster: Cluster, logId: LogId): Promise<void
 
 export async function admit(cluster: Cluster, server: ServerId): Promise<void> {
   const plan = planAdmit(await observeAdmit(cluster, server));
+  if (plan.decision === 'refuse') throw new Error(`${server} is not admitted: ${plan.problems.join(' ')}`);
   if (plan.decision === 'apply') await applyAdmit({ ...toRun(cluster), plan });
 }
 

@@ -63,7 +63,10 @@ export async function failOver(history: History): Promise<void> {
 
 export async function pickNodeset({ world: { rng, logIds }, site }: History): Promise<ServerId[]> {
   const { segments } = await site.client(rng.pick(logIds)).refresh();
-  return rng.pick(segments).nodeset.map(({ serverId }) => serverId);
+  return rng
+    .pick(segments)
+    .nodeset.map(({ serverId }) => serverId)
+    .filter((id) => site.servers.has(id));
 }
 
 const loseNodeset: Incident = async (history) => {

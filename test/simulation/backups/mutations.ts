@@ -75,4 +75,9 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     '!isEmpty || isEmptyAndDescribed(info, { from, to: end })',
     '!isEmpty',
   ),
+  mutation(
+    'backup: a retired server blocks the admission of new disks',
+    '!isRemoved(observation, one)',
+    'true',
+  ),
 ];
