@@ -78,6 +78,8 @@ export async function withPrivateProcess<Ready, T>(
       (one) => one !== undefined || hasExited,
     );
     if (ready !== undefined) return await use(ready);
+    // An interrupt says nothing about the copy.
+    signal?.throwIfAborted();
     throw new (hasExited ? RejectedCopy : PortError)('unavailable', {
       subject: `${server.product} on a copy`,
       message: `failed to start. ${server.explain(output) ?? output.trim().split('\n').at(-1)}`.trim(),

@@ -40,8 +40,8 @@ import { RemoteControl } from './remoteControl.ts';
 import {
   type CopyContext,
   copySurvivor,
-  digestCopy,
   type EtcdCopy,
+  identifyCopy,
   kindOfCopy,
   readCopy,
 } from './survivors.ts';
@@ -114,8 +114,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     const read = async (dir: string): Promise<EtcdCopy & Held> => {
       const mayBeFile = this.#engine.openFile !== undefined;
       const fetch = await this.#chooseFetch(source);
-      await copySurvivor(this.#options, this.#calls, { ...source, mayBeFile, fetch }, dir);
-      const digest = await digestCopy(dir);
+      const checksum = await copySurvivor(this.#options, this.#calls, { ...source, mayBeFile, fetch }, dir);
+      const digest = checksum && (await identifyCopy(dir, checksum));
       const known = digest === undefined ? undefined : this.#contents.get(digest);
       const contents = known ?? (await readCopy(this.#options, this.#engine, dir));
       if (digest !== undefined) this.#contents.set(digest, contents);

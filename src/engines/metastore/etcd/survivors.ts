@@ -44,15 +44,18 @@ interface CopyOptions {
 
 /**
  * Copies a survivor into `dir`, as a snapshot (`survivor.db`) or, for a `file` MetaStore, as a directory
- * (`survivor`). The copy gets its final name last, so a copy with that name is complete.
+ * (`survivor`). The copy gets its final name last, so a copy with that name is complete. Returns the snapshot's
+ * verified checksum, if it has one.
  */
 export async function copySurvivor(
   options: CopyContext,
   calls: EtcdCalls,
   { origin, name, mayBeFile, fetch }: SurvivorSource & CopyOptions,
   dir: string,
-): Promise<void> {
-  if ((await kindOfCopy(dir)) !== undefined) return;
+): Promise<string | undefined> {
+  const existing = await kindOfCopy(dir);
+  if (existing === 'file') return undefined;
+  if (existing === 'etcd') return await checkSnapshotFile(join(dir, 'survivor.db'));
   await makeDirectory(dir);
   const dataDir = join(dir, 'member');
   if (origin === 'member' && fetch !== undefined) {
@@ -67,26 +70,35 @@ export async function copySurvivor(
   }
   await assertReadable(name);
   if (origin === 'snapshot') {
-    await checkSnapshotFile(name);
-    return await copyDirectory(name, join(dir, 'survivor.db'));
+    const checksum = await checkSnapshotFile(name);
+    await copyDirectory(name, join(dir, 'survivor.db'));
+    return checksum;
   }
-  if (mayBeFile && (await isFileMetaStore(name))) return await copyDirectory(name, join(dir, 'survivor'));
+  if (mayBeFile && (await isFileMetaStore(name))) {
+    await copyDirectory(name, join(dir, 'survivor'));
+    return undefined;
+  }
   await assertEtcdData(name);
   await assertNotOpen(name);
   await rm(dataDir, { recursive: true, force: true });
   await copyDirectory(name, dataDir);
-  await saveDirectory(options, dataDir, dir);
+  return await saveDirectory(options, dataDir, dir);
 }
 
 /** Turns a private copy of a member's data directory into a snapshot in `dir`. */
-async function saveDirectory(options: CopyContext, dataDir: string, dir: string): Promise<void> {
+async function saveDirectory(
+  options: CopyContext,
+  dataDir: string,
+  dir: string,
+): Promise<string | undefined> {
   // etcd may be able to replace an unreadable database with a snapshot that the member had received.
   const summary = await summarizeDatabase(databaseFile(dataDir)).catch((error) => void asFailure(error));
   const context = await options.chooseEtcd(summary?.version);
-  await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
+  const checksum = await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
     saveServer(context, clientUrl, dir, summary?.version),
   );
   await rm(dataDir, { recursive: true, force: true });
+  return checksum;
 }
 
 async function saveServer(
@@ -94,10 +106,10 @@ async function saveServer(
   clientUrl: string,
   dir: string,
   version?: string,
-): Promise<void> {
+): Promise<string | undefined> {
   const v2Keys = await listV2Keys(context, clientUrl);
   await replaceFile(join(dir, ORIGINAL), JSON.stringify({ v2Keys, version }));
-  await saveSnapshot(context, clientUrl, join(dir, 'survivor.db'));
+  return await saveSnapshot(context, clientUrl, join(dir, 'survivor.db'));
 }
 
 /** A member answers this request without a majority, and with status 404 if the v2 API is disabled. */
@@ -163,11 +175,9 @@ export async function kindOfCopy(dir: string): Promise<'etcd' | 'file' | undefin
   return (await exists(join(dir, 'survivor'))) ? 'file' : undefined;
 }
 
-/** Checks the snapshot in `dir`, and returns a text that identifies the copy. Only a checksum allows that. */
-export async function digestCopy(dir: string): Promise<string | undefined> {
-  if ((await kindOfCopy(dir)) !== 'etcd') return undefined;
-  const digest = await checkSnapshotFile(join(dir, 'survivor.db'));
-  return digest && JSON.stringify([digest, await readOriginal(dir)]);
+/** Returns a text that is the same only for copies with the same contents. */
+export async function identifyCopy(dir: string, checksum: string): Promise<string> {
+  return JSON.stringify([checksum, await readOriginal(dir)]);
 }
 
 async function copyDirectory(from: string, to: string): Promise<void> {

@@ -106,6 +106,7 @@ export async function runSnapshotCommand(
   try {
     await run(program, ['snapshot', command, ...args], { env, signal: options.signal });
   } catch (error) {
+    options.signal?.throwIfAborted();
     throw programFailed(program.endsWith('etcdutl') ? 'etcdutl' : 'etcdctl', error);
   }
 }

@@ -19,20 +19,21 @@ export async function restoreSnapshot(
   await runSnapshotCommand(installation, 'restore', [file, ...flags], { signal });
 }
 
-/** Saves a snapshot of a member. This works even without a majority. */
+/** Saves a snapshot of a member, and returns its checksum. This works even without a majority. */
 export async function saveSnapshot(
   { installation, credentials, user, signal }: PrivateContext,
   clientUrl: string,
   path: string,
-): Promise<void> {
+): Promise<string | undefined> {
   // A copy on loopback has no certificates, but it has the users of the original.
   const env = {
     ...(clientUrl.startsWith('https:') && credentials),
     ...(user && { ETCDCTL_USER: `${user.name}:${user.password}` }),
   };
   await runSnapshotCommand(installation, 'save', ['--endpoints', clientUrl, `${path}.new`], { env, signal });
-  await checkSnapshotFile(`${path}.new`);
+  const checksum = await checkSnapshotFile(`${path}.new`);
   await rename(`${path}.new`, path);
+  return checksum;
 }
 
 export function hasChecksum(sizeBytes: number): boolean {
