@@ -42,7 +42,7 @@ test('the page of commands lists every flag under its command, and contains its 
 
 // The generator sees only the metrics that its sample statuses produce.
 test('the page of metrics lists the metrics that are exported only in some states', async () => {
-  const source = ['follow', 'restate/standby']
+  const source = ['common/follow', 'restate/standby']
     .map((folder) => readFileSync(new URL(`../../src/engines/${folder}/metrics.ts`, import.meta.url), 'utf8'))
     .join('');
   const names = [...source.matchAll(/(?:gauge|counter)\(\s*'(\w+)'/g)].map(([, name]) => name);
