@@ -98,5 +98,4 @@ steps:
 afterwards:
   - when: { finding: SERVER_UNREACHABLE }
     text: When the unreachable servers return, run `vlog-dr guide`. They must be fenced before they are used.
-  - when: { backup: none }
-    text: Run `vlog-dr backup --follow` from now on. It saves every change of a chain to a repository.
+  - Run `vlog-dr backup --follow` from now on. It saves every change of a chain to a repository.
