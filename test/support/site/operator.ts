@@ -141,13 +141,13 @@ async function answer(terminal: TmuxTerminal, question: string, knowledge: Knowl
 
 async function choose(terminal: TmuxTerminal, wanted: RegExp): Promise<void> {
   const readCursor = async () => /^❯(.*)$/m.exec(await terminal.screen())?.[1].trim() ?? '';
-  for (;;) {
+  for (let key = 'Down'; ; ) {
     const current = await until('a list', readCursor);
     const isCheckbox = current.startsWith('◯');
     if (wanted.test(current.replace(/^◯ /, '')))
       return await terminal.press(...(isCheckbox ? ['Space'] : []), 'Enter');
-    if (current.startsWith('x Stop')) throw new Error(`No choice matches ${wanted}.`);
-    await terminal.press('Down');
+    if (current.startsWith('x Stop')) key = 'Up';
+    await terminal.press(key);
     await until(`a choice that matches ${wanted}`, async () => ![current, ''].includes(await readCursor()));
   }
 }

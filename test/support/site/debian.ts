@@ -1,0 +1,46 @@
+import { appendFile, mkdir, readFile, symlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Host } from '../hosts/host.ts';
+import { ROOT } from '../hosts/lab.ts';
+import { output, REMOTE_BIN } from '../remote/processes.ts';
+
+let built: Promise<string> | undefined;
+
+/** Builds the Debian package once, and returns its path. `SITE_PACKAGE` names one that is already built. */
+export function buildPackage(): Promise<string> {
+  built ??= (async () => {
+    if (process.env.SITE_PACKAGE) return process.env.SITE_PACKAGE;
+    const out = join(ROOT, '.cache/site');
+    const files = await output(process.execPath, ['.build/release.js', '--this-node', '--out', out]);
+    return files.split('\n').filter((file) => file.endsWith('.deb'))[0];
+  })();
+  return built;
+}
+
+/** Turns a new host into a Debian system that knows the other hosts by name, and has never seen vlog-dr. */
+export async function prepareDebian(host: Host, all: readonly Host[]): Promise<void> {
+  await mkdir(join(host.ownUsr, 'local/bin'), { recursive: true });
+  await symlink(join(REMOTE_BIN, 'ssh'), join(host.ownUsr, 'local/bin/ssh'));
+  for (const file of ['/etc/passwd', '/etc/group', '/etc/shadow'])
+    await host.write(file, (await readFile(host.path(file), 'utf8')).replace(/^vlog-dr:.*\n/m, ''));
+  for (const file of ['/etc/login.defs', '/etc/ssl/openssl.cnf'])
+    await host.write(file, await readFile(file));
+  const others = all.filter((one) => one !== host);
+  await appendFile(
+    host.path('/etc/hosts'),
+    others.map(({ name, address }) => `${address} ${name}\n`).join(''),
+  );
+  await output('chown', ['1000:1000', host.path('/home/ops')]);
+
+  const installed = ['libc6', 'libgcc-s1', 'libstdc++6', 'passwd'];
+  const status = await output('dpkg-query', ['--status', ...installed]);
+  await host.write('/var/lib/dpkg/status', status.replace(/^Multi-Arch:.*\n/gm, ''));
+  for (const name of installed) await host.write(`/var/lib/dpkg/info/${name}.list`, '');
+  await mkdir(host.path('/var/lib/dpkg/updates'));
+  await host.write('/etc/dpkg/dpkg.cfg', 'force-unsafe-io\n');
+  // The hosts share one network, so no server may listen on all addresses.
+  await host.write(
+    '/etc/systemd/system/vlog-dr-logserver.service.d/lab.conf',
+    `[Service]\nEnvironment=LISTEN_HOST=${host.address}\n`,
+  );
+}

@@ -1,0 +1,20 @@
+import { rotate } from '../rotation.ts';
+import { LOST_MAJORITY, METASTORE_SCENARIOS } from './metaStoreScenarios.ts';
+import { REPOSITORY_SCENARIOS } from './repositoryScenarios.ts';
+import { RESTATE_SCENARIOS } from './restateScenarios.ts';
+import { SERVER_SCENARIOS } from './serverScenarios.ts';
+
+const OTHERS = [...METASTORE_SCENARIOS, ...SERVER_SCENARIOS, ...REPOSITORY_SCENARIOS];
+export const NATIVE_SCENARIOS = [...LOST_MAJORITY, ...OTHERS];
+
+/** Selects a lost majority and one other scenario, unless `SITE_SCENARIOS` is `all` or a list of names. */
+export function selectScenarios(): string[] {
+  const listNames = (...scenarios: { name: string }[]) => scenarios.map(({ name }) => name);
+  const [majority, others] = [listNames(...LOST_MAJORITY), listNames(...OTHERS, ...RESTATE_SCENARIOS)];
+  const all = [...majority, ...others];
+  const wanted = process.env.SITE_SCENARIOS;
+  if (!wanted) return [...rotate('site: lost majority', majority), ...rotate('site: other', others)];
+  const named = wanted === 'all' ? all : wanted.split(',');
+  if (named.every((name) => all.includes(name))) return named;
+  throw new Error(`SITE_SCENARIOS takes \`all\`, or some of: ${all.join(', ')}`);
+}
