@@ -58,7 +58,7 @@ export const REPOSITORY_SCENARIOS: Scenario<NativeSite>[] = [
   {
     name: 'all-disks-lost',
     playbooks: ['all-disks-lost', 'cluster-lost'],
-    statedLoss: /accept appends starting at (\d+)/,
+    statedLoss: /log from end bytes\D+ payments \d+ (\d+)/,
     async play(site, operator) {
       const expectRestored = await loseAllDisks(site, 'vlog-dr restore-point create');
       const answers = [
