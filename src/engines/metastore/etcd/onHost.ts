@@ -11,6 +11,8 @@ import type { DataFile, MemberLayout, MemberProduct, ReadFile } from '../hosts/p
 /** The default of the Debian package. */
 const USUAL_DATA_DIR = '/var/lib/etcd/default';
 const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3;
+/** The size of a database without keys. Some releases allocate 16 MiB in advance. */
+const MAX_UNUSED_BYTES = 32 * 1024 ** 2;
 const CONTAINER_RUNTIME = /(^|\/)(docker|podman|nerdctl|ctr)$/;
 const WAL_FILE = /^[\da-f]{16}-[\da-f]{16}\.wal$/;
 const SNAP_FILE = /^[\da-f]{16}(-[\da-f]{16}\.snap|\.snap\.db)$/;
@@ -48,7 +50,7 @@ function findData({ programDir = '/usr/local/bin' }: Partial<MemberLayout>): str
     `PATH=$PATH:${shellText([programDir])}`,
     'file=$data/member/snap/db',
     `if [ ! -s "$file" ]; then file=$(find "\${logs:-$data/member/wal}" -name "*.wal" -size +1 2>/dev/null | head -n 1)`,
-    'elif [ "$(stat -c %s "$file")" -le 65536 ] && copy=$(mktemp); then cp "$file" "$copy"',
+    `elif [ "$(stat -c %s "$file")" -le ${MAX_UNUSED_BYTES} ] && copy=$(mktemp); then cp "$file" "$copy"`,
     `! ${status} | grep -q "^[0-9a-f]*, 0," || file=`,
     'rm "$copy"',
     'fi',
