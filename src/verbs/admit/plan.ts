@@ -132,15 +132,14 @@ function storeProblems(
   ];
 }
 
-/** A retired store takes part in no later recovery, and once it has left the configuration it cannot be asked. */
+/** A retired server takes part in no later recovery, and once it has left the configuration it cannot be asked. */
 function isRemoved(
   observation: Observation,
   { serverId, configured }: Observation['servers'][number],
 ): boolean {
   if (configured) return false;
   const retired = storesRetired(observation);
-  const stores = [...storesNamed(observation, serverId)];
-  return stores.length > 0 && stores.every((store) => retired.has(store));
+  return [...storesNamed(observation, serverId)].some((store) => retired.has(store));
 }
 
 /** A damaged register may have held a later generation. */
@@ -168,7 +167,15 @@ function generationProblems(input: AdmitPlanInput, seen: GenerationsSeen): strin
       silent.length > 0
         ? `these servers are unreachable: ${names(silent.map((one) => one.serverId))}`
         : 'no server has a generation';
-    return [`The highest generation of the cluster is unknown: the MetaStore ${metaStore}, and ${servers}.`];
+    const advice =
+      observation.registerReadable &&
+      observation.repository !== undefined &&
+      silent.some(({ configured }) => !configured)
+        ? ' If those servers no longer exist, run `vlog-dr rebuild-metastore --from-loglets --from-backup` first, and then admit the new disks.'
+        : '';
+    return [
+      `The highest generation of the cluster is unknown: the MetaStore ${metaStore}, and ${servers}.${advice}`,
+    ];
   }
   if (registered !== undefined && compareGenerations(registered, generation) < 0)
     return [

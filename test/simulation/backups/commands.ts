@@ -1,3 +1,4 @@
+import { refusal } from '../../../src/core/errors.ts';
 import { type LogId, recoveryId, type ServerId } from '../../../src/core/ids.ts';
 import { backupNow } from '../../../src/engines/native/backup/backupChains.ts';
 import { backupData } from '../../../src/engines/native/backup/backupData.ts';
@@ -96,7 +97,7 @@ export async function sealWithLoss(cluster: Cluster, logId: LogId): Promise<void
 
 export async function admit(cluster: Cluster, server: ServerId): Promise<void> {
   const plan = planAdmit(await observeAdmit(cluster, server));
-  if (plan.decision === 'refuse') throw new Error(`${server} is not admitted: ${plan.problems.join(' ')}`);
+  if (plan.decision === 'refuse') throw refusal('E_UNREACHABLE', { message: plan.problems.join(' ') });
   if (plan.decision === 'apply') await applyAdmit({ ...toRun(cluster), plan });
 }
 
@@ -109,8 +110,13 @@ export async function repair(cluster: Cluster): Promise<void> {
   if (plan.decision === 'apply') await applyRepair({ ...toRun(cluster), plan });
 }
 
-export async function retire(cluster: Cluster, server: ServerId): Promise<boolean> {
-  const plan = planRetire(await observeRetire(cluster, server, { acceptLoss: new Set(), destroyed: false }));
+export async function retire(
+  cluster: Cluster,
+  server: ServerId,
+  consent = { acceptLoss: new Set<LogId>(), destroyed: false },
+): Promise<boolean> {
+  const plan = planRetire(await observeRetire(cluster, server, consent));
+  for (const problem of plan.problems) cluster.reporter.warn(problem);
   if (plan.decision === 'apply') await applyRetire({ ...toRun(cluster), plan });
   return plan.decision === 'apply';
 }

@@ -5,7 +5,7 @@ import { readRegisters } from '../../../src/engines/native/cluster.ts';
 import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { findUnreadable } from '../../../src/repository/checks/content.ts';
 import { KnownDamage } from '../../../src/repository/checks/knownDamage.ts';
-import { admit, backUp, sealWithLoss } from './commands.ts';
+import { admit, backUp, retire, sealWithLoss } from './commands.ts';
 import {
   beginClaim,
   checkBackup,
@@ -42,7 +42,20 @@ async function strikeLost(history: History): Promise<void> {
   history.backup = backup && { ...backup, entries: backup.entries.filter((entry) => includes(found, entry)) };
 }
 
+/** An earlier disk of a removed server may still hold entries, until the operator declares it destroyed. */
+async function retireEarlierDisks({ world, site }: History): Promise<void> {
+  const named = (await readRegisters(site.metaStore.registers)).flatMap(({ segments, retired }) =>
+    segments
+      .flatMap(({ nodeset, copies = [] }) => [...nodeset, ...copies])
+      .filter(({ storeId }) => !retired.includes(storeId)),
+  );
+  for (const id of new Set(named.map(({ serverId }) => serverId)))
+    if (!site.servers.has(id))
+      await retire(site.open(), id, { acceptLoss: new Set(world.logIds), destroyed: true });
+}
+
 export async function acceptLosses(history: History): Promise<void> {
+  await retireEarlierDisks(history);
   await verify(history.site.open(), { release: true, acceptLoss: (logs) => new Set(logs) });
   await strikeLost(history);
 }

@@ -54,7 +54,6 @@ const restoreAndRetire: Incident = async (history) => {
     site.servers.delete(id);
     site.addServer(serverId(`${id}n`));
     await admit(site.open(), serverId(`${id}n`));
-    world.hasLostDisks = true;
     world.note('server retired', id);
   }
   requireEntries(world, 'a retirement without consent loses nothing', { owed, found: await readAll(site) });
@@ -62,7 +61,7 @@ const restoreAndRetire: Incident = async (history) => {
 
 /** Replacing every disk is expensive to simulate, so only the smallest clusters do it, before any loss. */
 const replaceEveryDisk: Incident = async ({ world, site }) => {
-  if (world.servers > 3 || world.hasLostDisks) return;
+  if (world.servers > 3 || world.hasLostDisks || 'server retired' in world.outcomes) return;
   const owed = await readAll(site);
   const maintain = async () => {
     for (const logId of world.logIds) await site.client(logId).reconfigure();

@@ -109,8 +109,19 @@ export async function checkLatest({
 export async function restoreInPlace(history: History, bucket: Bucket): Promise<Site> {
   const { world } = history;
   const site = new Site(world, bucket, history.site);
-  for (const id of site.servers.keys()) await admit(site.open(), id);
+  const admitAll = async () => {
+    for (const id of site.servers.keys()) await admit(site.open(), id);
+    return true;
+  };
+  const isAdmitted = await world.attempt(admitAll());
   await rebuildWithLoss(site.open(), world.logIds);
+  if (isAdmitted !== true) {
+    // If the chains name only an earlier disk of a retired server, `admit` asks for the rebuild first.
+    world.require('new disks are admitted after a total loss', world.hasLostDisks, 'admit refused');
+    await admitAll();
+    for (const logId of world.logIds) await site.client(logId).reconfigure();
+    world.note('disks admitted after the rebuild');
+  }
   for (const logId of world.logIds) await restoreAndRead(site, logId);
   await checkBackup(history, site);
   return site;

@@ -1,4 +1,3 @@
-import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Chain, identityOf } from '../../../src/core/chain.ts';
 import { requireNative } from '../../../src/engines/native/backup/points.ts';
@@ -7,7 +6,7 @@ import {
   testRestore,
   testRestoreResultSchema,
 } from '../../../src/engines/native/backup/testSnapshots.ts';
-import { FileRepository } from '../../../src/repository/backends/file.ts';
+import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { LogArchive } from '../../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { RestorePoints } from '../../../src/repository/restorePoints.ts';
@@ -46,7 +45,7 @@ describe('backups test-restore on real processes', () => {
 
   it('fails for a point of an earlier release that lacks live entries, which verify names', async () => {
     const { repository } = await sandbox.json(0, 'restore-point', 'create', '--name', 'whole');
-    const points = new RestorePoints(new FileRepository(fileURLToPath(String(repository))));
+    const points = new RestorePoints(await openFileRepository(String(repository)));
     const { digest: _, ...point } = requireNative(await points.find('whole'));
     const logs = point.logs.map((log) => ({ ...log, from: 10n, segments: log.segments.slice(1) }));
     await points.write({ ...point, id: '0'.repeat(26), name: 'short', writtenBy: 'vlog-dr 0.5.0', logs });
