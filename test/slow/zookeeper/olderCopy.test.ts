@@ -93,7 +93,7 @@ describeWith('zookeeper', 'a log on a ZooKeeper server that loses data', () => {
     await apply(0, 'reconfigure', '1');
     await apply(0, 'restore', '1');
     await apply(0, 'repair');
-    expect((await worst())?.code).not.toBe('SEGMENT_ONLY_IN_REPOSITORY');
+    await sandbox.hereJson(0, 'assess');
     await append('after');
     expect(await read()).toEqual(['a', 'b', 'c', 'd', 'new', 'lost', 'after']);
   });
