@@ -3,7 +3,7 @@ import { networkInterfaces } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { AGAIN_ON_ETCD, listFiles, SUITES, type Suite } from './test/suites.ts';
+import { AGAIN_ON_ETCD, listFiles, listPostponed, SUITES, type Suite } from './test/suites.ts';
 
 /**
  * Restate also reads its settings from the environment. By default, a node polls for new metadata every ten
@@ -55,6 +55,10 @@ const WITH_REGISTRY = {
   hookTimeout: 1_200_000,
 };
 
+const postponed = listPostponed(process.env.ROTATION || 'all');
+if (postponed.length > 0)
+  console.info(`ROTATION=${process.env.ROTATION} leaves out: ${postponed.join(', ')}`);
+
 type Settings = NonNullable<TestProjectInlineConfiguration['test']>;
 
 function project(name: string, files: readonly string[], settings: Settings = {}) {
@@ -67,7 +71,7 @@ function project(name: string, files: readonly string[], settings: Settings = {}
  * suite's.
  */
 function listProjects(suite: Suite) {
-  const files = listFiles(suite);
+  const files = listFiles(suite).filter((file) => !postponed.includes(file));
   const under = (folder: string) => files.filter((file) => file.startsWith(`${suite}/${folder}/`));
   const [restate, cloud] = [under('restate'), under('cloud')];
   const builds = ['upgrade', 'releases', 'install'].includes(suite) ? files : under('releases');

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { AGAIN_ON_ETCD, listFiles, SUITES, TEST_FILES } from './suites.ts';
+import { AGAIN_ON_ETCD, listFiles, listPostponed, SUITES, TEST_FILES, VARIATIONS } from './suites.ts';
 
 const read = (path: string) => readFileSync(new URL(`../${path}`, import.meta.url), 'utf8');
 
@@ -15,6 +15,15 @@ test('every suite has test files, and every test file is in one suite', () => {
 test('the tests that run again on etcd exist', () => {
   expect(TEST_FILES).toEqual(expect.arrayContaining(AGAIN_ON_ETCD));
 });
+
+test.each(Object.entries(VARIATIONS))(
+  'a commit runs one variation of %s, and the nightly job runs all',
+  (_, files) => {
+    expect(TEST_FILES).toEqual(expect.arrayContaining([...files]));
+    expect(files.filter((file) => !listPostponed('21cf742f').includes(file))).toHaveLength(1);
+    expect(listPostponed('all')).toEqual([]);
+  },
+);
 
 test.each(SUITES)('.ci/run or .ci/nightly runs the whole %s suite', (suite) => {
   const script = suite === 'quick' ? 'test' : `test:${suite}`;

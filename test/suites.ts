@@ -1,4 +1,5 @@
 import { readdirSync } from 'node:fs';
+import { choose } from './support/rotation.ts';
 
 /**
  * The suites that have a folder of their own under `test/`. `npm run test:NAME` runs one, and
@@ -37,3 +38,42 @@ export const AGAIN_ON_ETCD = [
   'slow/operations/advice.test.ts',
   'slow/recovery/lostMetaStore.test.ts',
 ];
+
+/**
+ * Groups of files that test variations of one feature. If `ROTATION` is set, as in `.ci/run`, only one file of
+ * each group runs. Add a file only if every run still has a real case of its feature.
+ */
+export const VARIATIONS: Readonly<Record<string, readonly string[]>> = {
+  // The tests of the append journal always run.
+  'a failing disk': [
+    'slow/logserver/full.test.ts',
+    'slow/logserver/damagedFiles.test.ts',
+    'slow/cli/nonsenseStorage.test.ts',
+  ],
+  // The drill and `recovery/lostMetaStore` always run.
+  'a native rebuild': [
+    'slow/recovery/evidence.test.ts',
+    'slow/recovery/halfDone.test.ts',
+    'slow/recovery/returned.test.ts',
+  ],
+  'an interrupted command': [
+    'slow/faults/rebuild.test.ts',
+    'slow/faults/reconfigure.test.ts',
+    'slow/faults/obedientOperator.test.ts',
+  ],
+  // The tutorial, `hosts/forceNewCluster` and `site/guide` always run.
+  'a lost etcd majority': ['slow/etcd/forceNewCluster.test.ts', 'remote/hosts/obstacles.test.ts'],
+  // `lostStore`, `fromLogServers` and `deadMajority` always run.
+  'a Restate rebuild': ['slow/restate/returningNodes.test.ts', 'slow/restate/singleNode.test.ts'],
+  // `pointInTime` always runs.
+  'a Restate restore': ['slow/restate/fromRepository.test.ts', 'slow/restate/moments.test.ts'],
+  'Restate nodes behind ssh': ['remote/restate/ssh.test.ts', 'remote/restate/onHosts.test.ts'],
+};
+
+/** Lists the files that a run with this key leaves to other commits. */
+export function listPostponed(key: string): string[] {
+  return Object.entries(VARIATIONS).flatMap(([name, files]) => {
+    const chosen = choose(key, name, files, 1);
+    return files.filter((file) => !chosen.includes(file));
+  });
+}

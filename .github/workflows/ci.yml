@@ -35,7 +35,7 @@ jobs:
   full:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     container:
       image: node:20-bookworm
       # The tests create namespaces, mounts and device files, and need an init process that reaps their servers.

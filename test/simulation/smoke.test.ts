@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { PROFILES } from './profiles.ts';
 import { runSeed } from './run.ts';
 
-// test/slow/simulation runs more seeds.
+// test/extended/simulation runs more seeds.
 test.each(Object.keys(PROFILES))('a simulated disaster violates no invariant: %s', async (profile) => {
   const { violations, story } = await runSeed(profile, 7, { told: true });
   expect(violations).toEqual([]);
