@@ -83,7 +83,8 @@ steps:
       old-metastore-destroyed: >-
         You confirm that every old member that this machine cannot reach is either stopped, or cut off from the LogServers
         and the clients. If that is not true, two control planes may extend the log in different ways.
-    verify: { not: { finding: [METASTORE_UNREACHABLE, METASTORE_STARTED_EMPTY, METASTORE_LOST, METASTORE_STALE] } }
+    verify:
+      { not: { finding: [METASTORE_UNREACHABLE, METASTORE_STARTED_EMPTY, METASTORE_LOST, METASTORE_STALE] } }
     ifItFails: >-
       Until the new cluster is opened, only copies are used and the old members are untouched. Old directories are moved
       aside and never deleted. It is safe to run the step again.

@@ -14,7 +14,16 @@ appliesWhen:
     - { metaStoreKind: etcd }
     - { metaStoreKind: zookeeper, memberDown: true }
   not:
-    finding: [METASTORE_SPLIT, METASTORE_LOST, METASTORE_STALE, REGISTER_UNREADABLE, FORK, CONTRADICTION, WRONG_CLUSTER]
+    finding:
+      [
+        METASTORE_SPLIT,
+        METASTORE_LOST,
+        METASTORE_STALE,
+        REGISTER_UNREADABLE,
+        FORK,
+        CONTRADICTION,
+        WRONG_CLUSTER,
+      ]
 now: >-
   No data is lost, because the other members have all of it. The MetaStore keeps serving during this playbook, but it may not
   survive the failure of another member.

@@ -26,7 +26,8 @@ steps:
       join without their data. If they hold keys that would be lost, the plan asks first.
     command: force-new-cluster
     needs: { finding: METASTORE_SPLIT }
-    verify: { metaStore: [ok, degraded], not: { finding: [METASTORE_SPLIT, METASTORE_LOST, METASTORE_STALE] } }
+    verify:
+      { metaStore: [ok, degraded], not: { finding: [METASTORE_SPLIT, METASTORE_LOST, METASTORE_STALE] } }
     ifItFails: >-
       No data was deleted. If the plan cannot use a host, correct the setting that it names, or stop that member. It is safe
       to run the step again.

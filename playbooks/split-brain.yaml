@@ -156,7 +156,12 @@ steps:
     when: { finding: [LOG_NOT_WRITABLE, LOG_STUCK_SEALED, SEQUENCER_GONE, LOG_NOT_ACTIVATED] }
     why: The last loglet needs a server that was stopped. A new loglet on reachable servers accepts appends again.
     command: reconfigure ${log}
-    each: { of: log, partial: true, finding: [LOG_NOT_WRITABLE, LOG_STUCK_SEALED, SEQUENCER_GONE, LOG_NOT_ACTIVATED] }
+    each:
+      {
+        of: log,
+        partial: true,
+        finding: [LOG_NOT_WRITABLE, LOG_STUCK_SEALED, SEQUENCER_GONE, LOG_NOT_ACTIVATED],
+      }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION, DESCRIPTORS_DIFFER] } }
     verify: { writable: true }
     ifItFails: The old loglet may already be sealed, but no entry is lost. Run the step again to finish the reconfiguration.

@@ -9,7 +9,11 @@ appliesWhen:
   finding: [SEGMENT_UNDER_REPLICATED, SEGMENT_ONLY_IN_REPOSITORY, COPY_SHORT, RECOVERY_NOT_VERIFIED]
   metaStore: [ok, degraded]
   writable: true
-  not: { finding: [METASTORE_STALE, FORK, CONTRADICTION, SEGMENT_LOST, SEGMENT_UNREADABLE, RESTORED_ENTRIES_UNREADABLE] }
+  not:
+    {
+      finding:
+        [METASTORE_STALE, FORK, CONTRADICTION, SEGMENT_LOST, SEGMENT_UNREADABLE, RESTORED_ENTRIES_UNREADABLE],
+    }
 now: >-
   The log works, and everything can be read. Some segments have too few copies, so losing another disk could lose entries.
   After a recovery, nothing is trimmed or collected until everything has been read back.
