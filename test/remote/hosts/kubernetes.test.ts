@@ -118,7 +118,10 @@ describeWith(['remote', 'etcd', 'etcdctl'], 'etcd in a StatefulSet', () => {
 
   test('two lost volumes are recovered from the third, and the StatefulSet is not changed', async () => {
     const { checks } = JSON.parse((await run('doctor', '--json')).stdout);
-    expect(checks.at(-1)).toMatchObject({ state: 'ok', detail: expect.stringContaining('Kubernetes') });
+    expect(checks.find(({ check }) => check.startsWith('Stopping'))).toMatchObject({
+      state: 'ok',
+      detail: expect.stringContaining('Kubernetes'),
+    });
     await etcdctl('etcd-1', 'put', '/other', 'value');
     // A member records that a write is committed only together with the next one.
     await etcdctl('etcd-1', 'put', '/next', 'value');

@@ -130,16 +130,17 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     await m3.boot();
     await m3.run('systemctl stop etcd');
     const undo = await append(m3, SETTINGS, 'ETCD_ELECTION_TIMEOUT=1');
-    // On a busy host, journald reads the output of a failed start only after the unit has ended.
-    await m3.run('systemctl reset-failed; systemctl kill --signal=STOP systemd-journald');
-    const growing = run(cluster, FORCE);
-    await until('the failed start', async () => (await m3.shell('systemctl is-failed etcd')).code === 0);
-    await m3.run('systemctl kill --signal=CONT systemd-journald');
-    const second = await growing;
-    expect(JSON.parse(second.stdout).error.message).toMatch(/m3 to start.*exited.*election-timeout/);
-    await undo();
+    expect((await run(cluster, FORCE)).code).toBe(5);
     const { runs } = JSON.parse(await cluster.must('runs', 'list', '--json'));
     const { runId } = runs.toSorted((a, b) => a.runId.localeCompare(b.runId)).at(-1);
+    // On a busy host, journald reads the output of a failed start only after the unit has ended.
+    await m3.run('systemctl reset-failed; systemctl kill --signal=STOP systemd-journald');
+    const resuming = run(cluster, ['runs', 'resume', runId, '--json']);
+    await until('the failed start', async () => (await m3.shell('systemctl is-failed etcd')).code === 0);
+    await m3.run('systemctl kill --signal=CONT systemd-journald');
+    const second = await resuming;
+    expect(JSON.parse(second.stdout).error.message).toMatch(/m3 to start.*exited.*election-timeout/);
+    await undo();
     await cluster.must('runs', 'resume', runId);
     await expectWhole();
   });
