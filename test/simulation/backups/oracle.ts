@@ -17,7 +17,7 @@ import {
 import { Site } from './site.ts';
 import type { BackupWorld } from './world.ts';
 
-/** What a command that reported success owes the clients. */
+/** The entries that a command must be able to restore once it has reported success. */
 export interface Claim {
   readonly beganAt: number;
   /** The entries that were acknowledged before the command began. */
