@@ -56,8 +56,6 @@ const WITH_REGISTRY = {
 };
 
 const postponed = listPostponed(process.env.ROTATION || 'all');
-if (postponed.length > 0)
-  console.info(`ROTATION=${process.env.ROTATION} leaves out: ${postponed.join(', ')}`);
 
 type Settings = NonNullable<TestProjectInlineConfiguration['test']>;
 
