@@ -194,7 +194,12 @@ function onlyOnInStripe(
   const from = segment.start > chain.trimPoint ? segment.start : chain.trimPoint;
   const copies = copiesOf(findCopies(input, segment), stripe);
   const isHere = ({ serverId }: Copy): boolean => serverId === input.server;
-  const elsewhere = copies.filter((copy) => !isHere(copy) && input.staying?.has(copy.serverId) !== false);
+  // Readers do not use the copies of an interrupted repair, and a later retirement would not protect them.
+  const isListed = ({ storeId }: Copy): boolean =>
+    [...nodeset, ...later].some((one) => one.storeId === storeId);
+  const elsewhere = copies.filter(
+    (copy) => !isHere(copy) && isListed(copy) && input.staying?.has(copy.serverId) !== false,
+  );
   const archived =
     input.observation.archives?.find(({ logletId }) => logletId === segment.logletId)?.spans ?? [];
   // Positions that were given up do not count, unless this server has them again. It may then hold the only
