@@ -65,18 +65,24 @@ function project(name: string, files: readonly string[], settings: Settings = {}
 }
 
 /**
- * Splits a suite into Vitest projects, by the settings that its files need. Each name starts with the
- * suite's.
+ * Splits a suite into Vitest projects, by the settings that its files need and by the parts of
+ * `.ci/nightly`. Each name starts with the suite's.
  */
 function listProjects(suite: Suite) {
-  const files = listFiles(suite).filter((file) => !postponed.includes(file));
-  const under = (folder: string) => files.filter((file) => file.startsWith(`${suite}/${folder}/`));
-  const [restate, cloud] = [under('restate'), under('cloud')];
-  const builds = ['upgrade', 'releases', 'install'].includes(suite) ? files : under('releases');
-  const special = new Set([...restate, ...cloud, ...builds]);
-  const others = files.filter((file) => !special.has(file));
+  const others = new Set(listFiles(suite).filter((file) => !postponed.includes(file)));
+  const take = (pattern: RegExp) => [...others].filter((file) => pattern.test(file) && others.delete(file));
+  const sweep = take(/\/obedientSweep\./);
+  const site = take(/^remote\/site\//);
+  const hosts = take(/^extended\/hosts\//);
+  const requests = take(/^soak\/requests\./);
+  const cloud = take(/^remote\/cloud\//);
+  const restate = take(new RegExp(`^${suite}/restate/`));
+  const builds = take(/^(upgrade|releases|install|extended\/releases)\//);
   return [
-    ...project(suite, others),
+    ...project(suite, [...others]),
+    ...project(`${suite}:site`, site),
+    ...project(`${suite}:hosts`, hosts),
+    ...project(`${suite}:requests`, requests),
     ...project(`${suite}:cloud`, isOffline ? cloud : []),
     ...project(`${suite}:etcd`, suite === 'extended' && runsEtcd ? AGAIN_ON_ETCD : [], {
       env: { TEST_METASTORE: 'etcd' },
@@ -87,6 +93,7 @@ function listProjects(suite: Suite) {
       env: process.env.npm_lifecycle_event === 'restate:disasters' ? {} : IMPATIENT,
       sequence: { groupOrder: 1 },
     }),
+    ...project(`${suite}:sweep`, sweep, { env: IMPATIENT, sequence: { groupOrder: 1 } }),
     ...project(`${suite}:builds`, builds, { ...WITH_REGISTRY, maxWorkers: 1, sequence: { groupOrder: 2 } }),
   ];
 }

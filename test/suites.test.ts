@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
+import config from '../vitest.config.ts';
 import { AGAIN_ON_ETCD, listFiles, listPostponed, SUITES, TEST_FILES, VARIATIONS } from './suites.ts';
 
 const read = (path: string) => readFileSync(new URL(`../${path}`, import.meta.url), 'utf8');
@@ -28,14 +29,19 @@ test.each(Object.entries(VARIATIONS))(
 test.each(SUITES)('.ci/run or .ci/nightly runs the whole %s suite', (suite) => {
   const script = suite === 'quick' ? 'test' : `test:${suite}`;
   expect(JSON.parse(read('package.json')).scripts[script]).toContain(`--project '${suite}*'`);
-  expect(read('.ci/run') + read('.ci/nightly')).toMatch(new RegExp(`^step .*npm (run )?${script}$`, 'm'));
+  const scripts = read('.ci/run') + read('.ci/nightly');
+  const runsScript = new RegExp(`^step .*npm (run )?${script}$`, 'm').test(scripts);
+  const named = scripts.match(/(?<=^[^#\n]*\bproject )\S+/gm);
+  const projects = config.test.projects.map(({ test }) => test.name).filter((name) => name.startsWith(suite));
+  expect(projects).not.toEqual([]);
+  expect(projects.filter((name) => !runsScript && !named?.includes(name))).toEqual([]);
 });
 
 test('.ci/nightly rejects an unknown part before it runs anything', () => {
-  expect(spawnSync('bash', ['.ci/nightly', 'suits'], { encoding: 'utf8' })).toMatchObject({
+  expect(spawnSync('bash', ['.ci/nightly', 'soak', 'sweeps'], { encoding: 'utf8' })).toMatchObject({
     status: 2,
     stdout: '',
-    stderr: expect.stringContaining('suites|'),
+    stderr: expect.stringContaining('|sweep|'),
   });
 });
 

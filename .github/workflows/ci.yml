@@ -72,11 +72,25 @@ jobs:
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 350
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
-        part: [suites, previous-restate, sweep, soak]
+        part:
+          - packages
+          - slow
+          - previous-restate
+          - native
+          - restate-1
+          - restate-2
+          - hosts
+          - site-1
+          - site-2
+          - sweep
+          - soak
+          - simulation
+          - backup-simulation
+          - measurements
     container:
       image: node:20-bookworm
       options: --privileged --init

@@ -1,5 +1,6 @@
 import { afterAll, describe, expect, test } from 'vitest';
 import { describeWith } from '../programs.ts';
+import { choose } from '../rotation.ts';
 import { StepNotReached } from './interrupt.ts';
 import type { Mishap, Scenario } from './scenario.ts';
 import { type Engine, listKinds, SCENARIOS } from './scenarios.ts';
@@ -10,6 +11,7 @@ import { type Engine, listKinds, SCENARIOS } from './scenarios.ts';
  *   OBEY_KINDS      the kinds of plan, such as `seal,retire` (default: all)
  *   OBEY_SCENARIOS  a regular expression for the names of the scenarios
  *   OBEY_STEPS      a regular expression for the names of the steps
+ *   OBEY_SAMPLE     the number of steps to interrupt in each scenario; the seed chooses them (default: all)
  *   OBEY_MISHAPS    such as `kill,Ctrl-C` (default: all that a scenario lists); with `alternate`, each step
  *                   gets only one, which depends on the seed
  *   OBEY_SEEDS      such as `1,2,3`; each seed repeats the sweep with other timings (default: 1)
@@ -18,6 +20,7 @@ import { type Engine, listKinds, SCENARIOS } from './scenarios.ts';
 const KINDS = process.env.OBEY_KINDS?.split(',');
 const NAMES = new RegExp(process.env.OBEY_SCENARIOS ?? '');
 const STEPS = new RegExp(process.env.OBEY_STEPS ?? '');
+const SAMPLE = Number(process.env.OBEY_SAMPLE ?? Infinity);
 const MISHAPS = process.env.OBEY_MISHAPS?.split(',');
 const SEEDS = (process.env.OBEY_SEEDS ?? '1').split(',').map(Number);
 
@@ -61,7 +64,7 @@ function defineSteps(
 ): void {
   let stepCount = MOST_STEPS;
   let selected: readonly string[] = [];
-  for (let position = 0; position < MOST_STEPS; position += 1)
+  for (let position = 0; position < Math.min(SAMPLE, MOST_STEPS); position += 1)
     test(`step ${position + 1}`, async ({ skip, task }) => {
       skip(position >= stepCount);
       const mishap = mishaps[(seed + position) % mishaps.length];
@@ -74,7 +77,8 @@ function defineSteps(
       if (position === 0) stepCount = 0;
       const chooseStep = (steps: readonly string[]): string => {
         expect(steps.length, 'raise MOST_STEPS').toBeLessThanOrEqual(MOST_STEPS);
-        selected = steps.filter((step) => STEPS.test(step));
+        const matching = steps.filter((step) => STEPS.test(step));
+        selected = choose(String(seed), scenario.name, matching, SAMPLE);
         stepCount = selected.length;
         const step = selected[position] ?? skip();
         task.name = `${mishap} in "${step}"`;
