@@ -14,8 +14,9 @@ describeWith(['hosts', 'dpkg-deb'], 'the Debian package', () => {
     await host.boot();
     await host.run('dpkg --install /root/vlog-dr.deb');
 
-    const drill = await host.run(`runuser --login ops -c '/usr/bin/vlog-dr drill run lost-metastore --json'`);
+    await host.run("runuser --login ops -c '/usr/bin/vlog-dr drill run lost-metastore --json' > drill.json");
 
-    expect(JSON.parse(drill)).toMatchObject({ ok: true, verdict: 'proven', lostEntries: 0 });
+    const drill = JSON.parse(await host.run('cat drill.json'));
+    expect(drill).toMatchObject({ ok: true, verdict: 'proven', lostEntries: 0 });
   });
 });
