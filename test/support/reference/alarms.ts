@@ -10,7 +10,7 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
     'The old value is not backed up. Run `vlog-dr assess` before you change anything.',
   diverged:
     'A chain does not extend the backed-up one, so two control planes may be running. Both chains are kept, the new one under `divergent/`.',
-  fenced: 'A recovery has closed this generation, so this MetaStore no longer belongs to the cluster.',
+  fenced: 'A recovery has replaced the MetaStore that this follower reads, and has closed its generation.',
   gap:
     'The MetaStore has compacted versions that were not backed up, and that cannot be reconstructed from the LogServers. ' +
     'They are recorded as a gap, and reported once.',
@@ -26,8 +26,10 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
   metaStoreDegraded:
     'The MetaStore of a native cluster is not fully healthy, for example because a member does not answer. This alarm does not affect `/health`.',
   criticalFinding:
-    'Two consecutive assessments reported the same critical [finding](findings.md), or failed. Run `vlog-dr guide`. ' +
-    'Each code has an alarm of its own, which a webhook receives under that code. This alarm does not affect `/health`.',
+    'Two consecutive assessments failed, or reported the same critical [finding](findings.md). ' +
+    'Run `vlog-dr guide`. ' +
+    "Each finding raises a separate alarm, and a webhook receives the finding's code. " +
+    'This alarm does not affect `/health`.',
   configNotLoaded:
     'The follower cannot use [an edit of its configuration](checks.md#editing-the-configuration), and continues with the previous one. ' +
     'The message gives the reason. This alarm does not affect `/health`.',
@@ -37,7 +39,8 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
   archiveGap:
     'Entries were trimmed or lost before they were archived. On a native cluster, the next moment clears the alarm. ' +
     'On Restate, the follower begins a new [span](../restate/backups.md#the-archive) and takes a base, which clears the alarm.',
-  archiveBehind: 'The archive is more than a minute behind. The message names the logs that cannot be read.',
+  archiveBehind:
+    'The archive is more than a minute behind. The message gives the cause, such as an unreadable log.',
   archiveFailing:
     'Entries cannot be read from any node, or cannot be written to the repository. The follower retries every second.',
   baseFailing:
@@ -46,12 +49,14 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
     'A restore is expected to exceed the [recovery time objective](../restate/backups.md#limiting-the-restore-time). ' +
     'Follow the advice in the message. This alarm does not affect `/health`.',
   rolledBack:
-    'A Restate log has lost archived records, usually because a volume was replaced by an older copy. The follower continues in a new span. ' +
-    '`vlog-dr assess` names the last moment that has those records. This alarm lasts 15 minutes, and does not affect `/health`. ' +
-    'If a native log contradicts its backup, no moments are archived until you have followed `vlog-dr assess`.',
+    'A log has lost archived entries, usually because a disk was replaced by an older copy. ' +
+    'Run `vlog-dr assess`. ' +
+    'On a native cluster, no moments are archived until you have resolved its finding. ' +
+    'On Restate, the follower continues in a new span, and the alarm lasts 15 minutes without affecting `/health`.',
   clockSkew:
-    "This machine's clock differs from those of Restate's nodes, or of a native cluster's repository, by more than 5 seconds. Correct the wrong clock. " +
-    'The archive uses their time, so this alarm does not affect `/health`.',
+    "This machine's clock is more than 5 seconds away from those of Restate's nodes, or of a native cluster's repository. " +
+    'Correct the wrong clock. ' +
+    "The archive does not use this machine's time, so this alarm does not affect `/health`.",
   backupDamaged:
     'An object that the newest backup needs is missing or damaged. ' +
     'The follower [replaces it](checks.md#replacing-lost-objects) if it can. Otherwise run `vlog-dr assess`.',

@@ -6,14 +6,12 @@ import { code, page, table } from './markdown.ts';
 
 /** The meaning of each finding. Its severity, playbook and next command come from the catalogue. */
 const MEANINGS: Readonly<Record<FindingCode, string>> = {
-  RESTORE_UNFINISHED:
-    'A restore to a restore point was interrupted. Run the same `restore --to` command again to resume it.',
+  RESTORE_UNFINISHED: '`restore --to` was interrupted.',
   ENSEMBLE_SPLIT:
     'A member of the ensemble for ZooKeeper loglets runs standalone, or two members lead. ' +
     'Clients do not use the ensemble until its members have rejoined.',
   METASTORE_SPLIT:
-    "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters. vlog-dr writes to " +
-    'none of them until the outdated members are stopped or removed from the configuration.',
+    "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters, so vlog-dr writes to none of them.",
   CLUSTER_REPLACED:
     'A standby was promoted in place of the configured cluster, whose nodes must stay stopped.',
   SWITCHOVER_UNFINISHED: 'A switchover has begun, and has not finished. Production may be paused or sealed.',
@@ -24,8 +22,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   STANDBY_DEGRADED:
     'The standby is not seeded yet, is more than 30 seconds behind the archive, or lacks nodes or replicas.',
   STANDBY: 'The nodes are a warm standby, so they have no leaders and no deployments.',
-  CLUSTER_LOST:
-    'The servers have lost the data of the cluster, and the repository knows of more than they hold.',
+  CLUSTER_LOST: "The servers have lost the cluster's data, and the repository shows that it existed.",
   ENTRIES_ONLY_IN_REPOSITORY:
     'The MetaStore and all disks are empty, and the repository holds entries that no restore point or archived moment covers.',
   NODES_NOT_EMPTY:
@@ -34,8 +31,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   RESTORE_AVAILABLE:
     'The cluster is unused, and the repository holds the data of an earlier cluster with the same name.',
   METASTORE_STARTED_EMPTY:
-    'Members of etcd or ZooKeeper have started empty. They cannot simply be filled, because another member ' +
-    'may return with the old data, or because they lack the users.',
+    'Members of etcd or ZooKeeper have started empty. ' +
+    'A plain rebuild is not enough, because another member may return with the old data, or because the user accounts are missing.',
   METASTORE_ACCESS_FAILED:
     "The MetaStore rejects this machine's credentials, or the TLS handshake with it fails. " +
     'Do not rebuild it.',
@@ -54,19 +51,19 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   POSITIONS_REUSED:
     'The repository or a server holds committed entries beyond the end of a segment, ' +
     'and the log has continued without them. It is a warning if a loss was accepted there.',
-  SEGMENT_LOST:
-    'No server has some positions, or any part of a recorded log. A backup of the entries or an old disk may still have them.',
+  SEGMENT_LOST: 'Some positions, or a whole log, are on no server.',
   LOGLET_UNSEALABLE:
     'The end of a log is unknown, ' +
     'because unreachable servers could hold the only copies of acknowledged entries.',
   SEGMENT_UNREADABLE:
-    'Only unreachable servers may have some positions, or a whole log. Do not wipe those servers.',
+    'Some positions, or a whole log, are on no reachable server. ' +
+    'Do not wipe the unreachable servers, which may have them.',
   WRONG_REPOSITORY: 'The repository that a log requires is missing, so the log cannot be reconfigured.',
   COPY_SHORT:
     'A copy of the last loglet lacks acknowledged entries, and does not catch up. ' +
     'The finding is critical if a seal could lose those entries.',
   SEQUENCER_CUT_OFF:
-    'A sequencer cannot reach members that are running. Correct the `--peers` file or the network. ' +
+    'A sequencer cannot reach running members, because of its `--peers` file or the network. ' +
     'The finding is a warning if the sequencer still reaches a commit quorum.',
   LOGS_MAY_BE_MISSING:
     'The MetaStore may not list every log, and whole logs could have been on unreachable or replaced disks. ' +
@@ -75,51 +72,43 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   LOG_NOT_ACTIVATED: 'A new loglet was installed but not activated. No entry is lost.',
   LOG_NOT_WRITABLE: 'Too few servers of the last loglet are available to accept appends.',
   PARTITION_BROKEN: 'Restate: a partition has stopped on a node.',
-  SEGMENTS_WITHHELD:
-    'Restate: an interrupted restore point is blocking new segments. Run `vlog-dr restore-point release`.',
+  SEGMENTS_WITHHELD: 'Restate: an interrupted restore point is blocking new segments.',
   PARTITION_UNUSABLE: 'Restate: a partition answers no calls, although its log accepts records.',
   STORAGE_FAILED:
-    'Restate: a node responds, but its log-server has stopped storing records after a write error. ' +
-    'Fix its disk, and run `vlog-dr repair --restart NODE`.',
-  PARTITION_UNDER_REPLICATED:
-    'Restate: a partition has fewer replicas that keep up with its log than the cluster asks for.',
+    'Restate: a node responds, but its log-server has stopped storing records after a write error.',
+  PARTITION_UNDER_REPLICATED: 'Restate: too few replicas of a partition keep up with its log.',
   ARCHIVE_GAP:
-    'Restate: records were trimmed or lost before the follower archived them, so a range of moments ' +
-    'cannot be restored. It becomes `info` a day after a new base has closed the gap.',
+    'Restate: records were trimmed or lost before they were archived, so a range of moments cannot be restored.',
   LOG_ROLLED_BACK:
-    'Restate: a log no longer has records that were archived, ' +
-    'because a volume was replaced by an older copy, or because of a restore or an accepted loss. ' +
-    'The earlier moments can still be restored. It becomes `info` after a day.',
+    'Restate: a log no longer has records that were archived. ' +
+    'The cause is an older copy of a volume, a restore or an accepted loss.',
   ARCHIVE_BEHIND:
     'The archive is more than a minute behind the cluster. ' +
-    'Start `vlog-dr backup --follow --data`, or read its alarms. ' +
-    'If you have stopped it permanently, run `vlog-dr backup --data --stop-following`.',
+    'If you have stopped archiving on purpose, `vlog-dr backup --data --stop-following` ends the finding.',
   ARCHIVE_MISSING:
-    'Restate: a promoted or restored cluster has no record archive, although its predecessor had one. ' +
-    'Start `vlog-dr backup --follow --data`. After a restore, which may have made a copy, this is only a note.',
-  ARCHIVE_DAMAGED: 'An object of the archive is damaged or missing. Run `vlog-dr backups verify --data`.',
+    'Restate: a promoted or restored cluster has no archive, although its predecessor had one. ' +
+    'After a restore this is only a note, because the cluster may be a copy.',
+  ARCHIVE_DAMAGED:
+    'An object of the archive is damaged or missing. ' +
+    '`vlog-dr backups verify --data` shows the moments that remain.',
   RESTORE_POINT_DAMAGED: 'An object that the newest restore point needs is missing or damaged.',
-  TEST_RESTORE_FAILED: 'The last recorded test restore failed, or its check command did.',
+  TEST_RESTORE_FAILED: 'The last recorded test restore or its check command failed.',
   TEST_RESTORE_OVERDUE: 'The follower has missed at least two scheduled test restores.',
   RESTORE_TOO_SLOW: 'Restate: a restore is expected to take longer than `recoveryTimeObjective`.',
   ARCHIVE_WITHOUT_BASE:
     'Restate: no base precedes the newest archived records, so they cannot be restored yet.',
   PARTITION_SNAPSHOT_MISSING:
-    'Restate: the newest snapshot of a partition is absent, incomplete, ' +
-    'or older than the trim point of its log. Run `vlog-dr repair`. ' +
-    'If it belongs to another cluster, the finding is critical: use another snapshot destination.',
+    'Restate: the newest snapshot of a partition is absent, incomplete, or older than the trim point of its log. ' +
+    'The finding is critical if the snapshot belongs to another cluster.',
   REPLICATION_TOO_LOW:
-    'New entries get fewer copies than configured. On a native cluster, run `vlog-dr reconfigure LOG`. ' +
-    "On Restate, the measure is the nodes' `default-replication`; " +
-    'run `vlog-dr repair --replication COPIES`.',
+    "New entries get fewer copies than configured, which on Restate means the nodes' `default-replication`.",
   PARTITION_SNAPSHOTS_UNCHECKED:
     'Restate: the partition snapshots were not examined, ' +
     'because `partitionSnapshots` is not configured or cannot be read.',
   LOG_NOT_EXAMINED:
-    'A sequencer could not be asked whether it reaches its members, so it is unknown whether appends succeed. ' +
-    'This is a warning unless its server only runs an earlier release. ' +
-    'On Restate: a log uses a loglet that is not replicated, such as the local one. ' +
-    'vlog-dr cannot examine or recover its records.',
+    'On Restate, a log uses an unreplicated loglet, whose records vlog-dr cannot examine or recover. ' +
+    'On a native cluster, a sequencer did not report whether it reaches its members, so appends may fail. ' +
+    "That is a warning, unless the server's release is too old for the check.",
   NODES_MOVED:
     'Restate: the nodes answer at new addresses, ' +
     'and the members of the built-in metadata store look for each other at the old ones.',
@@ -128,8 +117,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'A server takes part in the cluster, but this machine cannot reach it. Do not declare it lost.',
   CREDENTIALS_REFUSED: 'A server is running, but rejects the credentials of this machine.',
   TLS_FAILED: 'A server is running, but the TLS handshake with it fails.',
-  SUCCESSOR_IMPOSSIBLE:
-    'The remaining servers are too few, or in too few zones, to host a new loglet. Add servers.',
+  SUCCESSOR_IMPOSSIBLE: 'The remaining servers are too few, or in too few zones, to host a new loglet.',
   SEQUENCER_GONE:
     "The last loglet's sequencer has ended. The next client that appends reconfigures the log by itself.",
   DESCRIPTORS_DIFFER: 'Servers hold different descriptors for the same loglet.',
@@ -178,21 +166,23 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   ORPHAN: 'A loglet was created but never used.',
   ABANDONED:
     'A recovery left a loglet out of the chain. ' +
-    'If it holds acknowledged entries, `log export` reads them and `log dismiss` ends the warning.',
+    'The finding is a warning if that loglet holds acknowledged entries.',
 };
 
 const INTRODUCTION = `\`vlog-dr assess\` reports each problem as a finding with a permanent code, which scripts and [playbooks](playbooks.md) can rely on.
 The table lists the most urgent findings first, in the order that \`assess\` uses.
 
 A *critical* finding means that data or availability is lost, or can be lost at any moment. A *warning* means that the next failure may
-cause that. The table gives the usual severity, playbook and command for a native cluster. An actual finding may name different ones,
-especially on Restate, so follow the output of \`assess\`.`;
+cause such a loss. A finding with the severity *info* is only a note.
+
+The table gives the usual severity, playbook and command for a native cluster. An actual finding may name different ones, especially on
+Restate, so follow the output of \`assess\`. The last column says what to do if no playbook or command can end the finding.`;
 
 export function findingsPage(): string {
   const codes = Object.keys(EXPLAINED) as FindingCode[];
   return page('Findings', 'src/core/findings/finding.ts and test/support/reference/findings.ts', [
     INTRODUCTION,
-    table(['Code', 'Severity', 'Meaning and remedy', 'Playbook', 'Next command'], codes.map(row)),
+    table(['Code', 'Severity', 'Meaning', 'Playbook', 'Next command', 'Remedy'], codes.map(row)),
   ]);
 }
 
@@ -210,8 +200,9 @@ function row(finding: FindingCode): string[] {
   return [
     code(finding),
     severity,
-    `${meaning} ${findRemedy(finding) ?? ''}`.trim(),
+    meaning,
     playbook ? code(playbook) : '',
     next ? code(next) : '',
+    findRemedy(finding) ?? '',
   ];
 }

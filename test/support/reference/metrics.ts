@@ -25,7 +25,8 @@ const REMARKS: Readonly<Record<string, string>> = {
     'This and the previous metric come from the assessment that runs every `--assess-every` seconds.',
   archive_history: 'The manual calls it a [span](../restate/backups.md#the-archive).',
   restore_expected_seconds: 'It is exported even without an objective.',
-  standby_archive_age_seconds: "This and the lag compare production's clocks with the replicator's.",
+  standby_archive_age_seconds:
+    'This metric and the lag are wrong if the clocks of production and the replicator differ.',
   standby_unapplied_records: 'A promotion waits for them.',
 };
 
@@ -64,14 +65,14 @@ export async function metricsPage(): Promise<string> {
   const text = page('Metrics', 'the exporters in src/ and test/support/reference/metrics.ts', [
     INTRODUCTION,
     '## Every follower',
-    'The metrics of the archive need `--data`.',
+    'The metrics of the archive and the clock need `--data`.',
     list(native.filter((line) => restate.includes(line))),
     '## The follower of a native cluster',
     'In these metrics, *snapshot* means chain snapshot.',
     list(native.filter((line) => !restate.includes(line))),
     '## The follower of a Restate cluster',
     "Restate's registers are backed up together, so *snapshot* means register set here. " +
-      'The metrics of the archive, the clock and the restore time need `--data`.',
+      'The metrics of the archive and the restore time need `--data`.',
     list(restate.filter((line) => !native.includes(line))),
     '## The standby',
     list(describeMetrics(listStandbyMetrics(REPLICATOR as unknown as FollowerStatus, 0))),
