@@ -79,7 +79,7 @@ async function readPolicy(repository: Repository, key: string): Promise<StoredRe
 
 /**
  * Stores a changed policy for the first of these clusters, unless the change has no effect. Returns the new
- * policy.
+ * policy. An inherited policy is stored too, so that a later change by its source cannot shorten it.
  */
 export async function updateRetention(
   repository: Repository,
@@ -91,7 +91,7 @@ export async function updateRetention(
     const keys = await listRetentionKeys(repository, own);
     const stored = await readRetention(repository, clusters);
     const policy = change(stored.policy);
-    if (canonicalJson(policy) === canonicalJson(stored.policy)) return policy;
+    if (canonicalJson(policy) === canonicalJson(keys.length > 0 ? stored.policy : {})) return policy;
     const number = Number(/(\d+)\.json$/.exec(keys.at(-1) ?? '')?.[1] ?? 0) + 1;
     const key = `${retentionPrefix(own)}${padded(number, NUMBER_DIGITS)}.json`;
     const document = withDigest({ schemaVersion: 1, kind: 'retention', key, policy });

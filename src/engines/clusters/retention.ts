@@ -1,6 +1,8 @@
 import { omitUndefined } from '../../core/compare.ts';
-import { attempt, isPortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
+import { clusterId } from '../../core/ids.ts';
 import { DAY_MS, HOUR_MS } from '../../core/quantities.ts';
+import { listOrigins } from '../../repository/native/origins.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { listAncestry } from '../../repository/restate/bases/branches.ts';
 import { listRetainedBranches } from '../../repository/restate/records/pruneBranches.ts';
@@ -9,6 +11,7 @@ import type { SetBackups } from '../../repository/restate/registerSets.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
 import {
   isFingerprint,
+  listRetentionKeys,
   type RetentionPolicy,
   readRetention,
   type StoredRetention,
@@ -158,8 +161,15 @@ export class FollowerRetention {
 
 /** Lists a cluster, followed by those whose retention it inherits if it has stored none. */
 async function listRetentionOwners(repository: Repository, cluster: string): Promise<[string, ...string[]]> {
-  const ancestry = isFingerprint(cluster) ? await listAncestry(repository, BigInt(cluster)) : [];
-  return [cluster, ...ancestry.slice(1).map(({ fingerprint }) => String(fingerprint))];
+  if (isFingerprint(cluster)) {
+    const ancestry = await listAncestry(repository, BigInt(cluster));
+    return [cluster, ...ancestry.slice(1).map(({ fingerprint }) => String(fingerprint))];
+  }
+  // Looking for an origin can take a request for each log.
+  if ((await listRetentionKeys(repository, cluster)).length > 0) return [cluster];
+  // The account may be limited to this cluster's objects.
+  const origins = await ignorePortError(() => listOrigins(repository, clusterId(cluster)), 'denied');
+  return [cluster, ...(origins ?? []).map(({ source }) => source)];
 }
 
 /** Formats a follower's retention as the options that set it. */

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { clusterId } from '../../../../src/core/ids.ts';
 import { DAY_MS } from '../../../../src/core/quantities.ts';
+import { FollowerRetention } from '../../../../src/engines/clusters/retention.ts';
 import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts';
 import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
@@ -75,6 +76,24 @@ test('latest follows the successors through repeated losses, whatever their cloc
   const third = await restore(second, 3);
   await takePoint(third, 'third');
   expect(await texts((await restore(third, 4)).client())).toEqual(['first', 'second', 'third']);
+});
+
+test('a restored cluster inherits the stored retention, and changes only its own', async () => {
+  const follow = (world: TestCluster, options = {}) => {
+    const { repository, clock, clusterId } = world;
+    const { reporter } = open(world).cluster;
+    return new FollowerRetention({ repository, clock, reporter }, options).read(clusterId);
+  };
+  const { first, second } = await twoClusters();
+  await follow(first, { keepPointsForMs: 30 * DAY_MS });
+  await takePoint(second, 'second');
+  const third = await restore(second, 3);
+  expect(await follow(third)).toMatchObject({ keepMs: 30 * DAY_MS, clusters: [idOf(3)] });
+
+  await follow(first, { keepPointsForMs: 7 * DAY_MS });
+  expect(await follow(third)).toMatchObject({ keepMs: 30 * DAY_MS });
+  await follow(third, { keepPointsForMs: 2 * DAY_MS });
+  expect(await follow(first)).toMatchObject({ keepMs: 7 * DAY_MS });
 });
 
 test('latest is refused if a successor has later entries but no point, and an id lists them', async () => {
