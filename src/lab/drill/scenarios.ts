@@ -38,7 +38,6 @@ import {
 } from './scenarios/servers.ts';
 import { restateWorstDay } from './scenarios/worstDay.ts';
 
-/** There is at least one scenario for each built-in playbook. */
 export const SCENARIOS: readonly AnyScenario[] = [
   ...[lostMetaStore, lostMetaStoreBackup, lostMajority, staleMetaStore, splitBrain],
   ...[unsealableWait, unsealableLoss, lostSegment, lostSegmentReturns, lostZone, stuckLog],

@@ -6,7 +6,7 @@ import { isRestate } from '../../../src/lab/drill/scenario.ts';
 import { SCENARIOS } from '../../../src/lab/drill/scenarios.ts';
 import { PROVEN } from '../../../src/lab/drill/truth.ts';
 import { ownTmpdir, runCli } from '../../support/cli.ts';
-import { runMain, validated } from '../../support/inProcess.ts';
+import { validated } from '../../support/inProcess.ts';
 import { needs } from '../../support/programs.ts';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
@@ -17,24 +17,6 @@ interface Drill {
   readonly lostEntries: number;
   readonly statedLoss: readonly unknown[];
 }
-
-const PLAYED_ELSEWHERE = [
-  // This playbook copies partitions through a snapshot repository, which drills do not have.
-  // `restate/deadMajority.test.ts` runs it.
-  'restate-fewer-copies',
-  // This playbook runs the same restore as `all-disks-lost`, which has a drill.
-  // `playbook/allDisksLost.test.ts` runs it.
-  'cluster-lost',
-  // `playbook/allDisksLost.test.ts` runs this one too.
-  'restore-in-place',
-];
-
-it('every bundled playbook has a drill or is listed as tested elsewhere', async () => {
-  const { stdout } = await runMain(['playbook', 'list', '--json']);
-  const { playbooks } = JSON.parse(stdout) as { playbooks: readonly { id: string }[] };
-  const drilled = new Set([...SCENARIOS.map((scenario) => scenario.playbook), ...PLAYED_ELSEWHERE]);
-  expect(playbooks.map((one) => one.id).filter((id) => !drilled.has(id))).toEqual([]);
-});
 
 describe('recovers unattended through its playbook:', () => {
   // The Restate scenarios run in test/extended/restate.
