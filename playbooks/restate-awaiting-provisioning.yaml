@@ -143,5 +143,5 @@ steps:
 afterwards:
   - Find out what deleted the metadata, and why all nodes were restarted at once. Keep auto-provision off.
   - >-
-    Run `vlog-dr backup --follow` from now on. It also saves your services, rules and features, which the log-servers do not
-    store.
+    Run `vlog-dr backup --follow --data` from now on. It also saves your deployments, rules and features, so that a
+    rebuild can put all of them back into the store.

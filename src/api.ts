@@ -70,7 +70,7 @@ export interface FollowOptions {
 export interface ReconfigureOptions {
   /**
    * The kind of the new loglet. By default the log keeps its kind. `zookeeper` fails unless the last loglet
-   * was created with the ensemble in the configuration, which a reconfiguration without options achieves.
+   * was created with the ensemble in the configuration. If it was not, first reconfigure without options.
    */
   readonly kind?: 'native' | 'striped' | 'zookeeper';
   /** The servers of the new loglet. By default the configured policy chooses them. */

@@ -1,4 +1,5 @@
-# Run one follower per cluster. Two followers can safely run at the same time, so rolling updates are safe.
+# Run one follower per cluster. Two followers of one release can safely run at the same time.
+# On Restate, scale to zero before you upgrade to another release; see ../reference/upgrade.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -78,7 +78,9 @@ export const restateConfigSchema = z.strictObject({
   partitionSnapshots: repositorySchema
     .pick({ url: true, endpoint: true, region: true, pathStyle: true, caFile: true, credentials: true })
     .exactOptional()
-    .describe("The same location as Restate's `worker.snapshots.destination`. Restore points need it."),
+    .describe(
+      "The same location as Restate's `worker.snapshots.destination`. Required for restore points if that is set.",
+    ),
   snapshotCache: z
     .string()
     .regex(/^s3:\/\/[^/]/, 's3://bucket/prefix')

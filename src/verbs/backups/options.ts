@@ -4,7 +4,7 @@ export const backups = [
     summary: "list this cluster's snapshots",
     description:
       'Lists the snapshots in the repository, with the ids that other commands accept. ' +
-      'On Restate, it also shows the time ranges that can be restored. ' +
+      'It also shows the time ranges that can be restored. ' +
       'The backups from before a restore are listed as earlier branches.',
     examples: ['vlog-dr backups list --log orders'],
     options: [['--log <LOG>', 'list only this log; may be repeated', 'repeat', 'native']],
@@ -33,7 +33,8 @@ export const backups = [
       'Checks the digest of every snapshot and the links between them, ' +
       'and compares the newest snapshot with the MetaStore. On Restate, it checks the register sets, ' +
       'bases and archived records, and shows the time ranges that are intact. ' +
-      'It includes the backups from before a restore. It changes nothing.',
+      'It includes the backups from before a restore. ' +
+      'It records the damage that it finds, and deletes nothing.',
     examples: ['vlog-dr backups verify --data'],
     options: [
       ['--data', 'also read the backed-up entries, and check their digests'],
@@ -62,10 +63,12 @@ export const backups = [
   },
   {
     path: 'backups prune',
-    summary: 'delete old snapshots',
+    summary: 'delete old backups',
     description:
       'Lists the snapshots that would be deleted, and deletes them only with --confirm. ' +
-      'The newest snapshot of a log is never deleted, and neither is data that a restore point needs. ' +
+      'The newest snapshot of a log is never deleted, and neither is data that a restore point of the ' +
+      'current cluster needs. On a native cluster, --data also deletes expired moments. With --older-than, ' +
+      'it deletes the restore points and entries of a cluster that was replaced before then. ' +
       'On Restate, it deletes the bases and archived records that are not needed for a restore point, ' +
       'for the last --older-than days, or for the newest --keep bases; without these options, every ' +
       'restorable moment is kept. Register sets that no kept moment needs are pruned like snapshots, ' +
@@ -75,8 +78,8 @@ export const backups = [
     examples: ['vlog-dr backups prune --keep 20 --older-than 30 --confirm'],
     options: [
       ['--keep <N>', 'the number of snapshots to keep for each log (default: 100, or more if stored)'],
-      ['--older-than <DAYS>', 'delete only snapshots older than this'],
-      ['--data', 'also delete entries that are duplicated, or trimmed in every remaining chain', 'native'],
+      ['--older-than <DAYS>', 'delete only backups older than this'],
+      ['--data', 'also delete expired moments, and the entries that no remaining backup needs', 'native'],
       ['--confirm', 'delete them'],
     ],
     load: async () => (await import('./prune.ts')).backupsPruneCommand,
