@@ -164,8 +164,8 @@ function sealedState(tip: LogletInfo): LastLoglet {
  * `undefined` means only that no evidence contradicts this one. `beyond` lists the loglets that were
  * installed after the last one in `newest`, the repository's newest snapshot of the log.
  */
-function whyStale(
-  { repository, chains, latestGeneration }: EndInput,
+export function whyStale(
+  { repository, chains, latestGeneration }: Omit<EndInput, 'candidates'>,
   newest: Chain,
   beyond: readonly LogletInfo[],
 ): string | undefined {
@@ -191,7 +191,7 @@ function mustBeListed(info: LogletInfo): boolean {
   );
 }
 
-export function wasActivated(info: LogletInfo): boolean {
+function wasActivated(info: LogletInfo): boolean {
   return info.installed.some(({ kind }) =>
     ['activated', 'entries', 'closed', 'named by a close record'].includes(kind),
   );

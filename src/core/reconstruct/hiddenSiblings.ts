@@ -6,7 +6,7 @@ import { compareGenerations } from '../generation.ts';
 import type { LogletId, ServerId, StoreId } from '../ids.ts';
 import { mayHaveHosted } from '../pastLocations.ts';
 import { isDeadOnArrival, isIncomplete, isUnsealed, storesOfAnyLog, type Witnesses } from './candidates.ts';
-import { newestSnapshot, wasActivated } from './end.ts';
+import { newestSnapshot, whyStale } from './end.ts';
 import { type LogletInfo, successorTerms } from './logletInfo.ts';
 
 /** A loglet of the chain that may have an installed sibling on disks that were never checked. */
@@ -77,7 +77,7 @@ export function findHiddenSibling(input: HiddenSiblingInput): SiblingSearch {
     };
     const doubt = findDoubt(link, histories, input);
     if (doubt === undefined) continue;
-    if (isListedInRepository(child, snapshots, input)) reliesOnRepository = true;
+    if (wouldListSibling(child, snapshots, input)) reliesOnRepository = true;
     else hiddenSibling = doubt;
   }
   return { ...(hiddenSibling && { hiddenSibling }), reliesOnRepository };
@@ -265,19 +265,20 @@ function undecidedSiblings(witnesses: Witnesses): Map<LogletId, UndecidedSibling
 
 /**
  * If snapshots are required, a sibling was written to the repository before its activation, and would be in
- * the evidence. A repository that lacks even the chain's own loglet is an older copy, and shows nothing.
+ * the evidence. The repository may lack the chain's own loglet only while that loglet waits for its snapshot.
+ * Otherwise it is an older copy, and shows nothing.
  */
-function isListedInRepository(
+function wouldListSibling(
   child: LogletInfo,
   { mode, repositoryId }: SnapshotPolicy,
-  { repository, chains }: HiddenSiblingInput,
+  input: HiddenSiblingInput,
 ): boolean {
+  const { repository, chains, path } = input;
   const newest = newestSnapshot(chains);
-  return (
-    mode === 'required' &&
-    repository?.canFence === true &&
-    repository.repositoryId === repositoryId &&
-    newest !== undefined &&
-    (lastSegment(newest).index >= child.index || !wasActivated(child))
-  );
+  if (mode !== 'required' || newest === undefined) return false;
+  if (repository?.canFence !== true || repository.repositoryId !== repositoryId) return false;
+  const listed = lastSegment(newest).index;
+  if (listed >= child.index) return true;
+  const unlisted = path.filter(({ index }) => index > listed);
+  return whyStale(input, newest, unlisted) === undefined;
 }

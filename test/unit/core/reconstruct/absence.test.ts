@@ -152,6 +152,24 @@ describe('the log moves from A to C while s3, s4 and s5 are not checked', () => 
   });
 });
 
+test.each([
+  { repository: 'is current', problems: [] },
+  { repository: 'lacks the parent', problems: ['fork may be hidden'] },
+  { repository: 'lacks a recovery', problems: ['fork may be hidden'] },
+])('a loglet still waits for its snapshot, and the repository $repository', ({ repository, problems }) => {
+  const world = healthyWorld({ size: 6, snapshots: REQUIRED });
+  world.repository = FENCEABLE;
+  world.snapshot();
+  world.reconfigure('B', { snapshots: REQUIRED });
+  if (repository !== 'lacks the parent') world.snapshot();
+  if (repository === 'lacks a recovery') world.recover(2);
+  world.silence('s3', 's4', 's5');
+  world.seal('B');
+  world.install(world.successor('C', { snapshots: REQUIRED, on: ['s1', 's2', 's6'] }));
+  world.snapshot('cache');
+  expect(kinds(world.rebuild())).toEqual(problems);
+});
+
 test('a sibling may be on any unchecked server if the rules of its predecessor are lost', () => {
   const world = healthyWorld({ size: 7, nextRules: [rule(1)] });
   world.silence('s7');
