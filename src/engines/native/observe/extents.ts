@@ -68,8 +68,12 @@ function findCommitted(segment: Segment, { copies }: Responses, acknowledged: Po
 /** Without the sequencer, only a seal quorum or the segment's end limits what may have been acknowledged. */
 function findDoubt(segment: Segment, { copies, replies }: Responses, from: Position): Extent['doubt'] {
   const inferred = inferTail(segment, foreseenAtSeal(tailAnswers(copies)));
-  const to = endOfSegment(segment) ?? (inferred.kind === 'tail' ? inferred.tail : undefined);
+  const hasLostEntries = inferred.kind === 'tail' && inferred.contradiction !== undefined;
+  const to =
+    endOfSegment(segment) ?? (inferred.kind === 'tail' && !hasLostEntries ? inferred.tail : undefined);
   if (to !== undefined && to <= from) return undefined;
-  const because = describeReplies(replies) || 'a reconfiguration is unfinished';
+  const because = hasLostEntries
+    ? 'a store has lost committed entries'
+    : describeReplies(replies) || 'a reconfiguration is unfinished';
   return { from, ...(to !== undefined && { to }), because };
 }

@@ -144,6 +144,19 @@ test('a data backup is incomplete until a reconfiguration confirms the last ackn
   expect(await backupData(deps, [LOG])).toMatchObject([{ outcome: 'done', upTo: 3n }]);
 });
 
+test('a data backup does not take the tail from a sealed store that has lost entries', async () => {
+  const { world, client, deps } = await start();
+  const sequencer = await world.sequencer();
+  const [other] = (await world.members()).filter((member) => member !== sequencer);
+  const rollBack = other.takeCopy();
+  await client.append(payloads('d'));
+  await client.append(payloads('e'));
+  sequencer.kill();
+  rollBack();
+  await expect(client.reconfigure()).rejects.toThrow();
+  expect(await backupData(deps, [LOG])).toMatchObject([{ outcome: 'partly', unknownFrom: 4n }]);
+});
+
 test('a loss fails backups until it is accepted, and is then carried with the entries on both sides', async () => {
   const { client, deps, loseTwo, accept, restore, latest } = await start();
   await loseTwo();
