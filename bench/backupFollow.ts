@@ -7,18 +7,16 @@ import { type LogId, logId, logletId } from '../src/core/ids.ts';
 import type { FollowEvent } from '../src/engines/common/follow/status.ts';
 import { splitLines } from '../src/log/http/connection.ts';
 import { documentRefs } from '../src/repository/native/snapshots/read.ts';
-import type { Benchmark, Line, Outcome, Setting } from './harness/benchmark.ts';
+import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
-import { statisticsOf } from './harness/measure.ts';
-import { listDescendants, readCpuMs } from './harness/processUsage.ts';
+import { atMost } from './harness/lines.ts';
+import { single, statisticsOf } from './harness/measure.ts';
 import { BIN } from './harness/programs.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
 const GOAL = { changesPerSecond: 50, lagMs: 1_000 };
 /** After a restart, the follower has caught up once a version reaches the repository within this time. */
 const CAUGHT_UP_MS = 250;
-/** Chain changes per second. */
-const RATES = [GOAL.changesPerSecond, 150];
 const LOGS = 20;
 
 /**
@@ -30,105 +28,44 @@ export const backupFollow: Benchmark = {
   name: 'backup-follow',
   async run(setting) {
     const missing = s3Missing();
-    // A quick run measures no CPU time, because that needs Linux.
-    const listChildren = (): number[] => (setting.quick ? [] : listDescendants(process.pid));
-    const others = listChildren();
-    const s3 = missing.length > 0 ? undefined : await startS3(setting);
-    const s3Pids = listChildren().filter((pid) => !others.includes(pid));
-    const repository = { flags: s3?.flags ?? ['--repo', `file://${setting.dir}/repo`], pids: s3Pids };
-    const outcomes: Outcome[] = [];
-    const rates = setting.goalsOnly ? [GOAL.changesPerSecond] : RATES;
-    for (const rate of setting.quick ? rates.slice(0, 1) : rates)
-      outcomes.push(await follow(setting, rate, repository));
+    if (missing.length > 0) return { lines: [], missing };
+    const { flags } = await startS3(setting);
+    const logs = Array.from({ length: LOGS }, (_, index) => logId(String(index + 1)));
+    const cluster = await BenchCluster.up(setting, 'one', '--logs', String(LOGS), '--servers', '3', ...flags);
+    const seen = new Seen();
+    const first = await Follower.start(setting, cluster, seen);
+    const seconds = setting.quick ? 4 : 40;
+    const restart = async () => {
+      await sleep((1_000 * seconds) / 2);
+      const killedAt = performance.now();
+      await first.kill();
+      return { killedAt, second: await Follower.start(setting, cluster, seen) };
+    };
+    const changes = new Changes(cluster, seen, GOAL.changesPerSecond);
+    const [made, { killedAt, second }] = await Promise.all([changes.run(logs, seconds), restart()]);
+    await seen.caughtUp(60_000);
+    await second.stop();
+    const missed = single(await countMissed(cluster, seen, logs), 'versions');
     return {
-      lines: outcomes.flatMap(({ lines }) => lines),
-      notes: outcomes.flatMap(({ notes = [] }) => notes),
-      missing,
+      lines: [
+        atMost(`missing from the repository, of ${made.toLocaleString('en')} versions`, missed, 0),
+        ...(await describeLag(seen.lags(killedAt), Math.round(made / seconds))),
+      ],
     };
   },
 };
 
-async function follow(
-  setting: Setting,
-  rate: number,
-  repository: { readonly flags: readonly string[]; readonly pids: readonly number[] },
-): Promise<Outcome> {
-  const { quick, say } = setting;
-  const logs = Array.from({ length: LOGS }, (_, index) => logId(String(index + 1)));
-  const flags = ['--logs', String(LOGS), '--servers', '3', ...repository.flags];
-  const cluster = await BenchCluster.up(setting, `at-${rate}`, ...flags);
-  const seen = new Seen();
-  const first = await Follower.start(setting, cluster, seen);
-  const seconds = quick ? 1 : 60;
-  const changing = new Changes(cluster, seen, rate).run(logs, seconds);
-  // The promise is awaited below. This prevents an unhandled rejection until then.
-  changing.catch(() => undefined);
-  const cpu = await measureCpu(
-    seen,
-    { follower: quick ? [] : [first.pid], 'S3 server': repository.pids },
-    seconds / 2,
-  );
-  say('killing the follower');
-  const killedAt = performance.now();
-  await first.kill();
-  const second = await Follower.start(setting, cluster, seen);
-  const made = await changing;
-  const left = await seen.caughtUp(quick ? 20_000 : 180_000);
-  await second.stop();
-  const missed = await countMissed(cluster, seen, logs);
-  const { steady, behind } = seen.lags(killedAt);
-  const at = `${(made / seconds).toFixed(0)}/s`;
-  const ours = await statisticsOf([missed], 'versions');
-  const hasGoal = rate === GOAL.changesPerSecond;
-  const isAtRate = made >= rate * seconds * 0.95;
-  const lines: Line[] = [
-    {
-      what: `${at}, missed of ${made} versions`,
-      ours,
-      ...(hasGoal && { goal: { says: '0', met: missed === 0 } }),
-    },
-  ];
-  const notes: string[] = [];
+async function describeLag({ steady, behind }: ReturnType<Seen['lags']>, rate: number): Promise<Line[]> {
   // On a slow machine, the follower may never keep up.
-  if (steady.length === 0) notes.push(`at ${at} the follower never kept up while it ran`);
-  else {
-    const lag = await statisticsOf(steady);
-    const goal = { says: `≤ ${GOAL.lagMs} ms`, met: isAtRate && lag.p99 <= GOAL.lagMs };
-    lines.push({
-      what: `${at}, lag while it runs, p99`,
-      ours: { ...lag, median: lag.p99, samples: [] },
-      ...(hasGoal && { goal }),
-    });
-  }
-  if (hasGoal && steady.length === 0)
-    lines.push({
-      what: `${at}, stored while it kept up`,
-      ours: await statisticsOf([0], 'versions'),
-      goal: { says: `p99 ≤ ${GOAL.lagMs} ms`, met: false },
-    });
-  if (behind.length > 0)
-    lines.push({
-      what: `${at}, lag from its death until it caught up`,
-      ours: { ...(await statisticsOf(behind)), samples: [] },
-    });
-  for (const [who, ms] of cpu)
-    lines.push({ what: `${at}, CPU of the ${who} for each stored version`, ours: await statisticsOf([ms]) });
-  if (!isAtRate) notes.push(`${rate} changes a second were not reached`);
-  if (left > 0) notes.push(`at ${at} the follower was still ${left} versions behind when it was stopped`);
-  return { lines, notes };
-}
-
-/** Waits, and returns the CPU time that each group of processes has used meanwhile for one stored version. */
-async function measureCpu(
-  seen: Seen,
-  groups: Readonly<Record<string, readonly number[]>>,
-  seconds: number,
-): Promise<(readonly [who: string, ms: number])[]> {
-  const running = Object.entries(groups).filter(([, pids]) => pids.length > 0);
-  const before = { stored: seen.stored, ms: running.map(([, pids]) => readCpuMs(pids)) };
-  await sleep(seconds * 1_000);
-  const stored = Math.max(1, seen.stored - before.stored);
-  return running.map(([who, pids], index) => [who, (readCpuMs(pids) - (before.ms[index] ?? 0)) / stored]);
+  const { p99 } = await statisticsOf(steady.length > 0 ? steady : behind);
+  const goal = {
+    says: `≤ ${GOAL.lagMs / 1_000} s at ${GOAL.changesPerSecond}/s`,
+    met: p99 <= GOAL.lagMs && rate >= GOAL.changesPerSecond,
+  };
+  return [
+    { what: `lag at ${rate} changes/s, p99`, ours: single(p99), goal },
+    { what: 'greatest lag during the restart', ours: single(Math.max(0, ...behind)) },
+  ];
 }
 
 /** Records when each version was created, and when the follower reported it as stored in the repository. */
@@ -136,10 +73,6 @@ class Seen {
   readonly #made = new Map<string, number>();
   readonly #kept = new Map<string, number>();
   #onKept: () => void = () => {};
-
-  get stored(): number {
-    return this.#kept.size;
-  }
 
   made(log: LogId, version: number): void {
     this.#made.set(`${log}/${version}`, performance.now());
@@ -153,12 +86,11 @@ class Seen {
 
   /**
    * Waits until the follower has reached the last version of every log, or until `patienceMs` has passed.
-   * Returns the number of versions that the follower is still behind.
    *
    * Only the newest versions are compared, because the follower may be killed after it writes a version but
    * before it reports that version.
    */
-  async caughtUp(patienceMs: number): Promise<number> {
+  async caughtUp(patienceMs: number): Promise<void> {
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, patienceMs);
       this.#onKept = () => {
@@ -168,7 +100,6 @@ class Seen {
       };
       this.#onKept();
     });
-    return this.#behind();
   }
 
   #behind(): number {
@@ -187,7 +118,7 @@ class Seen {
   lags(killedAt: number): { steady: number[]; behind: number[] } {
     const lags = [...this.#made].flatMap(([name, made]) => {
       const kept = this.#kept.get(name);
-      return kept === undefined ? [] : [{ made, lag: kept - made }];
+      return kept === undefined ? [] : [{ made, lag: Math.max(0, kept - made) }];
     });
     const inTime = lags.find(({ made, lag }) => made > killedAt && lag <= CAUGHT_UP_MS);
     const caughtUpAt = inTime?.made ?? Number.POSITIVE_INFINITY;
@@ -237,10 +168,6 @@ class Follower {
       listen().catch(reject);
     });
     return follower;
-  }
-
-  get pid(): number {
-    return this.#child.pid ?? 0;
   }
 
   kill(): Promise<void> {

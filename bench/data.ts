@@ -1,206 +1,171 @@
-import { randomFillSync } from 'node:crypto';
-import { rm } from 'node:fs/promises';
+import { randomBytes, randomInt, randomUUID } from 'node:crypto';
+import { appendFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { compileTemporarily } from '../.build/compile.js';
-import { type Chain, identityOf } from '../src/core/chain.ts';
-import type { Benchmark, Line, Outcome, Setting } from './harness/benchmark.ts';
+import { paginateListObjectsV2 } from '@aws-sdk/client-s3';
+import { lastSegment } from '../src/core/chain.ts';
+import { sumBy } from '../src/core/compare.ts';
+import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, LOG } from './harness/cluster.ts';
-import {
-  configureRepository,
-  dataFile,
-  inBucket,
-  inDirectory,
-  MIB,
-  Restic,
-  type Storage,
-} from './harness/dataPeers.ts';
-import { interleaved, perSecond, statisticsOf, type Work } from './harness/measure.ts';
-import { findProgram, HOW_TO_GET, runProgram, vlogDr } from './harness/programs.ts';
-import { s3Missing, startS3 } from './harness/s3Peer.ts';
+import { configureRepository, inBucket, MIB } from './harness/dataPeers.ts';
+import { atMost, compare } from './harness/lines.ts';
+import { single, timed } from './harness/measure.ts';
+import { readChildrenCpuMs, readCpuMs } from './harness/processUsage.ts';
+import { listUninstalled, runProgram, vlogDr } from './harness/programs.ts';
+import { initRestic } from './harness/restic.ts';
+import { type S3Peer, startS3WithTls } from './harness/s3Peer.ts';
 
-const ENTRY_BYTES = 4_096;
-const BATCH = MIB / ENTRY_BYTES;
-const ROUNDS = 5;
-/** The rates are multiples of restic's. */
-const GOAL = { backupRate: 1.5, restoreRate: 1, restoreMb: 400 };
-const READER = await compileTemporarily('bench/harness/readLog.ts');
+const GOAL = { storedBytes: { most: 1.2 }, backup: { least: 1.5 }, restore: { least: 1 }, restoreMb: 400 };
+const NEWLINE = Buffer.from('\n');
 
-/** A log whose entries are all in its first segment, and a file of the same size for restic. */
-interface Stage {
-  readonly cluster: BenchCluster;
-  readonly mebibytes: number;
-  readonly file: string;
-  readonly storages: readonly Storage[];
+interface Content {
+  readonly name: string;
+  readonly createEntry: (index: number) => Buffer;
+  readonly storedBytes?: typeof GOAL.storedBytes;
 }
 
-/** Times the whole `backup --data` command, into a repository that does not exist yet. */
-export const dataBackup: Benchmark = {
-  name: 'data-backup',
-  async run(setting) {
-    const stage = await fillLog(setting);
-    const lines: Line[] = [];
-    for (const storage of stage.storages) {
-      const works: Work[] = [];
-      for (const name of listKinds(setting)) {
-        let config = '';
-        works.push({
-          name,
-          before: async () => {
-            config = await configureRepository(stage.cluster, storage, name);
-          },
-          run: () => backUp(config, stage),
-          after: () => storage.remove(name),
-        });
-      }
-      const restic = findRestic(setting, storage);
-      if (restic !== undefined)
-        works.push({
-          name: 'restic',
-          before: () => restic.reset(),
-          run: () => restic.run('backup', stage.file),
-        });
-      lines.push(...(await compare(setting, { ...stage, storage }, works, GOAL.backupRate)));
-    }
-    return toOutcome(lines, stage, []);
-  },
-};
+const CONTENTS: readonly Content[] = [
+  { name: 'JSON events', createEntry: createEvent, storedBytes: GOAL.storedBytes },
+  { name: 'random bytes', createEntry: () => randomBytes(4_096) },
+];
 
 /**
- * Times `restore --apply` after all servers of the segment are lost, and then a program that reads every
- * entry.
+ * Backs up a log with vlog-dr, and a file of the same entries with restic. Both encrypt, both reach the same S3
+ * server over TLS, and both restores must reproduce that file.
  */
-export const dataRestore: Benchmark = {
-  name: 'data-restore',
+export const data: Benchmark = {
+  name: 'data',
   async run(setting) {
-    const stage = await fillLog(setting);
-    const { cluster } = stage;
-    const backups = [];
-    for (const storage of stage.storages) backups.push(await backUpAll(setting, stage, storage));
-    const lost = await cluster.log().chain();
-    await cluster.sandbox('wipe', ...(lost.segments[0]?.nodeset ?? []).map(({ serverId }) => serverId));
+    const missing = listUninstalled('minio', 'restic');
+    if (missing.length > 0) return { lines: [], missing };
+    const s3 = await startS3WithTls(setting);
+    const mebibytes = setting.sizeMib ?? (setting.quick ? 2 : 1_024);
     const lines: Line[] = [];
-    const peaks: number[] = [];
-    const target = join(setting.dir, 'restored');
-    for (const { storage, configs, restic } of backups) {
-      const works: Work[] = configs.map(({ name, config }) => ({
-        name,
-        run: async () => void peaks.push(await restoreAndRead(config, stage)),
-        after: () => undoRestore(cluster, lost, config),
-      }));
-      if (restic !== undefined)
-        works.push({
-          name: 'restic',
-          run: () => restic.run('restore', 'latest', '--target', target),
-          after: () => rm(target, { recursive: true }),
-        });
-      lines.push(...(await compare(setting, { ...stage, storage }, works, GOAL.restoreRate)));
-    }
-    const ours = await statisticsOf(peaks, 'MB');
-    const goal = { says: `≤ ${GOAL.restoreMb} MB`, met: ours.max <= GOAL.restoreMb };
-    return toOutcome([...lines, { what: 'peak memory of the command or the reader', ours, goal }], stage, [
-      'The plan reads all data. The reader discards the entries, and restic writes a file.',
-    ]);
+    for (const content of CONTENTS) lines.push(...(await measure(setting, s3, content, mebibytes)));
+    return { lines, notes: [`Each log holds ${mebibytes.toLocaleString('en')} MiB.`] };
   },
 };
 
-function listKinds({ goalsOnly }: Setting): ('plain' | 'encrypted')[] {
-  return goalsOnly ? ['encrypted'] : ['plain', 'encrypted'];
-}
+async function measure(setting: Setting, s3: S3Peer, content: Content, mebibytes: number): Promise<Line[]> {
+  const { dir, say } = setting;
+  const { name } = content;
+  const [original, restored] = [join(dir, 'entries'), join(dir, 'restored')];
+  // A backup reads only one copy of each entry, so more copies would only prolong the setup.
+  const cluster = await BenchCluster.up(setting, 'cluster', '--servers', '3', '--nodeset-size', '1');
+  say(`${name}: writing ${mebibytes} MiB`);
+  const holders = await fillSegment(cluster, original, content, mebibytes);
+  const storage = inBucket(s3);
+  const config = ['--config', await configureRepository(cluster, storage, 'encrypted')];
+  // This creates the repository, as `restic init` does.
+  await vlogDr(['backup', ...config]);
+  const restic = await initRestic(setting, s3, 'restic');
 
-async function fillLog(setting: Setting): Promise<Stage> {
-  const mebibytes = setting.sizeMib ?? (setting.quick ? 1 : 1_024);
-  const storages = [inDirectory(setting)];
-  if (s3Missing().length === 0) storages.push(inBucket(await startS3(setting)));
-  const cluster = await BenchCluster.up(setting, 'one', '--servers', '6');
-  const log = cluster.log();
-  setting.say(`writing ${mebibytes} MiB`);
-  for (let written = 0; written < mebibytes; written += 1)
-    await log.append(Array.from({ length: BATCH }, () => randomFillSync(Buffer.alloc(ENTRY_BYTES))));
-  const [first] = (await log.chain()).segments;
-  await log.reconfigure({ exclude: first?.nodeset.map(({ serverId }) => serverId) ?? [] });
-  return { cluster, mebibytes, storages, file: await dataFile(setting, mebibytes) };
-}
+  say(`${name}: backing up`);
+  const backup = await measureCost(() => vlogDr(['backup', '--data', ...config]), await cluster.listPids());
+  const resticBackup = await measureCost(() => restic('backup', original));
+  const [stored, resticStored] = [await measureStored(s3, 'encrypted'), await measureStored(s3, 'restic')];
 
-/** A quick run skips restic, which takes seconds to choose its key, however little data there is. */
-function findRestic({ quick }: Setting, storage: Storage): Restic | undefined {
-  return quick ? undefined : Restic.find(storage);
-}
-
-async function backUp(config: string, { mebibytes }: Stage): Promise<void> {
-  const { stdout } = await vlogDr(['backup', '--data', '--json', '--config', config]);
-  const sentBytes = Number(/"sentBytes": (\d+)/.exec(stdout)?.[1]);
-  if (!(sentBytes >= mebibytes * MIB)) throw new Error(`the backup did not send everything: ${stdout}`);
-}
-
-async function backUpAll(setting: Setting, stage: Stage, storage: Storage) {
-  setting.say(`backing up ${storage.label}`);
-  const configs = [];
-  for (const name of listKinds(setting)) {
-    const config = await configureRepository(stage.cluster, storage, name);
-    await backUp(config, stage);
-    configs.push({ name, config });
-  }
-  const restic = findRestic(setting, storage);
-  await restic?.reset();
-  await restic?.run('backup', stage.file);
-  return { storage, configs, restic };
-}
-
-/** Returns the larger peak memory of the two processes. */
-async function restoreAndRead(config: string, { mebibytes }: Stage): Promise<number> {
-  const restore = await vlogDr(['restore', LOG, '--apply', '--yes', '--config', config]);
-  const reader = await runProgram(process.execPath, [READER, config, LOG]);
-  if (Number(reader.stdout) !== mebibytes * MIB) throw new Error(`${reader.stdout} bytes were read`);
-  return Math.max(restore.residentMb, reader.residentMb);
-}
-
-/** Takes the archive out of the chain again, so that the next round has the same work to do. */
-async function undoRestore(cluster: BenchCluster, lost: Chain, config: string): Promise<void> {
-  const { metaStore } = cluster.connection.cluster;
-  const restored = await metaStore.get(LOG);
-  if (restored === undefined) throw new Error('the register is empty');
-  await metaStore.compareAndSet(LOG, identityOf(restored), { ...lost, version: restored.version + 1 });
-  // The cached chain and the newest snapshot would still name the archive.
-  await rm(`${config}.state`, { recursive: true });
-  await vlogDr(['backup', '--config', config]);
-}
-
-/** Compares throughput, so a higher ratio is better. */
-async function compare(
-  setting: Setting,
-  { mebibytes, storage }: Stage & { readonly storage: Storage },
-  works: readonly Work[],
-  leastRatio: number,
-): Promise<Line[]> {
-  setting.say(`measuring ${storage.label}`);
-  const found = await interleaved(works, { rounds: setting.quick ? 1 : ROUNDS });
-  const rates = new Map([...found].map(([name, times]) => [name, perSecond(times, mebibytes, 'MiB')]));
-  const restic = rates.get('restic');
-  return listKinds(setting).map((name): Line => {
-    const ours = rates.get(name);
-    if (ours === undefined) throw new Error('nothing was measured');
-    const what = name === 'plain' ? storage.label : `${storage.label}, signed and encrypted`;
-    if (restic === undefined) return { what, ours };
-    const ratio = ours.median / restic.median;
-    const goal = { says: `≥ ${leastRatio} ×`, met: ratio >= leastRatio };
-    return {
-      what,
-      ours,
-      peer: { name: 'restic', measured: restic },
-      ratio,
-      ...(name === 'encrypted' && { goal }),
-    };
+  say(`${name}: restoring`);
+  await cluster.sandbox('wipe', ...holders);
+  let peakMb = 0;
+  const restore = await measureCost(async () => {
+    const applied = await vlogDr(['restore', LOG, '--apply', '--yes', ...config]);
+    const read = await vlogDr(['log', 'read', LOG, ...config], { stdoutFile: restored });
+    peakMb = Math.max(applied.residentMb, read.residentMb);
   });
+  await runProgram('cmp', [original, restored]);
+  await rm(restored);
+  const resticRestore = await measureCost(() => restic('restore', 'latest', '--target', restored));
+  await runProgram('cmp', [original, join(restored, original)]);
+
+  await cluster.sandbox('down', '--delete');
+  for (const path of [original, restored]) await rm(path, { recursive: true });
+  for (const repository of ['encrypted', 'restic']) await storage.remove(repository);
+
+  const rate = ({ ms }: Cost) => single((1_000 * mebibytes) / ms, 'MiB/s');
+  const cpu = ({ cpuMs }: Cost) => single(cpuMs / 1_000, 's');
+  return [
+    compare(`${name}: stored size`, stored, ['restic', resticStored], content.storedBytes),
+    compare(`${name}: backup`, rate(backup), ['restic', rate(resticBackup)], GOAL.backup),
+    compare(`${name}: backup, CPU time`, cpu(backup), ['restic', cpu(resticBackup)]),
+    compare(`${name}: restore to a file`, rate(restore), ['restic', rate(resticRestore)], GOAL.restore),
+    compare(`${name}: restore, CPU time`, cpu(restore), ['restic', cpu(resticRestore)]),
+    atMost(`${name}: restore, peak memory`, single(peakMb, 'MB'), GOAL.restoreMb),
+  ];
 }
 
-function toOutcome(lines: readonly Line[], { mebibytes }: Stage, notes: readonly string[]): Outcome {
-  const noRestic = findProgram('restic') === undefined ? [HOW_TO_GET.restic ?? 'restic'] : [];
-  return {
-    lines,
-    missing: [...s3Missing(), ...noRestic],
-    notes: [
-      `The log has ${mebibytes} MiB of random entries of 4 KiB. restic gets one random file.`,
-      ...notes,
-    ],
+/** An event of a shop, of about 260 bytes. */
+function createEvent(index: number): Buffer {
+  const createItem = () => ({
+    sku: `sku-${randomInt(800)}`,
+    quantity: randomInt(1, 4),
+    cents: randomInt(9_000),
+  });
+  const event = {
+    id: randomUUID(),
+    type: ['order.created', 'order.paid', 'order.shipped'][randomInt(3)],
+    at: new Date(Date.UTC(2026, 0) + 137 * index).toISOString(),
+    customer: `customer-${randomInt(5_000)}`,
+    currency: 'EUR',
+    items: Array.from({ length: randomInt(1, 5) }, createItem),
   };
+  return Buffer.from(JSON.stringify(event));
+}
+
+/**
+ * Writes the same entries to the log and, as `log read` prints them, to a file. Then it moves the log to other
+ * servers, and returns the servers that hold the entries.
+ */
+async function fillSegment(
+  cluster: BenchCluster,
+  file: string,
+  content: Content,
+  mebibytes: number,
+): Promise<string[]> {
+  const log = cluster.log();
+  for (const entries of createBatches(content, mebibytes)) {
+    const lines = Buffer.concat(entries.flatMap((entry) => [entry, NEWLINE]));
+    const [{ outcome }] = await Promise.all([log.append(entries), appendFile(file, lines)]);
+    if (outcome !== 'acknowledged') throw new Error(`the outcome of an append is ${outcome}`);
+  }
+  const chain = await log.chain();
+  if (chain.segments.length > 1) throw new Error('the log moved to another server while it was being filled');
+  const holders = lastSegment(chain).nodeset.map(({ serverId }) => serverId);
+  await log.reconfigure({ exclude: holders });
+  return holders;
+}
+
+/** Yields batches of one mebibyte. */
+function* createBatches({ createEntry }: Content, count: number): Iterable<Buffer[]> {
+  let [index, bytes] = [0, 0];
+  for (let batch = 1; batch <= count; batch += 1) {
+    const entries: Buffer[] = [];
+    while (bytes < batch * MIB) {
+      const entry = createEntry(index++);
+      entries.push(entry);
+      bytes += entry.length;
+    }
+    yield entries;
+  }
+}
+
+interface Cost {
+  readonly ms: number;
+  readonly cpuMs: number;
+}
+
+/** The CPU time is that of the commands which `work` runs, and that of the processes in `servers`. */
+async function measureCost(work: () => Promise<unknown>, servers: readonly number[] = []): Promise<Cost> {
+  // Otherwise one program would wait while the kernel flushes the writes of the other.
+  await runProgram('sync', []);
+  const readCpu = () => readChildrenCpuMs() + readCpuMs(servers);
+  const before = readCpu();
+  const ms = await timed(work);
+  return { ms, cpuMs: readCpu() - before };
+}
+
+async function measureStored({ client, bucket }: S3Peer, repository: string) {
+  let bytes = 0;
+  for await (const page of paginateListObjectsV2({ client }, { Bucket: bucket, Prefix: `${repository}/` }))
+    bytes += sumBy(page.Contents ?? [], ({ Size = 0 }) => Size);
+  return single(bytes / MIB, 'MiB');
 }

@@ -2,128 +2,67 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { TaskPool } from '../src/system/concurrency.ts';
 import { append } from './append.ts';
 import { backupFollow } from './backupFollow.ts';
-import { backupInPath } from './backupInPath.ts';
-import { backups } from './backups.ts';
-import { dataBackup, dataRestore } from './data.ts';
+import { data } from './data.ts';
 import { forceNewCluster } from './forceNewCluster.ts';
 import type { Benchmark, Outcome, Setting } from './harness/benchmark.ts';
-import { describeMachine, type Machine } from './harness/machine.ts';
-import { tableOf } from './harness/print.ts';
+import { describeMachine } from './harness/machine.ts';
+import { formatConditions, formatForTerminal } from './harness/print.ts';
 import { watchStolenShare } from './harness/processUsage.ts';
-import { ROOT } from './harness/programs.ts';
-import { writeGoals, writeResults } from './harness/resultsPage.ts';
+import { ROOT, runProgram } from './harness/programs.ts';
+import { writeResults } from './harness/resultsPage.ts';
 import { logletKinds } from './logletKinds.ts';
 import { longChain } from './longChain.ts';
 import { manyLogs } from './manyLogs.ts';
 import { nativeArchive } from './nativeArchive.ts';
-import { read } from './read.ts';
 import { rebuild } from './rebuild.ts';
-import { reconfigure } from './reconfigure.ts';
 import { restateArchive } from './restateArchive.ts';
-import { restateAssess } from './restateAssess.ts';
-import { restateLink } from './restateLink.ts';
 import { restateReplay } from './restateReplay.ts';
 import { restateRestore } from './restateRestore.ts';
 import { restateStandby } from './restateStandby.ts';
-import { restorePoint } from './restorePoint.ts';
-import { rto } from './rto.ts';
-import { seal } from './seal.ts';
-import { signing } from './signing.ts';
-import { startup } from './startup.ts';
-import { stripes } from './stripes.ts';
 import { totalLoss } from './totalLoss.ts';
-import { virtualisation } from './virtualisation.ts';
 
 /**
- * `npm run bench -- [NAME…] [--quick] [--goals] [--size MIB] [--segments N]` runs the named benchmarks, or all
- * of them, and prints one table. It writes the machine, the versions and every sample to
- * `bench/results/NAME.json`. `--write` also updates their tables in the docs, or with `--goals` the table of
- * goals. The exit code is 1 only if a benchmark failed to run.
+ * `npm run bench -- [NAME…] [--quick] [--size MIB] [--write]` runs the named benchmarks, or all of them. It
+ * prints a table for each, and saves the results in `bench/results/NAME.json`. `--write` also replaces that
+ * table in the docs. The exit code is 1 if a benchmark could not run, but not if it missed a goal.
  */
 const BENCHMARKS: readonly Benchmark[] = [
-  startup,
-  rebuild,
-  longChain,
-  manyLogs,
-  backups,
-  seal,
-  backupInPath,
   backupFollow,
-  append,
-  stripes,
-  virtualisation,
-  reconfigure,
-  logletKinds,
-  restorePoint,
+  manyLogs,
+  rebuild,
+  forceNewCluster,
   nativeArchive,
-  rto,
-  forceNewCluster,
-  read,
-  dataBackup,
-  dataRestore,
+  data,
   totalLoss,
+  restateArchive,
   restateRestore,
   restateReplay,
   restateStandby,
-  signing,
-  restateArchive,
-  restateLink,
-  restateAssess,
-];
-
-/** The benchmarks that have a goal. Those with small margins come first, so that a miss shows early. */
-const WITH_GOALS: readonly Benchmark[] = [
   longChain,
-  logletKinds,
-  forceNewCluster,
-  backupFollow,
-  restateArchive,
-  restateRestore,
-  rebuild,
-  manyLogs,
-  restateReplay,
   append,
-  dataRestore,
-  dataBackup,
-  totalLoss,
-  restateLink,
-  restateStandby,
+  logletKinds,
 ];
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     quick: { type: 'boolean', default: false },
-    goals: { type: 'boolean', default: false },
     size: { type: 'string' },
-    segments: { type: 'string' },
     write: { type: 'boolean', default: false },
   },
 });
 
-// Node 20 reads the extra certificates at every start, which would inflate the times of both vlog-dr and bare
-// Node.
+// Node 20 parses the extra certificates at every start, which would add to the time of each command.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
-type Cleanups = (() => Promise<unknown>)[];
+/** The cleanups of the running benchmark. They also run on a signal, so that no cluster is left behind. */
+const cleanups: (() => Promise<unknown>)[] = [];
 
-/**
- * The pending cleanups of the run, and of each benchmark. They also run on a signal, so that no cluster is
- * left behind.
- */
-const runCleanups: Cleanups = [];
-const allCleanups: Cleanups[] = [runCleanups];
-
-async function cleanUp(cleanups: Cleanups): Promise<void> {
+async function cleanUp(): Promise<void> {
   for (const one of cleanups.splice(0).reverse())
     await one().catch((error: unknown) => process.stderr.write(`${error}\n`));
-}
-
-async function cleanUpAll(): Promise<void> {
-  for (const cleanups of allCleanups.toReversed()) await cleanUp(cleanups);
 }
 
 /** The cleanup after a signal. It makes the running benchmark fail, and the next one must not start. */
@@ -131,58 +70,32 @@ let stopping: Promise<void> | undefined;
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => {
-    stopping ??= cleanUpAll().finally(() => process.exit(130));
+    stopping ??= cleanUp().finally(() => process.exit(130));
   });
 
-const resources = new Map<string, Promise<unknown>>();
-
-function shared<T>(key: string, start: (setting: Setting) => Promise<T>): Promise<T> {
-  if (!resources.has(key)) resources.set(key, createSetting(key, runCleanups).then(start));
-  return resources.get(key) as Promise<T>;
-}
-
-async function createSetting(name: string, cleanups: Cleanups): Promise<Setting> {
+async function runOne({ name, run }: Benchmark): Promise<void> {
+  const began = performance.now();
   const dir = await mkdtemp(join(tmpdir(), `vlog-dr-bench-${name}-`));
   cleanups.push(() => rm(dir, { recursive: true, force: true }));
-  return {
+  const machine = await describeMachine(dir);
+  const setting: Setting = {
     quick: values.quick,
-    goalsOnly: values.goals,
     ...(values.size !== undefined && { sizeMib: Number(values.size) }),
-    ...(values.segments !== undefined && { segments: Number(values.segments) }),
     dir,
-    say: (text) => process.stderr.write(`${name}: ${text}\n`),
+    say: (text) =>
+      process.stderr.write(`${name}, ${Math.round((performance.now() - began) / 1_000)} s: ${text}\n`),
     defer: (one) => cleanups.push(one),
-    shared,
+    uses: (program, version) => {
+      machine.versions[program] = version;
+    },
   };
-}
-
-async function runOne(benchmark: Benchmark, machine: Machine): Promise<Outcome> {
-  await stopping;
-  const cleanups: Cleanups = [];
-  allCleanups.push(cleanups);
-  const began = performance.now();
-  try {
-    const setting = await createSetting(benchmark.name, cleanups);
-    const readStolenShare = watchStolenShare();
-    const measured = await benchmark.run(setting);
-    const outcome = noteStolenShare(values.goals ? pickGoals(measured) : measured, readStolenShare());
-    await keep(benchmark.name, { quick: values.quick, machine, ...outcome });
-    if (values.write && !values.goals)
-      await writeResults(
-        new Map([[benchmark.name, outcome]]),
-        machine,
-        BENCHMARKS.map(({ name }) => name),
-      );
-    setting.say(`done in ${((performance.now() - began) / 1_000).toFixed(0)} s`);
-    return outcome;
-  } finally {
-    await cleanUp(cleanups);
-  }
-}
-
-/** The notes describe the method, and belong to the benchmark's own table. */
-function pickGoals({ lines, missing = [] }: Outcome): Outcome {
-  return { lines: lines.filter(({ goal }) => goal !== undefined), missing };
+  const readStolenShare = watchStolenShare();
+  const outcome = noteStolenShare(await run(setting), readStolenShare());
+  if (outcome.missing?.length) throw new Error(outcome.missing.join('; '));
+  setting.say('done');
+  process.stdout.write(`${name}\n${formatForTerminal(outcome)}\n${formatConditions(machine)}\n\n`);
+  await save(name, { quick: values.quick, machine, ...outcome });
+  if (values.write) await writeResults(name, outcome, machine);
 }
 
 function noteStolenShare(outcome: Outcome, share: number): Outcome {
@@ -190,59 +103,44 @@ function noteStolenShare(outcome: Outcome, share: number): Outcome {
   return share >= 0.02 ? { ...outcome, notes: [...(outcome.notes ?? []), note] } : outcome;
 }
 
-async function keep(name: string, result: object): Promise<void> {
+async function save(name: string, result: object): Promise<void> {
   const dir = join(ROOT, 'bench', 'results');
   await mkdir(dir, { recursive: true });
   const at = new Date().toISOString();
   await writeFile(join(dir, `${name}.json`), `${JSON.stringify({ name, at, ...result }, undefined, 1)}\n`);
 }
 
-function aboutOf({ cpu, cores, memoryGb, system, loadAverage, fdatasyncMs, versions }: Machine): string {
-  const programs = Object.entries(versions).map(([program, version]) => `${program} ${version}`);
-  return (
-    `${cores} × ${cpu}, ${memoryGb} GB, ${system}, load ${loadAverage.join(' ')}, ` +
-    `fdatasync ${fdatasyncMs.median.toFixed(2)} ms\n${programs.join(' · ')}`
-  );
+function findUsageProblem(): string | undefined {
+  const names = BENCHMARKS.map(({ name }) => name);
+  const unknown = positionals.find((name) => !names.includes(name));
+  if (unknown !== undefined) return `There is no benchmark ${unknown}. Choose from ${names.join(', ')}.`;
+  if (!/^[1-9]\d*$/.test(values.size ?? '1')) return '--size takes a whole number of MiB.';
+  if (values.write && (values.quick || values.size !== undefined))
+    return '--write cannot be combined with --quick or --size, because the goals apply to the full sizes.';
+  return undefined;
 }
 
 async function main(): Promise<number> {
-  const unknown = positionals.filter((name) => !BENCHMARKS.some((one) => one.name === name));
-  if (unknown.length > 0) {
-    const known = BENCHMARKS.map((one) => one.name).join(', ');
-    process.stderr.write(`There is no benchmark ${unknown.join(', ')}; there are ${known}.\n`);
+  const problem = findUsageProblem();
+  if (problem !== undefined) {
+    process.stderr.write(`${problem}\n`);
     return 2;
   }
-  if (values.write && values.quick) {
-    process.stderr.write('--write cannot be combined with --quick, whose timings mean nothing.\n');
-    return 2;
-  }
-  if (values.write && values.goals && (positionals[0] ?? values.size ?? values.segments) !== undefined) {
-    process.stderr.write('--goals --write records one run of all goals, so it takes no names or sizes.\n');
-    return 2;
-  }
-  const machine = await describeMachine(tmpdir());
-  const chosen = (values.goals && positionals.length === 0 ? WITH_GOALS : BENCHMARKS)
-    .filter(({ name, isFullOnly }) =>
-      positionals.length === 0 ? !(values.quick && isFullOnly) : positionals.includes(name),
-    )
-    .sort((a, b) => positionals.indexOf(a.name) - positionals.indexOf(b.name));
-  let broke = 0;
-  // The timings of a quick run do not matter, so it runs two benchmarks at a time.
-  const results = await TaskPool.each(chosen, values.quick ? 2 : 1, async (benchmark) => {
+  // A published table names the commit, so it must not come from an older build.
+  if (values.write) await runProgram(process.execPath, [join(ROOT, '.build', 'bundle.js')]);
+  const named = positionals.flatMap((name) => BENCHMARKS.filter((one) => one.name === name));
+  let code = 0;
+  for (const benchmark of named.length > 0 ? named : BENCHMARKS) {
+    await stopping;
     try {
-      return [[benchmark.name, await runOne(benchmark, machine)] as const];
+      await runOne(benchmark);
     } catch (error) {
-      broke = 1;
-      process.stderr.write(`${benchmark.name} BROKE: ${error instanceof Error ? error.stack : error}\n`);
-      return [];
+      code = 1;
+      process.stderr.write(`${benchmark.name} FAILED: ${error instanceof Error ? error.stack : error}\n`);
     }
-  });
-  await cleanUpAll();
-  const outcomes = new Map(results.flat());
-  if (values.write && values.goals && broke === 0) await writeGoals(outcomes, machine);
-  const about = aboutOf(machine);
-  process.stdout.write(`${tableOf(outcomes)}\n${about}\n`);
-  return broke;
+    await cleanUp();
+  }
+  return code;
 }
 
 process.exitCode = await main();

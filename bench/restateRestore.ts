@@ -1,4 +1,4 @@
-import { createHash, randomBytes } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { type Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -9,30 +9,28 @@ import { listed } from '../src/repository/repository.ts';
 import { TaskPool } from '../src/system/concurrency.ts';
 import { systemClock } from '../src/system/machine.ts';
 import { retry } from '../src/system/retry.ts';
-import type { Benchmark, Line } from './harness/benchmark.ts';
-import { statisticsOf, timed } from './harness/measure.ts';
+import type { Benchmark } from './harness/benchmark.ts';
+import { compare } from './harness/lines.ts';
+import { single, statisticsOf, timed } from './harness/measure.ts';
 import { vlogDr } from './harness/programs.ts';
 import {
   awaitState,
   describeRestore,
   type Lab,
   markState,
-  measureOwnRecovery,
   measureRestore,
   PARTITIONS,
   POLLING,
   post,
   type Restored,
   saveLineage,
-  seconds,
   startLab,
   wipe,
 } from './harness/restateLab.ts';
 import { type S3Peer, s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = 3;
+const GOAL = { most: 3 };
 const MIB = 1024 * 1024;
-const ROUNDS = 3;
 
 /**
  * Measures `restore --to POINT` onto one empty Restate node, from the start of the command until the
@@ -42,50 +40,39 @@ const ROUNDS = 3;
 export const restateRestore: Benchmark = {
   name: 'restate-restore',
   async run(setting) {
-    if (setting.quick) return { lines: [] };
     if (s3Missing().length > 0) return { lines: [], missing: s3Missing() };
     const lab = await startLab(setting, await startS3(setting));
-    const sends = setting.sizeMib ?? 1024;
+    const sends = setting.sizeMib ?? (setting.quick ? 8 : 1024);
     setting.say('filling the partitions');
     await fill(lab, sends);
     setting.say('creating the restore point');
     await withCache(lab, () => createPoint(lab));
     const resetLineage = await saveLineage(setting, lab);
-    const rounds: Round[] = [];
-    for (let round = 1; round <= ROUNDS; round += 1) {
-      const measured = await measureRound(lab, sends, resetLineage);
-      setting.say(`with the cache: ${describeRestore(measured.cached)}`);
-      setting.say(
-        `${describeRestore(measured)}; download ${seconds(measured.downloadMs)}, start ${seconds(measured.startMs)}`,
-      );
-      rounds.push(measured);
-    }
-    const collect = (pick: (round: Round) => number) => statisticsOf(rounds.map(pick));
-    const baseline = await collect(({ downloadMs, startMs }) => downloadMs + startMs);
-    const compare = async (
-      what: string,
-      pick: (round: Round) => number,
-    ): Promise<Line & { ratio: number }> => {
-      const ours = await collect(pick);
-      const peer = { name: 'a download and a node’s start', measured: baseline };
-      const size = Math.round((rounds[0]?.bytes ?? 0) / MIB);
-      return { what: `${size} MiB, ${what}`, ours, peer, ratio: ours.median / baseline.median };
+    const restore = async (): Promise<Restored> => {
+      const restored = await restoreAndCount(lab, sends);
+      setting.say(describeRestore(restored));
+      return restored;
     };
-    const answered = await compare('until the application answers', ({ answeredMs }) => answeredMs);
-    const cached = await compare('with `snapshotCache`, until it answers', (one) => one.cached.answeredMs);
-    const residentMb = Math.max(...rounds.map(({ restore }) => restore.residentMb));
+    const [cached, baselines]: [number[], number[]] = [[], []];
+    while (cached.length < (setting.quick ? 1 : 3)) {
+      cached.push((await withCache(lab, restore)).answeredMs);
+      baselines.push(await measureBaseline(lab, sends));
+      await resetLineage();
+    }
+    const uncached = await restore();
+    const peer = ["a download and a node's start", await statisticsOf(baselines)] as const;
+    const size = `${sends.toLocaleString('en')} MiB`;
     return {
       lines: [
-        answered,
-        { ...cached, goal: { says: `≤ ${GOAL} ×`, met: cached.ratio <= GOAL } },
-        await compare('without the cache, until the command ends', ({ restore }) => restore.ms),
-        await compare('loaded by Restate alone, without any check', ({ ownMs }) => ownMs),
-        await compare(
-          'the same, plus one download with SHA-256',
-          ({ ownMs, hashingMs }) => ownMs + hashingMs,
+        compare(
+          `${size} with \`snapshotCache\`, until the application answers`,
+          await statisticsOf(cached),
+          peer,
+          GOAL,
         ),
+        compare('without the cache, until the application answers', single(uncached.answeredMs), peer),
+        { what: 'without the cache, until the command ends', ours: single(uncached.restore.ms) },
       ],
-      notes: [`The restore used at most ${Math.round(residentMb)} MB of memory.`],
     };
   },
 };
@@ -110,16 +97,6 @@ async function createPoint({ address, configFile }: Lab): Promise<void> {
   await vlogDr(['restore-point', 'create', '--name', 'bench', '--config', configFile]);
 }
 
-interface Round extends Restored {
-  readonly cached: Restored;
-  readonly downloadMs: number;
-  /** A download that also hashes each object. */
-  readonly hashingMs: number;
-  readonly ownMs: number;
-  readonly startMs: number;
-  readonly bytes: number;
-}
-
 async function withCache<T>({ configFile, s3 }: Lab, work: () => Promise<T>): Promise<T> {
   await appendFile(configFile, `snapshotCache: s3://${s3.bucket}/cache\n`);
   const result = await work();
@@ -138,20 +115,13 @@ async function restoreAndCount(lab: Lab, sends: number): Promise<Restored> {
   return restored;
 }
 
-async function measureRound(lab: Lab, sends: number, resetLineage: () => Promise<void>): Promise<Round> {
-  const { sandbox, s3 } = lab;
-  await resetLineage();
-  const cached = await withCache(lab, () => restoreAndCount(lab, sends));
-  await resetLineage();
-  const restored = await restoreAndCount(lab, sends);
-  await sandbox('kill', 'n1');
-  const download = await measureDownload(s3);
-  const startMs = await timed(() => Promise.all([sandbox('start', 'n1'), awaitState(lab)]));
-  await sandbox('kill', 'n1');
-  return { ...restored, cached, startMs, ownMs: await measureOwnRecovery(lab), ...download };
+async function measureBaseline(lab: Lab, mebibytes: number): Promise<number> {
+  await lab.sandbox('kill', 'n1');
+  const downloadMs = await measureDownload(lab.s3, mebibytes);
+  return downloadMs + (await timed(() => Promise.all([lab.sandbox('start', 'n1'), awaitState(lab)])));
 }
 
-async function measureDownload(s3: S3Peer): Promise<Pick<Round, 'downloadMs' | 'hashingMs' | 'bytes'>> {
+async function measureDownload(s3: S3Peer, mebibytes: number): Promise<number> {
   const bucket = await openS3Repository(`s3://${s3.bucket}`, s3);
   const keys = await listed(bucket, 'dr/restate-bases/', (key) => (key.endsWith('.chunk') ? key : undefined));
   await bucket.close();
@@ -160,14 +130,12 @@ async function measureDownload(s3: S3Peer): Promise<Pick<Round, 'downloadMs' | '
     bytes += chunk.length;
     done();
   };
-  const download = (consume: (body: Readable) => Promise<unknown>): Promise<number> =>
-    timed(() =>
-      TaskPool.each(keys, 4, async (Key) => {
-        const { Body } = await s3.client.send(new GetObjectCommand({ Bucket: s3.bucket, Key }));
-        await consume(Body as Readable);
-      }),
-    );
-  const downloadMs = await download((body) => pipeline(body, new Writable({ write })));
-  const hashingMs = await download((body) => pipeline(body, createHash('sha256').resume()));
-  return { downloadMs, hashingMs, bytes };
+  const ms = await timed(() =>
+    TaskPool.each(keys, 4, async (Key) => {
+      const { Body } = await s3.client.send(new GetObjectCommand({ Bucket: s3.bucket, Key }));
+      await pipeline(Body as Readable, new Writable({ write }));
+    }),
+  );
+  if (bytes < mebibytes * MIB) throw new Error(`the base holds only ${bytes} bytes`);
+  return ms;
 }

@@ -11,11 +11,12 @@ import { TaskPool } from '../src/system/concurrency.ts';
 import { systemClock } from '../src/system/machine.ts';
 import { retry } from '../src/system/retry.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
-import { statisticsOf, timed } from './harness/measure.ts';
+import { atMost } from './harness/lines.ts';
+import { single, statisticsOf, timed } from './harness/measure.ts';
 import { vlogDr } from './harness/programs.ts';
 import { describePayment, RestateCalls } from './harness/restateCalls.ts';
 import { RestateFollower } from './harness/restateFollower.ts';
-import { configureNodes, post } from './harness/restateLab.ts';
+import { configureNodes, post, requireRestate } from './harness/restateLab.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
 const GOAL = { lagMs: 5_000, firstCallMs: 10_000 };
@@ -31,65 +32,30 @@ const POLLING = { forMs: 120_000, everyMs: 50 };
  */
 export const restateStandby: Benchmark = {
   name: 'restate-standby',
-  isFullOnly: true,
   async run(setting) {
     if (s3Missing().length > 0) return { lines: [], missing: s3Missing() };
     const { quick, sizeMib = quick ? 2 * SMALL_MIB : 1024 } = setting;
-    let [production, standby] = await startSites(setting);
-    let load: Awaited<ReturnType<typeof measureLag>> | undefined;
-    const measure = async (fromMib: number, mib: number): Promise<Round[]> => {
-      setting.say(`filling the partitions to ${mib} MiB`);
-      await fill(production, mib - fromMib);
-      const rounds: Round[] = [];
-      while (rounds.length < (quick ? 1 : 3)) {
-        const pair = await startPair(setting, production, standby);
-        load ??= await measureLag(setting, pair);
-        rounds.push(await failOver(setting, pair, { rate: load.sustained / 2, mib }));
-        [production, standby] = [standby, production];
-      }
-      return rounds;
-    };
-    const [small, large] = [await measure(0, SMALL_MIB), await measure(SMALL_MIB, sizeMib)];
-    if (load === undefined) throw new Error('no round has run');
-    const compare = async (what: string, key: keyof Round) => {
-      const ours = await statisticsOf(large.map((round) => round[key]));
-      const measured = await statisticsOf(small.map((round) => round[key]));
-      return {
-        what: `${sizeMib} MiB, ${what}`,
-        ours,
-        peer: { name: `${SMALL_MIB} MiB`, measured },
-        ratio: ours.median / measured.median,
-      };
-    };
-    const { lag, rate, sustained } = load;
-    const first = await statisticsOf([...small, ...large].map(({ firstMs }) => firstMs));
-    const scaling = await compare('until the first payment', 'firstMs');
-    const lines: Line[] = [
-      {
-        what: `lag at ${Math.round(rate)} payments/s, p99`,
-        ours: { ...lag, median: lag.p99 },
-        goal: { says: '≤ 5 s', met: lag.p99 <= GOAL.lagMs },
-      },
-      {
-        what: 'from the confirmation to the first payment',
-        ours: first,
-        goal: { says: 'each ≤ 10 s', met: first.max <= GOAL.firstCallMs },
-      },
-      scaling,
-      await compare('until every partition has answered', 'verifiedMs'),
-      await compare('until the command ends, with new snapshots', 'endedMs'),
-    ];
+    const [east, west] = await startSites(setting);
+    await fill(east, SMALL_MIB);
+    const pair = await startPair(setting, east, west);
+    const { lag, rate, sustained } = await measureLag(setting, pair);
+    const small = await failOver(setting, pair, { rate, mib: SMALL_MIB });
+    setting.say(`filling the partitions to ${sizeMib} MiB`);
+    await fill(west, sizeMib - SMALL_MIB);
+    const large = await failOver(setting, await startPair(setting, west, east), { rate, mib: sizeMib });
     return {
-      lines,
-      notes: [
-        `With six nodes, ${PARTITIONS} partitions, both followers and the S3 server, the machine ` +
-          `sustains ${Math.round(sustained)} payments/s.`,
+      lines: [
+        atMost(`lag at ${Math.round(rate)} payments/s, p99`, single(lag.p99), GOAL.lagMs),
+        ...small,
+        ...large,
       ],
+      notes: [`With both sites running, the machine sustains ${Math.round(sustained)} payments/s.`],
     };
   },
 };
 
 async function startSites(setting: Setting): Promise<[Sandbox, Sandbox]> {
+  await requireRestate(setting);
   const s3 = await startS3(setting);
   const { endpoint, region } = s3;
   const locate = (name: string) => ({ url: `s3://${s3.bucket}/${name}`, endpoint, region });
@@ -165,9 +131,9 @@ async function startPair(setting: Setting, production: Sandbox, standby: Sandbox
 type Pair = Awaited<ReturnType<typeof startPair>>;
 
 async function measureLag({ quick, say }: Setting, { calls, follower }: Pair) {
-  const [warmMs, lagMs] = quick ? [2_000, 10_000] : [10_000, 60_000];
+  const [warmMs, lagMs] = quick ? [1_000, 2_000] : [5_000, 40_000];
   await calls.sustain(Infinity, warmMs);
-  const sustained = await calls.sustain(Infinity, 1.5 * warmMs);
+  const sustained = await calls.sustain(Infinity, 2 * warmMs);
   await calls.sustain(sustained / 2, warmMs);
   const [rate, samples] = await Promise.all([calls.sustain(sustained / 2, lagMs), follower.sampleLag(lagMs)]);
   const lag = await statisticsOf(samples);
@@ -178,17 +144,11 @@ async function measureLag({ quick, say }: Setting, { calls, follower }: Pair) {
 }
 
 /** Each time runs from the start of `vlog-dr apply`, so it also includes the start of the program. */
-interface Round {
-  readonly firstMs: number;
-  readonly verifiedMs: number;
-  readonly endedMs: number;
-}
-
 async function failOver(
   { say, dir }: Setting,
   pair: Pair,
   { rate, mib }: { rate: number; mib: number },
-): Promise<Round> {
+): Promise<Line[]> {
   const { production, standby, archiver, follower, calls } = pair;
   await calls.sustain(rate, 5_000);
   // These calls fail when the nodes are killed.
@@ -201,7 +161,6 @@ async function failOver(
     const { path, body } = describePayment(count);
     return post(`${listOrigins(standby)[0]}${path}`, body, AbortSignal.timeout(1_000));
   };
-  const began = Date.now();
   const [applied, firstMs] = await Promise.all([
     vlogDr(['apply', file, '--yes', '--json', ...config]),
     timed(() => retry(systemClock, POLLING, pay, () => true)),
@@ -218,9 +177,9 @@ async function failOver(
   const { steps } = JSON.parse(applied.stdout) as { steps: StepReport[] };
   const times = steps.map(({ step, startedAt, finishedAt = NaN }) => `${step} ${finishedAt - startedAt}`);
   say(`first payment after ${Math.round(firstMs)} ms (${times.join(', ')})`);
-  return {
-    firstMs,
-    verifiedMs: (steps.find(({ step }) => step === 'verify')?.finishedAt ?? NaN) - began,
-    endedMs: applied.ms,
-  };
+  const what = `promotion with ${mib.toLocaleString('en')} MiB`;
+  return [
+    atMost(`${what}, until the first payment`, single(firstMs), GOAL.firstCallMs),
+    { what: `${what}, until the command ends`, ours: single(applied.ms) },
+  ];
 }

@@ -7,12 +7,8 @@ export interface Setting {
    * meaningful.
    */
   readonly quick: boolean;
-  /** Measurements without a goal may be skipped. The others keep their sizes and their number of rounds. */
-  readonly goalsOnly: boolean;
   /** The amount of log data, if `--size` was given. */
   readonly sizeMib?: number;
-  /** The number of segments to rebuild, if `--segments` was given. */
-  readonly segments?: number;
   /** A private temporary directory, which is deleted afterwards. All measurements use the same disk. */
   readonly dir: string;
   /** Prints a progress message. */
@@ -21,11 +17,8 @@ export interface Setting {
    * Registers a cleanup that runs when the benchmark ends, even if it fails. Cleanups run in reverse order.
    */
   readonly defer: (undo: () => Promise<unknown>) => void;
-  /**
-   * Starts a resource once for all benchmarks that use the same key. Its cleanups run when the whole run
-   * ends.
-   */
-  readonly shared: <T>(key: string, start: (setting: Setting) => Promise<T>) => Promise<T>;
+  /** Records the version of another program that takes part, which is published with the results. */
+  readonly uses: (program: string, version: string) => void;
 }
 
 /** One comparison, shown as a line of the table. */
@@ -40,17 +33,12 @@ export interface Line {
 
 export interface Outcome {
   readonly lines: readonly Line[];
-  /** The peers that are not installed on this machine, and how to install them. */
+  /** The programs that are not installed, and how to install them. A run that lacks one fails. */
   readonly missing?: readonly string[];
   readonly notes?: readonly string[];
 }
 
 export interface Benchmark {
   readonly name: string;
-  /**
-   * Marks a benchmark that is meaningless at a small size. `--quick` skips it unless it is named on the
-   * command line.
-   */
-  readonly isFullOnly?: true;
   run(setting: Setting): Promise<Outcome>;
 }

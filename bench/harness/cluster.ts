@@ -1,5 +1,7 @@
 import { existsSync } from 'node:fs';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { parse, stringify } from 'yaml';
 import { loadConfig } from '../../src/cli/configFile.ts';
 import { type LogId, logId } from '../../src/core/ids.ts';
 import { connect } from '../../src/engines/native/connect.ts';
@@ -11,9 +13,6 @@ import type { Setting } from './benchmark.ts';
 import { vlogDr } from './programs.ts';
 
 export const LOG = logId('1');
-
-/** Resolves when every benchmark that has asked for the shared cluster has ended. */
-let lastTurn = Promise.resolve();
 
 /**
  * A cluster of real processes, started through the CLI as a user would start it. This process is its client.
@@ -37,23 +36,12 @@ export class BenchCluster {
     defer(async () => existsSync(place) && (await vlogDr(down, { mayFail: true })));
     const { stdout } = await vlogDr(['sandbox', 'up', '--dir', place, '--json', ...flags]);
     const { logServers } = JSON.parse(stdout) as Pick<BenchCluster, 'logServers'>;
-    const { connection, disconnect } = await connectTo(join(place, 'vlog-dr.yaml'));
+    // A sandbox shortens the timeouts for its drills. The benchmarks use the defaults.
+    const config = join(place, 'vlog-dr.yaml');
+    await writeFile(config, stringify({ ...parse(await readFile(config, 'utf8')), timeouts: undefined }));
+    const { connection, disconnect } = await connectTo(config);
     defer(disconnect);
     return new BenchCluster(place, connection, logServers);
-  }
-
-  /**
-   * Returns a cluster for a benchmark that damages no server and tolerates entries from other benchmarks. In
-   * a quick run, such benchmarks take turns on one small cluster, because starting a cluster takes longer
-   * than running them.
-   */
-  static async reusable(setting: Setting, name: string, ...flags: string[]): Promise<BenchCluster> {
-    if (!setting.quick) return await BenchCluster.up(setting, name, ...flags);
-    const ended = new Promise<void>((end) => setting.defer(async () => end()));
-    const previous = lastTurn;
-    lastTurn = previous.then(() => ended);
-    await previous;
-    return await setting.shared('cluster', (own) => BenchCluster.up(own, 'shared', '--servers', '3'));
   }
 
   get config(): string {

@@ -1,5 +1,5 @@
-import { randomBytes, randomFillSync } from 'node:crypto';
-import { open, readFile, rm, writeFile } from 'node:fs/promises';
+import { randomBytes } from 'node:crypto';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { DeleteObjectsCommand, paginateListObjectsV2 } from '@aws-sdk/client-s3';
@@ -8,17 +8,15 @@ import { newIdentity } from '../../src/repository/signed/age.ts';
 import { PrivateKey } from '../../src/repository/signed/key.ts';
 import type { Setting } from './benchmark.ts';
 import type { BenchCluster } from './cluster.ts';
-import { findProgram, type Ran, runProgram } from './programs.ts';
 import type { S3Peer } from './s3Peer.ts';
 
 export const MIB = 2 ** 20;
 
-/** A bucket or a directory, in which vlog-dr and restic each keep a repository under a name. */
+/** A bucket or a directory that holds repositories under different names. */
 export interface Storage {
   readonly label: string;
   /** The `repository` section of a configuration. */
   describe(name: string): object;
-  resticUrl(name: string): string;
   remove(name: string): Promise<void>;
 }
 
@@ -27,16 +25,14 @@ export function inDirectory({ dir }: Setting): Storage {
   return {
     label: 'in a directory',
     describe: (name) => ({ url: pathToFileURL(pathOf(name)).href }),
-    resticUrl: pathOf,
     remove: (name) => rm(pathOf(name), { recursive: true, force: true }),
   };
 }
 
-export function inBucket({ client, bucket: Bucket, endpoint, region }: S3Peer): Storage {
+export function inBucket({ client, bucket: Bucket, endpoint, region, caFile }: S3Peer): Storage {
   return {
     label: 'on S3',
-    describe: (name) => ({ url: `s3://${Bucket}/${name}`, endpoint, region }),
-    resticUrl: (name) => `s3:${endpoint}/${Bucket}/${name}`,
+    describe: (name) => ({ url: `s3://${Bucket}/${name}`, endpoint, region, caFile }),
     remove: async (name) => {
       for await (const { Contents = [] } of paginateListObjectsV2(
         { client },
@@ -51,7 +47,7 @@ export function inBucket({ client, bucket: Bucket, endpoint, region }: S3Peer): 
 
 /** Writes a copy of the cluster's configuration with a repository of its own, and returns its path. */
 export async function configureRepository(
-  cluster: BenchCluster,
+  cluster: Pick<BenchCluster, 'dir' | 'config'>,
   storage: Storage,
   name: 'plain' | 'encrypted',
 ): Promise<string> {
@@ -71,45 +67,4 @@ async function createKeys(base: string): Promise<object> {
   await writeFile(`${base}.pem`, pem, { mode: 0o600 });
   await writeFile(`${base}.age`, identity, { mode: 0o600 });
   return { trusted: [key.text], file: `${base}.pem`, recipients: [recipient], identity: `${base}.age` };
-}
-
-/** Writes a file of random bytes, which are incompressible like the benchmark's entries. */
-export async function dataFile({ dir }: Setting, mebibytes: number): Promise<string> {
-  const path = join(dir, 'data');
-  const file = await open(path, 'w');
-  const block = Buffer.alloc(MIB);
-  try {
-    for (let written = 0; written < mebibytes; written += 1) await file.write(randomFillSync(block));
-  } finally {
-    await file.close();
-  }
-  return path;
-}
-
-/** Runs restic with its default settings. Its format deduplicates and encrypts the data. */
-export class Restic {
-  readonly #path: string;
-  readonly #storage: Storage;
-  readonly #env = { RESTIC_PASSWORD: randomBytes(16).toString('hex') };
-
-  constructor(path: string, storage: Storage) {
-    this.#path = path;
-    this.#storage = storage;
-  }
-
-  static find(storage: Storage): Restic | undefined {
-    const path = findProgram('restic');
-    return path === undefined ? undefined : new Restic(path, storage);
-  }
-
-  /** Replaces the repository with an empty one. */
-  async reset(): Promise<void> {
-    await this.#storage.remove('restic');
-    await this.run('init');
-  }
-
-  run(...args: string[]): Promise<Ran> {
-    const repository = this.#storage.resticUrl('restic');
-    return runProgram(this.#path, ['--no-cache', '--repo', repository, ...args], { env: this.#env });
-  }
 }

@@ -1,39 +1,36 @@
-import { execFile } from 'node:child_process';
 import { closeSync, fdatasyncSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs';
 import { arch, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { type Measured, statisticsOf } from './measure.ts';
-import { findProgram, findRestatectl, ROOT, versionOf } from './programs.ts';
+import { BIN, readVersion, runProgram } from './programs.ts';
 
 /** The properties of the machine that affect the results. */
 export interface Machine {
+  readonly commit: string;
   readonly cpu: string;
   readonly cores: number;
   readonly memoryGb: number;
   readonly system: string;
   readonly fileSystem: string;
   readonly loadAverage: readonly number[];
-  readonly fdatasyncMs: Measured;
-  readonly versions: Readonly<Record<string, string>>;
+  readonly fdatasyncMs: number;
+  readonly versions: Record<string, string>;
 }
 
 export async function describeMachine(dir: string): Promise<Machine> {
   const [cpu] = cpus();
   return {
+    commit: await describeCommit(),
     cpu: cpu?.model.trim() ?? 'unknown',
     cores: cpus().length,
     memoryGb: Math.round(totalmem() / 2 ** 30),
     system: `${type()} ${release()} ${arch()}`,
     fileSystem: `type 0x${statfsSync(dir).type.toString(16)}`,
     loadAverage: loadavg().map((load) => Number(load.toFixed(1))),
-    fdatasyncMs: await fdatasync(dir),
+    fdatasyncMs: (await fdatasync(dir)).median,
     versions: {
-      'vlog-dr': await commit(),
-      node: process.versions.node,
-      etcd: await versionOf(findProgram('etcd'), '--version'),
-      etcdctl: await versionOf(findProgram('etcdctl'), 'version'),
-      restatectl: await versionOf(findRestatectl(), '--version'),
+      'vlog-dr': await readVersion(process.execPath, BIN, '--version'),
+      Node: process.versions.node,
     },
   };
 }
@@ -55,12 +52,13 @@ async function fdatasync(dir: string): Promise<Measured> {
   return await statisticsOf(samples);
 }
 
-async function commit(): Promise<string> {
-  const git = (...args: string[]) => promisify(execFile)('git', args, { cwd: ROOT });
+/** Changed pages do not make the checkout dirty, because every published run changes one. */
+async function describeCommit(): Promise<string> {
+  const git = async (...args: string[]) => (await runProgram('git', args)).stdout.trim();
   try {
-    const { stdout } = await git('describe', '--always', '--dirty');
-    return stdout.trim();
+    const changes = await git('status', '--porcelain', '--untracked-files=no', '--', ':!*.md');
+    return `${await git('rev-parse', '--short=8', 'HEAD')}${changes === '' ? '' : '-dirty'}`;
   } catch {
-    return 'no checkout';
+    return 'unknown';
   }
 }

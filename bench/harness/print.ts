@@ -1,75 +1,49 @@
 import Table from 'cli-table3';
 import type { Line, Outcome } from './benchmark.ts';
+import type { Machine } from './machine.ts';
 import type { Measured } from './measure.ts';
 
-const HEAD = ['benchmark', 'what', 'vlog-dr', 'peer', 'ratio', 'goal', ''];
+const HEAD = ['Case', 'vlog-dr', 'Compared with', 'Goal'];
 
-/** Formats the results as the table that is printed at the end of a run. */
-export function tableOf(outcomes: ReadonlyMap<string, Outcome>): string {
+export function formatForTerminal({ lines, notes = [] }: Outcome): string {
   const table = new Table({ head: HEAD, style: { head: [], border: [], compact: true } });
-  table.push(...rowsOf(outcomes));
-  return [table.toString(), ...notesOf(outcomes)].join('\n');
+  table.push(...lines.map(formatRow));
+  return [table.toString(), ...notes].join('\n');
 }
 
-/** Formats the results of one benchmark as a Markdown table for the docs, followed by its notes. */
-export function markdownOf(name: string, outcome: Outcome): string {
-  const one = new Map([[name, outcome]]);
-  const notes = notesOf(one).map((note) => `- ${note.slice(`${name}: `.length)}`);
-  return [...formatMarkdownTable(rowsOf(one)), ...(notes.length > 0 ? ['', ...notes] : [])].join('\n');
+/** Formats a table without its empty columns, followed by the notes. */
+export function formatMarkdown({ lines, notes = [] }: Outcome): string {
+  const rows = lines.map(formatRow);
+  const isUsed = (_: string, column: number) => rows.some((cells) => cells[column] !== '');
+  const join = (cells: readonly string[]) => `| ${cells.filter(isUsed).join(' | ')} |`;
+  const table = [join(HEAD), `|${'---|'.repeat(HEAD.filter(isUsed).length)}`, ...rows.map(join)];
+  return [...table, '', ...notes.map((note) => `- ${note}`)].join('\n').trimEnd();
 }
 
-/** Shows each figure once, with all of its peers in one row, and omits the columns that no row uses. */
-export function formatMarkdownTable(rows: readonly (readonly string[])[]): string[] {
-  const figures = new Map<string, { what: string; ours: string; peers: string[]; goals: string[] }>();
-  for (const [, what = '', ours = '', peer, ratio, goal, verdict] of rows) {
-    const key = `${what}: ${ours}`;
-    const figure = figures.get(key) ?? { what, ours, peers: [], goals: [] };
-    figures.set(key, figure);
-    if (peer) figure.peers.push(ratio ? `${peer}, ×${ratio}` : peer);
-    if (goal) figure.goals.push(`${goal}: ${verdict}`);
-  }
-  const head = ['Case', 'vlog-dr', 'Peer', 'Goal'];
-  const body = [...figures.values()].map(({ what, ours, peers, goals }) => [
-    what,
-    ours,
-    peers.join('<br>'),
-    goals.join('<br>'),
-  ]);
-  const isUsed = (_: string, column: number) => body.some((cells) => cells[column] !== '');
-  const line = (cells: readonly string[]) => `| ${cells.filter(isUsed).join(' | ')} |`;
-  return [line(head), `|${'---|'.repeat(head.filter(isUsed).length)}`, ...body.map(line)];
+export function formatConditions({ commit, versions, cores, cpu, memoryGb, fdatasyncMs }: Machine): string {
+  const programs = Object.entries(versions).map(([program, version]) => `${program} ${version}`);
+  return (
+    `Commit \`${commit}\`: ${programs.join(', ')}.\n` +
+    `Machine: ${cores} × ${cpu}, ${memoryGb} GB, fdatasync ${fdatasyncMs.toFixed(2)} ms.`
+  );
 }
 
-function rowsOf(outcomes: ReadonlyMap<string, Outcome>): string[][] {
-  return [...outcomes].flatMap(([name, { lines }]) => lines.map((line) => rowOf(name, line)));
-}
-
-function notesOf(outcomes: ReadonlyMap<string, Outcome>): string[] {
-  return [...outcomes].flatMap(([name, { missing = [], notes = [] }]) => [
-    ...missing.map((one) => `${name}: NOT COMPARED: ${one}`),
-    ...notes.map((one) => `${name}: ${one}`),
-  ]);
-}
-
-function rowOf(name: string, { what, ours, peer, ratio, goal }: Line): string[] {
+function formatRow({ what, ours, peer, ratio, goal }: Line): string[] {
+  const times = ratio === undefined ? '' : `, ×${ratio.toFixed(2)}`;
   return [
-    name,
     what,
-    short(ours),
-    peer === undefined ? '' : `${peer.name}: ${short(peer.measured)}`,
-    ratio === undefined ? '' : ratio.toFixed(2),
-    goal?.says ?? '',
-    goal === undefined ? '' : goal.met ? 'met' : 'NOT MET',
+    formatFigure(ours),
+    peer === undefined ? '' : `${peer.name}: ${formatFigure(peer.measured)}${times}`,
+    goal === undefined ? '' : `${goal.says}: ${goal.met ? 'met' : '**missed**'}`,
   ];
 }
 
-/** Formats the median and the range, for example `12.3 ms (11.0–15.1)`. */
-function short({ median, min, max, unit }: Measured): string {
-  const range = min === max ? '' : ` (${number(min)}–${number(max)})`;
-  return `${number(median)} ${unit}${range}`;
+/** Formats the median and the range, for example `12.3 ms (11.2–15.1)`. */
+function formatFigure({ median, min, max, unit }: Measured): string {
+  const range = min === max ? '' : ` (${formatNumber(min)}–${formatNumber(max)})`;
+  return `${formatNumber(median)} ${unit}${range}`;
 }
 
-function number(value: number): string {
-  const digits = Math.abs(value) >= 1_000 ? 0 : Math.abs(value) >= 10 ? 1 : 2;
-  return value.toLocaleString('en', { maximumFractionDigits: digits, minimumFractionDigits: digits });
+function formatNumber(value: number): string {
+  return value.toLocaleString('en', { maximumFractionDigits: value >= 100 ? 0 : value >= 10 ? 1 : 2 });
 }

@@ -11,6 +11,12 @@ export function readCpuMs(pids: readonly number[]): number {
   }, 0);
 }
 
+/** The CPU time of the children of this process that have exited. */
+export function readChildrenCpuMs(): number {
+  const fields = readStatFields(process.pid);
+  return TICK_MS * (Number(fields[13]) + Number(fields[14]));
+}
+
 /** The most resident memory that a process has had. */
 export function readPeakMegabytes(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');

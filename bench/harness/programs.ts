@@ -1,9 +1,10 @@
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { accessSync, constants, readFileSync } from 'node:fs';
+import { accessSync, constants } from 'node:fs';
 import { open } from 'node:fs/promises';
+import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { promisify } from 'node:util';
+import { readPeakMegabytes } from './processUsage.ts';
 
 /**
  * The package root, which npm makes the working directory. It cannot be derived from this file's path,
@@ -18,23 +19,17 @@ export function findProgram(name: string): string | undefined {
   return places.map((dir) => join(dir, name)).find(isExecutable);
 }
 
-/**
- * Finds the native `restatectl` binary. The wrapper in Restate's npm package adds a Node process, which would
- * make the comparison unfair.
- */
-export function findRestatectl(): string | undefined {
-  const platform = `${process.platform}-${process.arch}`;
-  const path = join(ROOT, 'node_modules', '@restatedev', `restatectl-${platform}`, 'bin', 'restatectl');
-  return isExecutable(path) ? path : undefined;
+/** The path at which `.ci/install-NAME` puts a program. A distribution's own version may be years older. */
+export function locateInstalled(name: string): string {
+  return join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'vlog-dr-ci', name, 'bin', name);
 }
 
-export const HOW_TO_GET: Readonly<Record<string, string>> = {
-  etcd: 'etcd is missing: apt-get install etcd-server',
-  etcdctl: 'etcdctl is missing: apt-get install etcd-client',
-  restatectl: 'restatectl is missing: npm ci',
-  restic: 'restic is missing: apt-get install restic',
-  s3: 'the S3 server is missing: .ci/install-s3, as root',
-};
+/** Returns an installation hint for each of these programs that is missing. */
+export function listUninstalled(...names: string[]): string[] {
+  return names
+    .filter((name) => !isExecutable(locateInstalled(name)))
+    .map((name) => `${name} is missing: run .ci/install-${name}`);
+}
 
 export interface Ran {
   readonly code: number;
@@ -76,8 +71,7 @@ export async function runProgram(
   const looking = setInterval(() => {
     residentMb = Math.max(residentMb, residentPeakMb(child.pid));
   }, 10);
-  const [code] = (await once(child, 'close')) as [number | null];
-  clearInterval(looking);
+  const [code] = (await once(child, 'close').finally(() => clearInterval(looking))) as [number | null];
   const ms = performance.now() - began;
   await file?.close();
   if (code !== 0 && options.mayFail !== true)
@@ -91,11 +85,10 @@ export function vlogDr(args: readonly string[], options?: Parameters<typeof runP
   return runProgram(process.execPath, [BIN, ...args], options);
 }
 
-/** Returns the first line of a program's version output. */
-export async function versionOf(path: string | undefined, ...args: string[]): Promise<string> {
-  if (path === undefined) return 'missing';
-  const { stdout } = await promisify(execFile)(path, args);
-  return stdout.trim().split('\n')[0] ?? '';
+/** Returns the first version number that a program prints. MinIO's is a date. */
+export async function readVersion(path: string, ...args: string[]): Promise<string> {
+  const { stdout } = await runProgram(path, args);
+  return /\d+[.-]\d+[.-]\d+/.exec(stdout.split('\n')[0] ?? '')?.[0] ?? 'of an unknown version';
 }
 
 /**
@@ -104,8 +97,7 @@ export async function versionOf(path: string | undefined, ...args: string[]): Pr
  */
 function residentPeakMb(pid: number | undefined): number {
   try {
-    const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-    return Number(/^VmHWM:\s+(\d+) kB/m.exec(status)?.[1] ?? 0) / 1024;
+    return readPeakMegabytes(pid ?? 0) || 0;
   } catch {
     return 0;
   }

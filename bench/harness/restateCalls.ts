@@ -56,25 +56,6 @@ export class RestateCalls {
     return (1_000 * started) / (performance.now() - began);
   }
 
-  /** Starts calls at a fixed rate, however slowly they are answered, until `signal` aborts. */
-  async pace(
-    rate: number,
-    signal: AbortSignal,
-    onAnswer: (startedAt: number, latencyMs: number) => void,
-  ): Promise<void> {
-    const began = performance.now();
-    const calls: Promise<void>[] = [];
-    while (!signal.aborted) {
-      const startedAt = performance.now();
-      const call = this.#call().then(() => onAnswer(startedAt, performance.now() - startedAt));
-      // The call is awaited below. This prevents an unhandled rejection until then.
-      call.catch(() => undefined);
-      const waitMs = began + (1_000 * calls.push(call)) / rate - performance.now();
-      if (waitMs > 0) await sleep(waitMs);
-    }
-    await Promise.all(calls);
-  }
-
   close(): void {
     this.#agent.destroy();
   }

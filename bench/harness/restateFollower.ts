@@ -22,8 +22,6 @@ const KINDS = {
 
 /** A running `backup --follow --data` or `standby follow`. */
 export class RestateFollower {
-  /** The longest wait for /metrics, which shows how long the follower's event loop was blocked. */
-  slowestAnswerMs = 0;
   readonly #child: ChildProcess;
   readonly #metrics: string;
   readonly #lag: string;
@@ -53,7 +51,8 @@ export class RestateFollower {
     lines.on('line', (text) => {
       isSettled ||= JSON.parse(text).event === 'trimmed';
     });
-    const [line] = await once(lines, 'line');
+    const [line] = await Promise.race([once(lines, 'line'), once(lines, 'close')]);
+    if (line === undefined) throw new Error('the follower ended before it had started');
     const { metrics } = JSON.parse(line as string) as Extract<FollowEvent, { event: 'started' }>;
     const follower = new RestateFollower(child, metrics ?? '', lag);
     const deadline = performance.now() + CATCH_UP_MS;
@@ -82,13 +81,14 @@ export class RestateFollower {
     return await Promise.all(samples);
   }
 
-  /** Freezes the process. Unlike a restart, this keeps its connections and its compiled code. */
-  pause(): void {
-    this.#child.kill('SIGSTOP');
-  }
-
-  resume(): void {
-    this.#child.kill('SIGCONT');
+  /** Resolves when the archive holds every record that was written before this call. */
+  async awaitArchived(): Promise<void> {
+    const began = performance.now();
+    for (let waitedMs = 0; waitedMs < CATCH_UP_MS; waitedMs = performance.now() - began) {
+      if (1_000 * (await this.#read(this.#lag)) < waitedMs) return;
+      await sleep(250);
+    }
+    throw new Error('the follower did not catch up');
   }
 
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
@@ -100,7 +100,6 @@ export class RestateFollower {
     const began = performance.now();
     try {
       const text = await (await fetch(new URL('/metrics', this.#metrics))).text();
-      this.slowestAnswerMs = Math.max(this.slowestAnswerMs, performance.now() - began);
       return Number(new RegExp(`^vlog_dr_${name} (\\S+)$`, 'm').exec(text)?.[1]);
     } catch (error) {
       const waitedMs = Math.round(performance.now() - began);

@@ -2,6 +2,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { request } from 'undici';
 import { parse, stringify } from 'yaml';
+import { serverProgram } from '../../src/engines/restate/nodes/local.ts';
 import type { SandboxState } from '../../src/lab/sandbox/results.ts';
 import { openS3Repository } from '../../src/repository/backends/s3/s3.ts';
 import { listed } from '../../src/repository/repository.ts';
@@ -11,8 +12,8 @@ import { systemClock } from '../../src/system/machine.ts';
 import { pollUntil } from '../../src/system/retry.ts';
 import type { Setting } from './benchmark.ts';
 import { timed } from './measure.ts';
-import { type Ran, vlogDr } from './programs.ts';
-import type { S3Peer } from './s3Peer.ts';
+import { type Ran, readVersion, vlogDr } from './programs.ts';
+import type { S3Peer, SandboxS3 } from './s3Peer.ts';
 
 export const PARTITIONS = 4;
 /** Enough keys that every partition owns some of them. */
@@ -27,16 +28,24 @@ export interface Lab {
   readonly ingress: string;
   readonly admin: string;
   readonly sandbox: (...args: string[]) => Promise<Ran>;
+  /** Aborts when the benchmark ends, so that nothing keeps waiting for a restore that has failed. */
+  readonly signal: AbortSignal;
 }
 
-export async function startLab(setting: Setting, s3: S3Peer): Promise<Lab> {
+/** Records the version of Restate. Throws if Restate is not installed. */
+export async function requireRestate({ uses }: Setting): Promise<void> {
+  uses('Restate', await readVersion(await serverProgram(), '--version'));
+}
+
+export async function startLab(setting: Setting, s3: SandboxS3): Promise<Lab> {
+  await requireRestate(setting);
   const dir = join(setting.dir, 'sandbox');
   const configFile = join(dir, 'vlog-dr.yaml');
   const sandbox = (...args: string[]) => vlogDr(['sandbox', ...args, '--dir', dir]);
   const { endpoint, region } = s3;
   const partitionSnapshots = { url: `s3://${s3.bucket}/snapshots`, endpoint, region };
   setting.defer(configureNodes(s3, partitionSnapshots.url));
-  await sandbox('up', '--driver', 'restate', '--logs', String(PARTITIONS), ...s3.flags);
+  await sandbox('up', '--driver', 'restate', '--servers', '1', '--logs', String(PARTITIONS), ...s3.flags);
   setting.defer(() => sandbox('down', '--delete'));
   await writeFile(
     configFile,
@@ -48,21 +57,9 @@ export async function startLab(setting: Setting, s3: S3Peer): Promise<Lab> {
   const { ingressPort, adminPort } = restate?.nodes[0] ?? {};
   const [ingress, admin] = [`http://127.0.0.1:${ingressPort}`, `http://127.0.0.1:${adminPort}`];
   const address = `http://127.0.0.1:${logServers[0]?.port}`;
-  const lab = { dir, s3, configFile, address, ingress, admin, sandbox };
-  await shrinkToOneNode(lab);
-  return lab;
-}
-
-/** A sandbox starts with three nodes, but one node fills faster. */
-async function shrinkToOneNode({ configFile, sandbox }: Lab): Promise<void> {
-  await vlogDr(['restore-point', 'create', '--name', 'empty', '--config', configFile]);
-  await sandbox('wipe', 'n1', 'n2', 'n3');
-  const config = parse(await readFile(configFile, 'utf8'));
-  await writeFile(
-    configFile,
-    stringify({ ...config, addresses: [config.addresses[0]], nodes: [config.nodes[0]] }),
-  );
-  await vlogDr(['restore', '--to', 'empty', '--apply', '--yes', '--config', configFile]);
+  const ended = new AbortController();
+  setting.defer(async () => ended.abort());
+  return { dir, s3, configFile, address, ingress, admin, sandbox, signal: ended.signal };
 }
 
 /** Changes the state of every partition, so that `awaitState` can recognize this moment. */
@@ -71,10 +68,15 @@ export async function markState({ ingress }: Lab): Promise<void> {
 }
 
 /** Calls one counter at a time, so that the waiting costs the node almost nothing. */
-export async function awaitState({ ingress }: Lab): Promise<void> {
+export async function awaitState({ ingress, signal }: Lab): Promise<void> {
   for (const counter of COUNTERS) {
     const read = () => post(`${ingress}/${counter}/get`, undefined, AbortSignal.timeout(500)).catch(() => {});
-    const count = await pollUntil(systemClock, POLLING, read, (answer) => answer !== undefined);
+    const count = await pollUntil(
+      systemClock,
+      { ...POLLING, signal },
+      read,
+      (answer) => answer !== undefined,
+    );
     if (count !== 1) throw new Error(`${counter} is ${count} instead of 1`);
   }
 }

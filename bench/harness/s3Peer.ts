@@ -3,19 +3,21 @@ import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
 import { launchGateway } from '../../test/support/s3/gateway.ts';
 import { findGateway } from '../../test/support/s3/packages.ts';
 import type { Setting } from './benchmark.ts';
-import { HOW_TO_GET } from './programs.ts';
+import { locateInstalled, readVersion } from './programs.ts';
 
 export interface S3Peer {
   readonly endpoint: string;
   readonly region: string;
   readonly bucket: string;
   readonly client: S3Client;
+  /** The CA of a server that uses TLS. */
+  readonly caFile?: string;
+}
+
+export interface SandboxS3 extends S3Peer {
   /** Flags for `sandbox up`. */
   readonly flags: readonly string[];
 }
-
-/** RGW 20 rejects the uploads of restic over plain HTTP unless it accepts unsigned headers. */
-const FOR_RESTIC = 'rgw_sigv4_insecure = true\n';
 
 /**
  * The server shares its cores with the programs that are measured. By default, it logs and tracks every
@@ -32,25 +34,22 @@ osd_enable_op_tracker = false
 `;
 
 export function s3Missing(): string[] {
-  return findGateway() === undefined ? [HOW_TO_GET.s3 ?? 's3'] : [];
+  return findGateway() === undefined
+    ? ['Ceph is missing: run .ci/install-s3, and the benchmark, as root']
+    : [];
 }
 
 /**
  * Creates a bucket on a real S3 server on loopback, and puts the server's credentials into the environment of
- * this process and its children. The benchmarks of a quick run share one server.
+ * this process and its children.
  */
-export async function startS3(setting: Setting): Promise<S3Peer> {
-  const { defer, quick, shared } = setting;
-  const launch = async (owner: Setting) => {
-    const gateway = await launchGateway(undefined, FOR_RESTIC + FOR_SHARED_CORES);
-    owner.defer(gateway.stop);
-    return gateway;
-  };
-  const { connection } = await (quick ? shared('s3', launch) : launch(setting));
+export async function startS3({ defer, uses }: Setting): Promise<SandboxS3> {
+  const { connection, stop } = await launchGateway(undefined, FOR_SHARED_CORES);
+  defer(stop);
+  uses('Ceph', await readVersion('chroot', findGateway()?.root ?? '', '/usr/bin/radosgw', '--version'));
   const { endpoint, region, accessKeyId, secretAccessKey } = connection;
-  process.env.AWS_ACCESS_KEY_ID = accessKeyId;
-  process.env.AWS_SECRET_ACCESS_KEY = secretAccessKey;
   const credentials = { accessKeyId, secretAccessKey };
+  exportCredentials(credentials);
   // vlog-dr disables the SDK's own checksums, so the peer must disable them too for a fair comparison.
   const checksums = {
     requestChecksumCalculation: 'WHEN_REQUIRED',
@@ -62,4 +61,19 @@ export async function startS3(setting: Setting): Promise<S3Peer> {
   await client.send(new CreateBucketCommand({ Bucket: bucket }));
   const flags = ['--repo', `s3://${bucket}/dr`, '--repo-endpoint', endpoint, '--repo-region', region];
   return { endpoint, region, bucket, client, flags };
+}
+
+/** Like `startS3`, but starts MinIO with a certificate from a private CA. */
+export async function startS3WithTls({ defer, uses }: Setting): Promise<S3Peer> {
+  const { startMinio } = await import('../../test/support/s3/minio.ts');
+  const { options, credentials, client, newBucket, stop } = await startMinio();
+  defer(stop);
+  uses('MinIO', await readVersion(locateInstalled('minio'), '--version'));
+  exportCredentials(credentials);
+  return { ...options, client, bucket: await newBucket() };
+}
+
+function exportCredentials(credentials: Record<'accessKeyId' | 'secretAccessKey', string>): void {
+  process.env.AWS_ACCESS_KEY_ID = credentials.accessKeyId;
+  process.env.AWS_SECRET_ACCESS_KEY = credentials.secretAccessKey;
 }

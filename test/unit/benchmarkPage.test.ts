@@ -1,63 +1,67 @@
 import { expect, test } from 'vitest';
+import { atMost, compare } from '../../bench/harness/lines.ts';
 import type { Machine } from '../../bench/harness/machine.ts';
-import { replaceGoals, replaceResults } from '../../bench/harness/resultsPage.ts';
+import { single, statisticsOf } from '../../bench/harness/measure.ts';
+import { replaceResults } from '../../bench/harness/resultsPage.ts';
 
 const PAGE = `# Results
 
-The runs used Node 20.0.0, 2 × Xeon.
+## rebuild
 
-## seal
+Planning a rebuild.
 
-Sealing many logs.
-
-Commit \`old\`, load 1, fdatasync 0.10 ms.
+Commit \`old\`: vlog-dr 0.5.0.
 
 old table
 
-## read
+## data
 
-unchanged
+A backup.
+
+No results are published for this benchmark.
 `;
 
-function rewriteSeal(cpu: string): string {
-  const ms = (median: number) => ({ median, min: median, max: median, unit: 'ms' });
-  const lines = [
-    { what: '10 logs', ours: ms(40), peer: { name: 'ping', measured: ms(20) }, ratio: 2 },
-    { what: '10 logs', ours: ms(40), peer: { name: 'etcd', measured: ms(80) }, ratio: 0.5 },
-  ];
-  const versions = { 'vlog-dr': 'new', node: '20.0.0' };
-  const machine = { cores: 2, cpu, loadAverage: [3], fdatasyncMs: ms(0.2), versions };
-  return replaceResults(PAGE, new Map([['seal', { lines }]]), machine as Machine, ['seal', 'read']);
-}
+const MACHINE: Machine = {
+  commit: 'new',
+  versions: { Node: '20.0.0', restic: '0.18.0' },
+  cores: 2,
+  cpu: 'Xeon',
+  memoryGb: 8,
+  fdatasyncMs: 0.2,
+  system: 'Linux',
+  fileSystem: 'ext4',
+  loadAverage: [0],
+};
+const CONDITIONS = 'Commit `new`: Node 20.0.0, restic 0.18.0.\nMachine: 2 × Xeon, 8 GB, fdatasync 0.20 ms.';
 
-test('new results keep the description, show each figure once, and have no empty column', () => {
-  const results = `Commit \`new\`, load 3, fdatasync 0.20 ms.
+test('a run replaces the results of its own section, and leaves out empty columns', async () => {
+  const lines = [atMost('plan', await statisticsOf([70, 40, 60]), 50)];
+  const results = `${CONDITIONS}
 
-| Case | vlog-dr | Peer |
+| Case | vlog-dr | Goal |
 |---|---|---|
-| 10 logs | 40.0 ms | ping: 20.0 ms, ×2.00<br>etcd: 80.0 ms, ×0.50 |`;
-  expect(rewriteSeal('Xeon')).toBe(PAGE.replace(/Commit[\s\S]*old table/, results));
+| plan | 60 ms (40–70) | ≤ 50 ms: **missed** |
+
+- A note.`;
+  expect(replaceResults(PAGE, 'rebuild', { lines, notes: ['A note.'] }, MACHINE)).toBe(
+    PAGE.replace(/Commit[\s\S]*old table/, results),
+  );
 });
 
-test('results from another machine name their hardware', () => {
-  expect(rewriteSeal('Graviton')).toContain('Commit `new`, Node 20.0.0, 2 × Graviton, load 3,');
+test('the first results of a benchmark say which goals were met and which were missed', () => {
+  const lines = [
+    compare('size', single(12, 'MiB'), ['restic', single(10, 'MiB')], { most: 1.2 }),
+    compare('rate', single(12, 'MiB/s'), ['restic', single(10, 'MiB/s')], { least: 1.5 }),
+  ];
+  const results = `${CONDITIONS}
+
+| Case | vlog-dr | Compared with | Goal |
+|---|---|---|---|
+| size | 12 MiB | restic: 10 MiB, ×1.20 | ≤ 1.2 ×: met |
+| rate | 12 MiB/s | restic: 10 MiB/s, ×1.20 | ≥ 1.5 ×: **missed** |`;
+  expect(replaceResults(PAGE, 'data', { lines }, MACHINE)).toBe(PAGE.replace(/No results.*/, results));
 });
 
-test('a missed goal stays on the page until all goals are measured again', () => {
-  const ms = (median: number) => ({ median, min: median, max: median, unit: 'ms' });
-  const versions = { 'vlog-dr': 'new', node: '20.0.0' };
-  const machine = { cores: 2, cpu: 'Xeon', loadAverage: [3], fdatasyncMs: ms(0.2), versions } as Machine;
-  const timed = (median: number) => ({
-    what: 'all',
-    ours: ms(median),
-    goal: { says: '≤ 50 ms', met: median <= 50 },
-  });
-  const missed = replaceGoals(PAGE, new Map([['seal', { lines: [timed(60)], missing: ['etcd'] }]]), machine);
-  expect(missed).toContain('old table');
-
-  const lines = [timed(40), { what: 'one', ours: ms(10) }];
-  const page = replaceResults(missed, new Map([['seal', { lines }]]), machine, ['seal', 'read']);
-  expect(page).toContain('| [seal](#seal): all | 60.0 ms | ≤ 50 ms: NOT MET |\n\n- NOT COMPARED: etcd');
-  expect(page).toContain('| one | 10.0 ms |');
-  expect(page).not.toContain('40.0 ms');
+test('a missing measurement is an error instead of a good result', async () => {
+  for (const samples of [[], [1, Number.NaN]]) await expect(statisticsOf(samples)).rejects.toThrow('missing');
 });

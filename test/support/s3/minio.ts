@@ -6,8 +6,9 @@ import { Agent } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { S3 } from '@aws-sdk/client-s3';
-import { vi } from 'vitest';
+import { systemClock } from '../../../src/system/machine.ts';
 import { freePorts } from '../../../src/system/network.ts';
+import { retry } from '../../../src/system/retry.ts';
 import { makeCertificates } from '../etcdTls.ts';
 import { requireProgram } from '../programs.ts';
 
@@ -51,7 +52,12 @@ export async function startMinio() {
     await rm(dir, { recursive: true, force: true });
   };
   try {
-    await vi.waitFor(() => newBucket(), { timeout: 120_000, interval: 200 });
+    await retry(
+      systemClock,
+      { forMs: 120_000, everyMs: 200 },
+      () => newBucket(),
+      () => true,
+    );
   } catch (error) {
     await stop();
     throw error;
