@@ -87,5 +87,5 @@ export async function connectTo(
 }
 
 function unasked(): never {
-  throw new Error('a benchmark asks nobody');
+  throw new Error('a benchmark cannot answer prompts');
 }
