@@ -42,19 +42,12 @@ export interface ReadTracker {
  * those that this client has seen on a commit quorum. It stops before `to` if no further position is
  * determined.
  */
-export function read(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry> {
-  return flatten(readChunks(ctx, options));
+export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry> {
+  for await (const entries of readChunks(ctx, options)) for (const entry of entries) yield entry;
 }
 
 /** Every generator costs a few promises for each value, so only the outermost one yields single entries. */
 type Chunks<Result> = AsyncGenerator<readonly Entry[], Result>;
-
-async function* flatten<Result>(chunks: Chunks<Result>): AsyncGenerator<Entry, Result> {
-  for (let chunk = await chunks.next(); ; chunk = await chunks.next()) {
-    if (chunk.done === true) return chunk.value;
-    for (const entry of chunk.value) yield entry;
-  }
-}
 
 /** Like `read`, but yields chunks. */
 export async function* readChunks(ctx: LogContext, options: ReadOptions): Chunks<void> {
@@ -104,15 +97,11 @@ export async function* readChunks(ctx: LogContext, options: ReadOptions): Chunks
 }
 
 /**
- * Like `read`, but reads to the current end of the log. The return value describes any entries that may
+ * Like `readChunks`, but reads to the current end of the log. The return value describes any entries that may
  * follow but cannot be read now. Without it, a caller would mistake unreachable servers for the end of the
  * log.
  */
-export function readToEnd(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry, Unread | undefined> {
-  return flatten(readChunksToEnd(ctx, options));
-}
-
-async function* readChunksToEnd(ctx: LogContext, options: ReadOptions): Chunks<Unread | undefined> {
+export async function* readToEnd(ctx: LogContext, options: ReadOptions): Chunks<Unread | undefined> {
   let { from, to } = options;
   // Entries that were appended since the last check do not make the log unreadable. Report only entries that
   // existed before that check and still cannot be read.
@@ -131,11 +120,11 @@ async function* readChunksToEnd(ctx: LogContext, options: ReadOptions): Chunks<U
 }
 
 /**
- * Like `readToEnd`, but yields chunks, and throws `E_UNREACHABLE` if unreachable servers may hold more
+ * Like `readToEnd`, but throws `E_UNREACHABLE` if unreachable servers may hold more
  * entries. Any entries that remain on the other servers were never acknowledged.
  */
 export async function* readWhole(ctx: LogContext, options: ReadOptions): Chunks<void> {
-  const unread = yield* readChunksToEnd(ctx, options);
+  const unread = yield* readToEnd(ctx, options);
   if (unread === undefined || unread.servers.length === 0) return;
   throw refusal('E_UNREACHABLE', {
     message: unreadText(ctx.logId, unread),

@@ -101,10 +101,10 @@ export class VirtualLog {
   }
 
   /**
-   * Like `read`, but reads to the end of the log. The generator's return value describes any entries that may
+   * Yields chunks of entries up to the end of the log. The generator's return value describes any entries that may
    * follow but cannot be read now. Throws `E_READER_DIVERGED` if a recovery gives up entries that it has yielded.
    */
-  readToEnd(options: ReadOptions = {}): AsyncGenerator<Entry, Unread | undefined> {
+  readToEnd(options: ReadOptions = {}): AsyncGenerator<readonly Entry[], Unread | undefined> {
     return readToEnd(this.#ctx, { tracker: new CursorTracker(new CursorCheck(this.#ctx)), ...options });
   }
 

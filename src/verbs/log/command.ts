@@ -1,9 +1,10 @@
-import { type Command, confirmApply, type Output } from '../../cli/app.ts';
+import { type Command, confirmApply } from '../../cli/app.ts';
 import { parseLogId } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import type { Span } from '../../core/archive.ts';
 import { type Entry, lastSegment } from '../../core/chain.ts';
 import { describeEntry } from '../../core/codec/exportedEntry.ts';
+import { sumBy } from '../../core/compare.ts';
 import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
@@ -93,24 +94,20 @@ export const logReadCommand: Command<App, 'log read'> = async (app, [name = ''],
   const to = options.position('to');
   const limit = options.count('limit', 1) ?? (app.flags.json ? JSON_LIMIT : Infinity);
   const entries: object[] = [];
-  const lines = linePrinter(app.out, options.flag('positions'));
   const reading = log.readToEnd({ from, ...(to !== undefined && { to }) });
   let next = from;
   let unread: Unread | undefined;
-  try {
-    for (let taken = 0; taken < limit; taken += 1) {
-      const { done, value } = await reading.next();
-      if (done === true) {
-        unread = value;
-        break;
-      }
-      if (app.flags.json) entries.push(describeEntry(value));
-      else await lines.print(value);
-      next = value.position + 1n;
+  for (let left = limit; left > 0; ) {
+    const { done, value } = await reading.next();
+    if (done === true) {
+      unread = value;
+      break;
     }
-  } finally {
-    // The entries before a failure are printed too.
-    await lines.flush();
+    const chunk = value.slice(0, left);
+    if (app.flags.json) for (const entry of chunk) entries.push(describeEntry(entry));
+    else await app.out.bytes(formatLines(chunk, options.flag('positions')));
+    left -= chunk.length;
+    next += BigInt(chunk.length);
   }
   if (app.flags.json) app.out.result({ logId: name, from, next, unread: unread ?? null, entries }, () => '');
   if (unread === undefined) return EXIT.done;
@@ -218,27 +215,20 @@ export const logDismissCommand: Command<App, 'log dismiss'> = async (app, [name 
   return finishPlan(app, connection, { plan, kind: dismissKind }, options);
 };
 
-const BUFFER_BYTES = 64 * 1024;
-const NEWLINE = Buffer.from('\n');
+const NEWLINE = 0x0a;
 
-/**
- * Prints one payload per line. It collects small entries, because a write costs more than reading such an
- * entry.
- */
-function linePrinter(out: Output, withPositions: boolean) {
-  const parts: Uint8Array[] = [];
-  let bytes = 0;
-  const flush = async (): Promise<void> => {
-    bytes = 0;
-    if (parts.length > 0) await out.bytes(Buffer.concat(parts.splice(0)));
-  };
-  const print = async ({ position, payload }: Entry): Promise<void> => {
-    if (withPositions) parts.push(Buffer.from(`${position}\t`));
-    parts.push(payload, NEWLINE);
-    bytes += payload.length + NEWLINE.length;
-    if (bytes >= BUFFER_BYTES) await flush();
-  };
-  return { print, flush };
+/** Puts one payload on each line of a single buffer, because a write costs more than reading a small entry. */
+function formatLines(entries: readonly Entry[], withPositions: boolean): Buffer {
+  const lines = entries.map(({ position, payload }) =>
+    withPositions ? Buffer.concat([Buffer.from(`${position}\t`), payload]) : payload,
+  );
+  const text = Buffer.allocUnsafe(sumBy(lines, ({ length }) => length + 1));
+  let at = 0;
+  for (const line of lines) {
+    text.set(line, at);
+    at = text.writeUInt8(NEWLINE, at + line.length);
+  }
+  return text;
 }
 
 export const dismissKind: NativePlanKind<DismissPlan> = {

@@ -48,6 +48,9 @@ test('appended entries are read back at their positions', async () => {
   );
   expect(appended.ranges).toEqual([{ from: '0', to: '4' }]);
   expect((await sandbox.must(0, 'log', 'read', '2')).stdout).toBe(lines);
+  const twoEntries = ['log', 'read', '2', '--from', '1', '--limit', '2'];
+  expect(await sandbox.here(0, [...twoEntries, '--positions'])).toBe('1\ttwo\n2\t\n');
+  expect(JSON.parse(await sandbox.here(0, [...twoEntries, '--json']))).toMatchObject({ next: '3' });
   const read = await document<{ entries: { text: string }[] }>(
     'log-read',
     0,

@@ -238,7 +238,7 @@ async function readToEnd(log: VirtualLog): Promise<{ read: string[]; unread?: un
   for (;;) {
     const { done, value } = await reading.next();
     if (done === true) return { read, ...(value && { unread: value }) };
-    read.push(new TextDecoder().decode(value.payload));
+    read.push(...value.map(({ payload }) => new TextDecoder().decode(payload)));
   }
 }
 

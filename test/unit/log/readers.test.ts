@@ -321,7 +321,7 @@ describe('a running reader that passes only positions', () => {
   scenario('does not join two histories within one read', async (site) => {
     await append(site, 3);
     const reading = site.client(LOG).readToEnd();
-    for (let taken = 0; taken < 8; taken += 1) await reading.next();
+    for (let taken = 0; taken < 8; ) taken += ((await reading.next()).value as unknown[]).length;
     await append(await loseDisks(site), 6);
     await expect(reading.next()).rejects.toMatchObject(differsAt(5));
   });

@@ -99,6 +99,19 @@ test('reports every inverted byte and every truncation of a compressed object as
     }
 });
 
+test.each([true, false])(
+  'rejects an entry that was stored with a wrong checksum (compression: %s)',
+  async (compression) => {
+    const { clusterId, logId, logletId } = HEAD;
+    const archive = new LogArchive({ repository: new MemoryRepository(), clusterId, compression });
+    const entries = toEntries(events(100)).map((entry, index) =>
+      index === 50 ? { ...entry, crc: 1 } : entry,
+    );
+    const object = await archive.putObject(logId, logletId, entries);
+    await expect(archive.readObject(logId, logletId, object)).rejects.toMatchObject({ failure: 'corrupt' });
+  },
+);
+
 test.each([0, 1_000, 500_000, 9_999_999_999])(
   'rejects 1 MB under a name that says %i bytes',
   async (size) => {

@@ -38,10 +38,14 @@ export async function compressObject(bytes: Buffer): Promise<Buffer> {
   const isLarge = bytes.length >= LARGE_BYTES;
   if (isLarge && !looksCompressible(bytes)) return bytes;
   const input = Buffer.from(bytes);
-  replaceChecksums(input, () => 0);
+  replaceChecksums(input);
   const compress = isLarge ? promisify(brotliCompress) : brotliCompressSync;
   const stream = await compress(input, compressorOptions(input));
   return hasShrunk(bytes, stream) ? Buffer.concat([MAGIC, stream]) : bytes;
+}
+
+export function isCompressed(stored: Uint8Array): boolean {
+  return MAGIC.equals(stored.subarray(0, MAGIC.length));
 }
 
 /**
@@ -49,7 +53,7 @@ export async function compressObject(bytes: Buffer): Promise<Buffer> {
  * `PortError` `corrupt` if the stream is invalid, or as soon as it yields more than `sizeBytes`.
  */
 export async function expandObject(stored: Buffer, sizeBytes: number): Promise<Buffer> {
-  if (!MAGIC.equals(stored.subarray(0, MAGIC.length))) return stored;
+  if (!isCompressed(stored)) return stored;
   if (sizeBytes > MAX_BYTES) throw broken(`a compressed object cannot hold ${sizeBytes} bytes`);
   const bytes = await decompress(stored.subarray(MAGIC.length), sizeBytes);
   replaceChecksums(bytes, crc32c);

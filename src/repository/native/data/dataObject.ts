@@ -91,15 +91,22 @@ export function encodeDataObject(head: Omit<DataHead, 'to'>, entries: readonly E
   return builder.finish().bytes;
 }
 
+interface Computed {
+  readonly sha256: string;
+  /** True if the entries' checksums were just computed from their payloads, and so cannot differ from them. */
+  readonly checksums: boolean;
+}
+
 /**
- * Throws `PortError` `corrupt` unless the bytes are exactly the expected object, complete and intact. `found`
- * is their SHA-256. A caller that passes the expected one checks only the structure and the entries' checksums.
+ * Throws `PortError` `corrupt` unless the bytes are exactly the expected object, complete and intact. `computed`
+ * describes the work that the caller has already done on these bytes.
  */
 export function decodeDataObject(
   bytes: Buffer,
   expected: DataHead & { readonly sha256: string },
-  found: string = sha256(bytes),
+  computed: Computed = { sha256: sha256(bytes), checksums: false },
 ): DecodedObject {
+  const found = computed.sha256;
   if (found !== expected.sha256) throw broken(`its SHA-256 is ${found}`);
   const text = headText(expected);
   const start = HEAD_BYTES + text.length;
@@ -117,9 +124,8 @@ export function decodeDataObject(
     const from = at + ENTRY_BYTES;
     if (length > LIMITS.entryBytes || from + length > bytes.length)
       throw broken(`it is truncated at position ${position}`);
-    const payload = bytes.subarray(from, from + length);
-    const crc = bytes.readUInt32BE(at + 4);
-    if (crc32c(payload) !== crc) throw broken(`entry ${position} fails its checksum`);
+    if (!computed.checksums && crc32c(bytes.subarray(from, from + length)) !== bytes.readUInt32BE(at + 4))
+      throw broken(`entry ${position} fails its checksum`);
     at = from + length;
     offsets.push(at);
   }
@@ -164,14 +170,17 @@ export class DecodedObject {
   }
 }
 
-/** Overwrites the checksum of each entry of an encoded object. It stops at an entry that is truncated. */
-export function replaceChecksums(bytes: Buffer, checksum: (payload: Buffer) => number): void {
+/**
+ * Overwrites the checksum of each entry of an encoded object, by default with zero. It stops at an entry that is
+ * truncated.
+ */
+export function replaceChecksums(bytes: Buffer, checksum?: (payload: Buffer) => number): void {
   if (bytes.length < HEAD_BYTES) return;
   let at = HEAD_BYTES + bytes.readUInt32BE(4);
   while (at + ENTRY_BYTES <= bytes.length) {
     const end = at + ENTRY_BYTES + bytes.readUInt32BE(at);
     if (end > bytes.length) return;
-    bytes.writeUInt32BE(checksum(bytes.subarray(at + ENTRY_BYTES, end)), at + 4);
+    bytes.writeUInt32BE(checksum?.(bytes.subarray(at + ENTRY_BYTES, end)) ?? 0, at + 4);
     at = end;
   }
 }

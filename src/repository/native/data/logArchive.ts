@@ -12,7 +12,7 @@ import { listed, type Repository } from '../../repository.ts';
 import { listBatchedSpans } from '../moments/periods.ts';
 import { groupStored, isCurrent, mergeSpans } from '../moments/stored.ts';
 import { encodeDocument, withDigest } from '../snapshots/format.ts';
-import { compressObject, expandObject } from './compression.ts';
+import { compressObject, expandObject, isCompressed } from './compression.ts';
 import { type DecodedObject, decodeDataObject, type EncodedObject, encodeDataObject } from './dataObject.ts';
 import {
   allDataPrefix,
@@ -222,7 +222,8 @@ export class LogArchive {
     const expected = { clusterId: this.clusterId, logId, logletId, ...object };
     try {
       const bytes = await expandObject(toBuffer(stored), object.sizeBytes);
-      return decodeDataObject(bytes, expected, await sha256InBackground(bytes));
+      const computed = { sha256: await sha256InBackground(bytes), checksums: isCompressed(stored) };
+      return decodeDataObject(bytes, expected, computed);
     } catch (error) {
       if (!isPortError(error)) throw error;
       throw new PortError(error.failure, { subject: `read ${key}`, message: error.message, cause: error });
