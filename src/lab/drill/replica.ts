@@ -29,8 +29,8 @@ export async function runReplica(
 }
 
 /**
- * Restarts a replica on the recovered cluster, and describes the result. Throws unless it is told exactly where it
- * differs from a new replica, and can then continue after its last surviving entry.
+ * Restarts a replica on the recovered cluster, and describes the result. Throws unless its reader reports the first
+ * position that differs from a new replica, and can then continue after its last surviving entry.
  */
 export async function checkReplica(
   connection: Connection,
@@ -45,7 +45,7 @@ export async function checkReplica(
   await assertReported(reader, surviving, undefined);
   return differs === undefined
     ? `it continues after ${plural(applied.length, 'entry')}, none of which was lost`
-    : `it was told that its entries differ from position ${differs} on`;
+    : `its reader reported that its entries differ from position ${differs} on`;
 }
 
 async function assertReported(
@@ -64,6 +64,6 @@ async function assertReported(
   const describe = (position: Position | undefined) =>
     position === undefined ? 'no difference' : `a difference at position ${position}`;
   throw new DrError('E_VERIFY_FAILED', {
-    message: `A restarted replica was told of ${describe(reported)}, but a comparison with the log shows ${describe(expected)}.`,
+    message: `The reader of a restarted replica reported ${describe(reported)}, but a comparison with the log shows ${describe(expected)}.`,
   });
 }

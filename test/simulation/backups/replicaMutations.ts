@@ -4,7 +4,7 @@ function mutation(name: string, code: string, instead: string): Mutation {
   return { name: `replica: ${name}`, profiles: ['backups'], edits: [{ code, instead }] };
 }
 
-/** Bugs with which a replica silently differs from a new one, or is told of a loss that it has not seen. */
+/** Bugs with which a replica silently differs from a new one, or gets an error for lost entries that it never read. */
 export const REPLICA_MUTATIONS: readonly Mutation[] = [
   mutation(
     'a cursor is valid while its loglet is in the chain',

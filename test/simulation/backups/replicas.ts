@@ -11,8 +11,8 @@ import { readAll } from './record.ts';
 import type { Site } from './site.ts';
 import type { BackupWorld } from './world.ts';
 
-const IS_TOLD = 'a replica equals a new one, or was told';
-const IS_TRUE = 'a replica is told the first position that differs';
+const IS_REPORTED = 'a replica equals a new one, or its reader reports the divergence';
+const IS_TRUE = 'a reader reports the first position that differs';
 
 /** A log as a new replica finds it. */
 interface Reference {
@@ -102,12 +102,16 @@ export class Replicas {
     world.require(IS_TRUE, error === undefined, `${name} cannot read: ${error?.message}`);
     const differs = findDifference(replica, reference);
     world.require(
-      IS_TOLD,
+      IS_REPORTED,
       differs === undefined && !replica.isOverwritten,
       `${name} differs at ${differs ?? 'a trimmed position'}`,
     );
     const last = [...reference.texts.keys()].at(-1) ?? -1n;
-    world.require(IS_TOLD, (replica.applied.at(-1)?.position ?? -1n) >= last, `${name} stops before ${last}`);
+    world.require(
+      IS_REPORTED,
+      (replica.applied.at(-1)?.position ?? -1n) >= last,
+      `${name} stops before ${last}`,
+    );
   }
 
   /** Reads to the end, and skips the positions that a new replica cannot read either. */
