@@ -1,5 +1,5 @@
 import { ignorePortError } from '../../../core/errors.ts';
-import type { ClusterId } from '../../../core/ids.ts';
+import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { allDataPrefix } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { allBatchesPrefix } from '../../../repository/native/moments/format.ts';
@@ -31,7 +31,7 @@ export async function planSourcesPrune(
   origins: readonly Origin[],
   keepFrom: number | undefined,
 ): Promise<SourcePrune[]> {
-  const { repository, clusterId } = archive;
+  const { repository } = archive;
   const points = new RestorePoints(repository);
   const plans: SourcePrune[] = [];
   let isCopy = false;
@@ -44,19 +44,33 @@ export async function planSourcesPrune(
     );
   }
   if (plans.every(({ deleted }) => deleted.length === 0)) return plans;
-  const newest = (await points.list(clusterId)).at(-1);
-  if (newest !== undefined && (await verifyPoint(points, newest, reporter)).problems.length === 0)
+  // A cut that was recorded during an unfinished restore lacks logs that only the source's backups hold.
+  const restored = origins.flatMap(({ logs }) => logs.map(({ logId }) => logId));
+  if ((await hasIntactPoint({ archive, reporter }, restored)) || (await hasIntactMoment(archive, restored)))
     return plans;
-  if (await hasIntactMoment(archive)) return plans;
   return plans.map((plan) =>
-    keep(plan.clusterId, 'This cluster has no intact restore point of its own yet.'),
+    keep(plan.clusterId, 'This cluster has no intact restore point or moment with all restored logs yet.'),
   );
 }
 
+/** Reads every entry of the newest restore point. */
+async function hasIntactPoint(
+  { archive, reporter }: Pick<BackedUpCluster, 'archive' | 'reporter'>,
+  logIds: readonly LogId[],
+): Promise<boolean> {
+  const points = new RestorePoints(archive.repository);
+  const newest = (await points.list(archive.clusterId)).at(-1);
+  const item = newest && (await points.read(newest));
+  if (item === undefined || 'problem' in item || item.point.engine !== 'native') return false;
+  const held = new Set(item.point.logs.map(({ logId }) => logId));
+  if (!logIds.every((logId) => held.has(logId))) return false;
+  return (await verifyPoint(points, item.ref, reporter)).problems.length === 0;
+}
+
 /** Reads every entry of the newest archived moment. */
-async function hasIntactMoment(archive: LogArchive): Promise<boolean> {
+async function hasIntactMoment(archive: LogArchive, logIds: readonly LogId[]): Promise<boolean> {
   const { moment } = await findArchivedMoment(archive);
-  if (moment === undefined) return false;
+  if (moment === undefined || !logIds.every((logId) => moment.logs.has(logId))) return false;
   const { point, repository } = await openMoment(archive, moment);
   const view = archive.withRepository(repository);
   const logs = await mapLimit(point.logs, (log) => verifyLog(view, log, new Map()));

@@ -6,15 +6,18 @@ import { formatTime } from '../../../../src/core/moment.ts';
 import { Archiver } from '../../../../src/engines/native/archive/archiver.ts';
 import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
+import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/native/backup/pruneReplaced.ts';
 import { clientPorts } from '../../../../src/engines/native/cluster.ts';
 import { resolveRelativeTime } from '../../../../src/engines/native/load/cuts.ts';
 import { openLaterEntries } from '../../../../src/engines/native/load/laterEntries.ts';
 import { assertOneCluster } from '../../../../src/engines/native/observe/liveness.ts';
 import { encodePlanFile } from '../../../../src/plans/file.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
+import { listOrigins } from '../../../../src/repository/native/origins.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
+import { withMethods } from '../../../../src/system/ports.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRestore, observeAndPlan } from '../../../../src/verbs/restore/native/log/apply.ts';
 import { observeAndPlanPoint, restorePointKind } from '../../../../src/verbs/restore/native/point/apply.ts';
@@ -75,6 +78,22 @@ class Site {
     expect((await this.#archiver.runRound({ isLast: true })).obstacle).toBeUndefined();
     await clock.sleep(10_000);
     return formatTime(clock.now() - 5_000);
+  }
+
+  async compact(): Promise<void> {
+    await this.#archiver.writer.close();
+  }
+
+  async pruneReplaced(keepFrom = Infinity, wrap?) {
+    const origins = await listOrigins(this.world.repository, this.configured);
+    const plans = await planSourcesPrune(this.open().cluster, origins, keepFrom);
+    await applySourcesPrune(this.open(wrap).archive.repository, origins, plans);
+    return plans;
+  }
+
+  async listArchiveKeys(id: ClusterId): Promise<string[]> {
+    const keys = await toArray(this.world.repository.list(''));
+    return keys.filter((key) => key.includes(id) && /\.(open|batch|index|entries)$/.test(key));
   }
 
   lose(servers: Iterable<string> = this.world.servers.keys()): void {
@@ -335,4 +354,75 @@ test('archived entries of a later loglet show that the end of a lost segment is 
   expect(plan).toMatchObject({ decision: 'apply', problems: [] });
   await applyRestore({ ...deps, plan, journal: newJournal(deps.cluster).journal });
   expect(await texts(site.log(), { to: 2n })).toEqual(['a', 'b']);
+});
+
+/** The lost cluster leaves a compacted period and an open one. */
+async function replaceArchivedCluster() {
+  const site = await Site.start();
+  const time = await site.archive('a');
+  await site.compact();
+  await site.archive('b');
+  site.lose();
+  await site.restore();
+  return { site, time };
+}
+
+test("a replaced cluster's archive is pruned only when it has expired, and its successor has an intact moment", async () => {
+  const { site, time } = await replaceArchivedCluster();
+  const { repository } = site.world;
+  const keys = await site.listArchiveKeys(CLUSTER_ID);
+  const findReason = async (keepFrom?: number) => (await site.pruneReplaced(keepFrom))[0].keptBecause;
+  expect(await findReason()).toContain('no intact');
+  await site.archive('c');
+  expect(await findReason(Date.parse(time))).toContain('too recently');
+  const key = (await site.listArchiveKeys(site.configured)).find((one) => one.endsWith('.entries'));
+  const bytes = await repository.get(key);
+  await repository.put(key, Buffer.from('rotten'));
+  expect(await findReason()).toContain('no intact');
+  await repository.delete(key);
+  expect(await findReason()).toContain('no intact');
+  expect(await site.listArchiveKeys(CLUSTER_ID)).toEqual(keys);
+
+  await repository.put(key, bytes);
+  expect(await findReason()).toBeUndefined();
+  expect(await site.listArchiveKeys(CLUSTER_ID)).toEqual([]);
+  site.lose();
+  await expect(site.plan(time)).rejects.toMatchObject({ code: 'E_UNKNOWN_POINT' });
+  site.configured = CLUSTER_ID;
+  expect(await site.restore()).toBe('abc');
+});
+
+test("a killed prune of a replaced cluster's archive is completed by the next one", async () => {
+  for (let calls = 1; ; calls += 1) {
+    const { site } = await replaceArchivedCluster();
+    await site.archive('c');
+    const life = new Life(calls, true);
+    await Promise.allSettled([site.pruneReplaced(Infinity, (port) => life.of(port))]);
+    if (!life.ended) return expect(calls).toBeGreaterThan(6);
+    await site.pruneReplaced();
+    expect(await site.listArchiveKeys(CLUSTER_ID)).toEqual([]);
+    site.lose();
+    expect(await site.restore()).toBe('abc');
+  }
+});
+
+test("a replaced cluster's archive is kept while the successor's moment lacks a restored log", async () => {
+  const site = await Site.start();
+  await site.log(SECOND).create({ clusterId: CLUSTER_ID });
+  await site.log(SECOND).append(payloads('x'));
+  await site.archive('a');
+  site.lose();
+  const failSecondLog = (port) =>
+    'provision' in port
+      ? withMethods(port, {
+          provision: (...args) =>
+            args[1].logId === SECOND ? Promise.reject(new Killed()) : port.provision(...args),
+        })
+      : port;
+  await expect(site.apply(await site.plan(), failSecondLog)).rejects.toThrow(Killed);
+  await site.world.clock.sleep(1_000);
+  await site.archive('b');
+  expect(await site.pruneReplaced()).toMatchObject([{ deleted: [] }]);
+  await createNativePoint(site.open());
+  expect(await site.pruneReplaced()).toMatchObject([{ deleted: [] }]);
 });
