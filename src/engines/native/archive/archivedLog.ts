@@ -70,9 +70,11 @@ export class ArchivedLog {
 
   async adopt(chain: Chain): Promise<void> {
     const gaps = await findLogGaps(this.#deps.cluster, chain);
-    // A moment that is being recorded may still use the previous chain.
+    // A moment that is being recorded may still use the previous chain, and `takeTrimmed` an older one.
     const needed = new Set([...this.chain.segments, ...chain.segments].map(({ logletId }) => logletId));
-    for (const logletId of this.#archived.keys()) if (!needed.has(logletId)) this.#archived.delete(logletId);
+    for (const [logletId, { spans }] of this.#archived)
+      if (!needed.has(logletId) && spans.every(({ to }) => to <= this.#accountedTo))
+        this.#archived.delete(logletId);
     if (lastSegment(chain).logletId !== this.last.logletId) this.committed = undefined;
     this.chain = chain;
     this.layout &&= this.#describe(gaps);

@@ -156,6 +156,19 @@ test('stores the entries of a failed round, even if they were trimmed since', as
   expect(await readMoment({ at })).toEqual({ 1: ['first', 'a'] });
 });
 
+test('reports no gap if archived entries are trimmed before a failed round and a reconfiguration', async () => {
+  const { archiver, archiveEntries, client, cluster } = await archivedLog();
+  await archiveEntries('a', 'b');
+  await client().trim(2n);
+  await cluster.clock.sleep(2_000);
+  vi.spyOn(cluster.repository, 'putIfAbsent').mockRejectedValueOnce(
+    new PortError('unavailable', { subject: 'put', message: 'down' }),
+  );
+  await expect(archiver.runRound()).rejects.toThrow('down');
+  await client().reconfigure();
+  expect((await archiver.runRound()).trimmed).toEqual([]);
+});
+
 test('publishes a moment only after the rounds of its backlog', async () => {
   const { startArchiver, append, readMoment } = await archivedLog();
   const archiver = startArchiver({}, { roundBytes: 1, periodBytes: 1 });
