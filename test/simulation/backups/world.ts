@@ -23,6 +23,8 @@ export class BackupWorld {
   readonly objectBytes: number;
   /** Whether followers archive the entries in most rounds. */
   readonly isFollowed: boolean;
+  /** Whether the followers must record moments after a killed reconfiguration, without any further append. */
+  readonly abandonsLogs: boolean;
   readonly periodMs: number;
   readonly keepMs: number;
   /** The offsets that a follower's clock may have. */
@@ -44,6 +46,7 @@ export class BackupWorld {
     this.network = new Network(this.scheduler, new Rng(seed, 'network'), this.story);
     this.rng = new Rng(seed, 'backups');
     this.isFollowed = seed % 3 === 0;
+    this.abandonsLogs = seed % 24 === 0;
     const logs = this.rng.pick(this.isFollowed ? [1, 2, 2, 2, 3] : [1, 1, 1, 1, 2]);
     this.logIds = ['log1', 'log2', 'log3'].slice(0, logs).map(logId);
     const periodMs = this.rng.pick([300, 1_000, 300_000]);

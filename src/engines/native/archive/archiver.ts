@@ -12,6 +12,7 @@ import { BatchWriter, type PeriodLimits } from '../../../repository/native/momen
 import { TaskPool } from '../../../system/concurrency.ts';
 import { type Clock, silentReporter, steadyClock } from '../../../system/ports.ts';
 import type { DataBackup } from '../cluster.ts';
+import { AbandonedLogs } from './abandonedLogs.ts';
 import type { Collected } from './archivedLog.ts';
 import { CatchUps } from './catchUps.ts';
 import { LogWatch } from './logWatch.ts';
@@ -52,6 +53,8 @@ export interface Round {
   readonly obstacle: string | undefined;
   /** The positions that were trimmed before they were archived. */
   readonly trimmed: readonly (Span & { readonly logId: LogId })[];
+  /** The logs that the follower has reconfigured, because their ends stayed undecided. */
+  readonly reconfigured: readonly LogId[];
   readonly conflicts: readonly { readonly logId: LogId; readonly message: string }[];
   /** An error of the work that runs beside the rounds. */
   readonly failure: Failure | undefined;
@@ -67,6 +70,7 @@ export class Archiver {
   readonly #options: ArchiverOptions;
   readonly #clock: Clock;
   readonly #catchUps: CatchUps;
+  readonly #abandoned: AbandonedLogs;
   #started: { readonly watch: LogWatch; readonly finder: MomentFinder } | undefined;
   /** A moment whose entries did not fit into one round. */
   #waiting: Moment | undefined;
@@ -88,6 +92,7 @@ export class Archiver {
     this.#clock = steadyClock(cluster.clock);
     const { clock, random, name: clusterName } = cluster;
     this.writer = new BatchWriter({ archive, clock, random, clusterName, writtenBy }, this.#options);
+    this.#abandoned = new AbandonedLogs(this.#deps.cluster);
     this.#catchUps = new CatchUps(this.#clock, async (log) => {
       // The backup compares the log only with data objects.
       await this.writer.storeEntries(log.logId);
@@ -106,6 +111,7 @@ export class Archiver {
     const began = this.#clock.now();
     const found = await this.#findMoment(finder, isLast);
     this.#refreshedAt = this.#clock.now();
+    if (!isLast) this.#abandoned.check(watch);
     const { runs, bytesLeft } = await this.#collect(watch);
     const hasMore = bytesLeft <= 0;
     const chosen = this.#chooseMoment(watch, found, hasMore);
@@ -122,8 +128,9 @@ export class Archiver {
       hasMore,
       completeUntil: isComplete ? began : moment?.at,
       momentAt: moment?.at,
-      obstacle,
+      obstacle: obstacle && (this.#abandoned.findObstacle() ?? obstacle),
       trimmed,
+      reconfigured: this.#abandoned.takeReconfigured(),
       conflicts: logs.flatMap(({ logId, conflict: message }) => (message ? { logId, message } : [])),
       failure: this.#catchUps.findFailure() ?? this.writer.findFailure(),
     };
@@ -147,6 +154,7 @@ export class Archiver {
   /** Starts no further work. */
   abandon(): void {
     this.#catchUps.stop();
+    this.#abandoned.stop();
   }
 
   async #start() {

@@ -103,6 +103,10 @@ export class EntryFollower {
       return undefined;
     }
     this.#account(round);
+    for (const logId of round.reconfigured)
+      this.#deps.cluster.reporter.warn(
+        `Reconfigured log ${logId}, because its undecided end prevented all moments. No acknowledged entry was lost.`,
+      );
     if (round.failure === undefined) {
       this.#failingSince = undefined;
       this.#deps.alarms.clear(null, 'archiveFailing');

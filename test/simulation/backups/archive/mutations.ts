@@ -13,6 +13,7 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
     '!cut.fixed.has(logId) && limit !== end',
     'false',
   ),
+  mutation('archive: an abandoned log prevents all moments', 'this.#abandoned.check(watch);', ';'),
   mutation(
     'archive: a pause never expires',
     'this.#options.clock.sleep(forMs, pause.over.signal).then(timeUp, () => undefined);',

@@ -88,11 +88,23 @@ async function runTraffic(history: History, followers: readonly SimFollower[]): 
   await site.createLogs();
 }
 
-/** An append makes a client replace a failed loglet, which a follower never does. */
+/** An append makes a client replace a failed loglet. Without one, that is left to the followers. */
 async function settle(history: History, followers: SimFollower[]): Promise<void> {
   if (!followers.some(({ isRunning }) => isRunning)) followers.push(new SimFollower(history));
   await appendToAll(history);
+  if (history.world.abandonsLogs) await abandonReconfiguration(history);
   await awaitMoment(history, followers);
+}
+
+async function abandonReconfiguration(history: History): Promise<void> {
+  const { world } = history;
+  const process = world.process('reconfigure');
+  const step = world.rng.pick(['provision', 'activate', 'activate']);
+  process.beforeCall = (what) => {
+    if (what.startsWith(step)) process.killAtCall(1, false);
+  };
+  await process.whileAlive(world.attempt(reconfigure(history, process)));
+  if (process.dead) world.note('reconfiguration abandoned', step);
 }
 
 /** A follower that recorded nothing would break no other rule. Returns one of the running followers. */
