@@ -15,10 +15,10 @@ import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../log/loglets/kinds.ts';
 import { askStates, type Copy, stopIfFenced } from '../../../log/loglets/stores.ts';
-import { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { LogArchive, OBJECTS_AHEAD } from '../../../repository/native/data/logArchive.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
+import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
 import { retry } from '../../../system/retry.ts';
 import { type Cluster, logContext } from '../cluster.ts';
 
@@ -41,7 +41,7 @@ function mayPass(error: unknown): boolean {
   return error instanceof DrError ? error.code === 'E_UNREACHABLE' : isPortError(error) && error.isTransient;
 }
 
-/** The number of logs that are restored concurrently. Each holds two objects in memory. */
+/** The number of logs that are restored concurrently. Each downloads one object while it writes another. */
 const AT_A_TIME = 4;
 
 export type RefillLog = (logId: LogId) => Promise<unknown>;
@@ -167,8 +167,15 @@ async function* readChunks({ archive, log }: Refill, from: Position): AsyncGener
     next = largest(next, start);
     if (to <= next) continue;
     const { objects } = await archive.manifest(manifest.key, manifest.digest);
-    for (const object of coverageOf(objects, { from: next, to }).used) {
-      const entries = await archive.readObject(log.logId, logletId, object);
+    const downloads = mapAhead(
+      coverageOf(objects, { from: next, to }).used,
+      OBJECTS_AHEAD,
+      async (object) => ({
+        object,
+        entries: await archive.readObject(log.logId, logletId, object),
+      }),
+    );
+    for await (const { object, entries } of downloads) {
       const wanted = entries.filter(({ position }) => position >= next && position < to);
       yield* toPieces(wanted);
       next = smallest(object.to, to);

@@ -32,6 +32,21 @@ export async function viewWithBatches(location: ArchiveLocation, logId?: LogId):
   return view;
 }
 
+/**
+ * Finding a moment reads the batches of its period, and opening it reads them again. This view keeps each batch
+ * from its first read to its second, so it should serve only one search.
+ */
+export function withSharedBatches(repository: Repository): Repository {
+  const saved = new Map<string, Uint8Array>();
+  return withMethods(repository, {
+    get: async (key) => {
+      const bytes = saved.get(key) ?? (await repository.get(key));
+      if (!saved.delete(key) && bytes !== undefined && key.endsWith('.batch')) saved.set(key, bytes);
+      return bytes;
+    },
+  });
+}
+
 function withScratch(repository: Repository): Repository {
   const scratch = new Map<string, Uint8Array>();
   return withMethods(repository, {

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { NO_EVIDENCE } from '../../../../src/core/evidence.ts';
 import { FIRST_GENERATION } from '../../../../src/core/generation.ts';
 import { type ClusterId, clusterId, logId, serverId } from '../../../../src/core/ids.ts';
@@ -218,6 +218,18 @@ test.each([
     expect(await site.restore()).toBe(expected);
   },
 );
+
+test('a plan downloads each batch once', async () => {
+  const site = await Site.start();
+  await site.archive('a');
+  site.lose();
+  const get = vi.spyOn(site.world.repository, 'get');
+  await site.plan();
+  const isBatch = (key: string) => key.endsWith('.batch');
+  expect(get.mock.calls.map(([key]) => key).filter(isBatch)).toEqual(
+    (await site.listArchiveKeys(CLUSTER_ID)).filter(isBatch),
+  );
+});
 
 test('the plan reports a damaged batch that hides a later moment', async () => {
   const site = await Site.start();

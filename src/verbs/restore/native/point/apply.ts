@@ -16,6 +16,7 @@ import { observePoint } from '../../../../engines/native/observe/observePoint.ts
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { applier, type Procedure, planner, runSteps } from '../../../../plans/steps.ts';
+import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import type { NativePoint } from '../../../../repository/restorePoint.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
@@ -112,7 +113,7 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
   apply: async (plan, { cluster, journal, adoptClusterId }) => {
     const { repository } = requireArchive(cluster);
     const { newClusterId } = plan;
-    const cut = await openPlannedCut(repository, plan);
+    const cut = await openPlannedCut(withSharedBatches(repository), plan);
     if (newClusterId === undefined) await recordOrigin(cluster, repository, cut.point);
     let adopted: Promise<Cluster> | undefined;
     const openTarget = () => {
@@ -158,7 +159,8 @@ export async function observeAndPlanPoint(
 ): Promise<RestorePointPlan> {
   const empty = await observeEmptyServers(cluster, points.repository);
   const details = { name: cluster.name, isLost: empty.isLost };
-  const { repository, ...chosen } = await findPointToRestore(points, wanted, cluster.clusterId, details);
+  const shared = new RestorePoints(withSharedBatches(points.repository));
+  const { repository, ...chosen } = await findPointToRestore(shared, wanted, cluster.clusterId, details);
   const state = await observePoint(cluster, repository, chosen.point);
   // The read finds the missing objects again, as positions that the operator can give up.
   const logs = state.logs.map((log) => ({ ...log, problems: [] }));
