@@ -209,7 +209,13 @@ export interface LogServer {
     readonly uncommitted?: boolean;
     readonly givenUp?: boolean;
     readonly stripe?: number;
-  }): Promise<Answer<{ readonly entries: readonly Entry[]; readonly knownCommitted: Position }>>;
+  }): Promise<Answer<StoredEntries>>;
+
+  /**
+   * Reads the beginning of each range, like `read` with `uncommitted`. The result ends early once the reply is
+   * full, and has no entries for a range that `read` would refuse.
+   */
+  readMany?(ranges: readonly LogletRange[]): Promise<StoredEntries[]>;
 
   /**
    * Returns a digest of the entries starting at `from`. Copies with the same entries return the same digest.
@@ -255,4 +261,13 @@ export interface StoppedServer {
   readonly serverId: ServerId;
   inventory(): AsyncIterable<InventoryItem>;
   readonly read: LogServer['read'];
+}
+
+export interface LogletRange extends Span {
+  readonly logletId: LogletId;
+}
+
+export interface StoredEntries {
+  readonly entries: readonly Entry[];
+  readonly knownCommitted: Position;
 }

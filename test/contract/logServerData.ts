@@ -39,6 +39,20 @@ function storing({ world, server }: Given): void {
     expect(refusal(await one.digest({ logletId, from: 4n, to: 5n }))).toBe('gap');
   });
 
+  test('readMany skips a range that the store lacks, and stops when its reply is full', async ({ skip }) => {
+    const one = server();
+    skip(one.readMany === undefined);
+    const { logletId } = await openLoglet([one]);
+    const stored = [...entries(0n, 3n), entry(3n, 'x'.repeat(600_000))];
+    value(await one.store({ logletId, entries: stored, knownCommitted: 0n }));
+    const results = await one.readMany([1n, 7n, 3n, 0n].map((from) => ({ logletId, from, to: from + 2n })));
+    expect(results.map((result) => result.entries.map(({ crc }) => crc))).toEqual([
+      [stored[1].crc, stored[2].crc],
+      [],
+      [stored[3].crc],
+    ]);
+  });
+
   test('store refuses an unprovisioned or inactive loglet, a gap and a conflicting entry', async () => {
     const one = server();
     const descriptor = await describeLoglet([one]);

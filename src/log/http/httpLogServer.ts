@@ -16,10 +16,12 @@ import type {
   AppendOutcome,
   InventoryItem,
   InventoryQuery,
+  LogletRange,
   LogServer,
   PausedLoglet,
   ProbedPeer,
   SealedLoglet,
+  StoredEntries,
   StripePart,
   Tails,
 } from '../logServer.ts';
@@ -222,6 +224,14 @@ export class HttpLogServer implements LogServer {
       if (!(error instanceof NotOffered) || request.givenUp !== true) throw error;
       return await this.#read({ ...request, givenUp: false });
     }
+  }
+
+  async readMany(ranges: readonly LogletRange[]): Promise<StoredEntries[]> {
+    const body = toJson({ ranges: ranges.slice(0, LOGLETS_PER_CALL) });
+    const call = { ...this.#reading('readMany', '/v1/readMany'), body };
+    return decode(call, replySchema('readMany'), await this.#transport.ask(call))
+      .frames.map((text) => decodeRead(Buffer.from(text, 'base64')))
+      .map(({ mark, entries }) => ({ entries, knownCommitted: mark }));
   }
 
   async #read(request: Parameters<LogServer['read']>[0]): ReturnType<LogServer['read']> {

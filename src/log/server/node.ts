@@ -16,18 +16,20 @@ import type {
   AppendOutcome,
   InventoryItem,
   InventoryQuery,
+  LogletRange,
   LogServer,
   PausedLoglet,
   ProbedPeer,
   ReachedPeer,
   SealedLoglet,
+  StoredEntries,
   Tails,
 } from '../logServer.ts';
 import type { StoredLoglet } from '../wire/frames.ts';
 import { type BatchObserver, GroupCommit } from './groupCommit.ts';
 import { type EntryCheck, listInventory, listStoredInventory } from './inventory.ts';
 import type { CommandKind, Commands, Replies } from './machine/commands.ts';
-import { digest, type ReadRequest, read, states } from './machine/read.ts';
+import { digest, type ReadRequest, read, readMany, states } from './machine/read.ts';
 import { MachineServer } from './machineServer.ts';
 import { probePeer } from './peerProbe.ts';
 import { Sequencers } from './sequencers.ts';
@@ -186,6 +188,10 @@ export class LogServerNode extends MachineServer implements LogServer {
 
   async read(request: ReadRequest): ReturnType<LogServer['read']> {
     return this.#noting(request.logletId, read(this.#commands.view, request));
+  }
+
+  async readMany(ranges: readonly LogletRange[]): Promise<StoredEntries[]> {
+    return readMany(this.#commands.view, ranges);
   }
 
   async digest(request: Parameters<LogServer['digest']>[0]): ReturnType<LogServer['digest']> {

@@ -238,6 +238,17 @@ export const JSON_CALLS = {
       loglets: z.array(z.strictObject({ logletId, copy: copyTailSchema.exactOptional() })),
     }),
   },
+  readMany: {
+    role: 'read',
+    summary: 'Read stored entries of several loglets, as many as fit in one reply. They may be uncommitted.',
+    body: z.strictObject({
+      ranges: z
+        .array(z.strictObject({ logletId, from: positionSchema, to: positionSchema }))
+        .max(LOGLETS_PER_CALL),
+    }),
+    /** A frame in base64 for each of the first ranges. */
+    reply: z.strictObject({ frames: z.array(z.string()) }),
+  },
   reachPeers: {
     role: 'monitor',
     summary: 'Ask these configured peers for their status, and list those that answer within a second.',

@@ -50,6 +50,7 @@ beforeAll(async () => {
     admit: { generation, storeId },
     pledge: { generation },
     tails: { logletIds: [logletId], since: 'earlier/1' },
+    readMany: { ranges: [{ logletId, from: 0n, to: 3n }] },
     reachPeers: { serverIds: ['s2'] },
     probePeers: { serverIds: ['s2'] },
     // The store id is wrong so that no damaged variant of this request succeeds: a retired server would be

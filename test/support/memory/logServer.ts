@@ -147,6 +147,7 @@ export class MemoryLogServer implements LogServer {
   repair: LogServer['repair'] = (...args) => this.#call('repair', (node) => node.repair(...args));
   trim: LogServer['trim'] = (...args) => this.#call('trim', (node) => node.trim(...args));
   drop: LogServer['drop'] = (...args) => this.#call('drop', (node) => node.drop(...args));
+  readMany: LogServerNode['readMany'] = (...args) => this.#call('readMany', (node) => node.readMany(...args));
   tails: LogServerNode['tails'] = (...args) => this.#call('tails', (node) => node.tails(...args));
   states: LogServer['states'] = (...args) => this.#call('states', (node) => node.states(...args));
   store: LogServer['store'] = (...args) => this.#call('store', (node) => node.store(...args));

@@ -18,6 +18,7 @@ import { listStored, type StoredLoglet } from '../../../repository/native/moment
 import { backupData } from '../backup/backupData.ts';
 import type { DataBackup } from '../cluster.ts';
 import { findLogGaps } from '../observe/gaps.ts';
+import type { PlannedRead } from './prefetch.ts';
 import type { Bounds } from './tailWatch.ts';
 
 /** The entries of one round, which all logs add to. */
@@ -163,6 +164,14 @@ export class ArchivedLog {
     );
     if (missing.length === 0) this.#complete = state;
     return missing;
+  }
+
+  /** The read with which `collect` will begin. */
+  planRead(): PlannedRead | undefined {
+    const { layout, committed: end } = this;
+    const [first] = layout === undefined || end === undefined ? [] : this.#listMissing({ layout, end });
+    const segment = first && findSegment(this.chain, first.logletId);
+    return segment && { segment, from: first.from, to: first.to };
   }
 
   /** Reads the committed entries that are not archived yet. The caller must store all of them. */

@@ -17,6 +17,7 @@ import type { Collected } from './archivedLog.ts';
 import { CatchUps } from './catchUps.ts';
 import { LogWatch } from './logWatch.ts';
 import { MomentFinder } from './momentFinder.ts';
+import { prefetch } from './prefetch.ts';
 
 export interface ArchiverOptions extends PeriodLimits {
   /** The interval between moments that need a pause. */
@@ -186,7 +187,8 @@ export class Archiver {
     // Another log comes first in each round, so that a backlog starves none.
     this.#rounds += 1;
     behind.push(...behind.splice(0, this.#rounds % Math.max(1, behind.length)));
-    const servers = tails.responsive;
+    const reads = behind.flatMap((log) => log.planRead() ?? []);
+    const servers = await prefetch(tails.responsive, reads);
     // The entries that were read count as archived, so one log's failure must not end the round.
     await TaskPool.each(behind, READS_AT_A_TIME, (log) => log.collect(servers, collected).catch(asFailure));
     return collected;

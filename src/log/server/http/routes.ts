@@ -180,6 +180,12 @@ const CALLS: Calls = {
   drop: (node, { generation, logletId }) => node.drop(generation, logletId),
   states: async (node, { logletIds }) => answered(await node.states(logletIds)),
   tails: async (node, { logletIds, since }) => ({ ok: true, value: await node.tails(logletIds, since) }),
+  readMany: async (node, { ranges }) => {
+    const frames = (await node.readMany(ranges)).map(({ entries, knownCommitted: mark }) =>
+      encodeFrame({ mark, entries }).toString('base64'),
+    );
+    return { ok: true, value: { frames } };
+  },
   reachPeers: async (node, { serverIds }) => ({
     ok: true,
     value: { peers: await node.reachPeers(serverIds) },

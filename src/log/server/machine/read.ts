@@ -1,14 +1,22 @@
 import { createHash } from 'node:crypto';
 import type { Entry } from '../../../core/chain.ts';
-import { smallest } from '../../../core/compare.ts';
+import { smallest, sumBy } from '../../../core/compare.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import type { Answer, EntriesDigest, LogServer, Refusal, SealedLoglet } from '../../logServer.ts';
+import type {
+  Answer,
+  EntriesDigest,
+  LogletRange,
+  LogServer,
+  Refusal,
+  SealedLoglet,
+  StoredEntries,
+} from '../../logServer.ts';
 import { intactEntry, type LogletRecord, type View } from '../store.ts';
 import { answerFor, notProvisioned, stateOf } from './commands.ts';
 
 export type ReadRequest = Parameters<LogServer['read']>[0];
-type ReadAnswer = Answer<{ readonly entries: readonly Entry[]; readonly knownCommitted: Position }>;
+type ReadAnswer = Answer<StoredEntries>;
 
 /**
  * The bound below which a store serves entries: they are known to be committed, are held here, and lie below
@@ -52,6 +60,25 @@ export function read(view: View, request: ReadRequest): ReadAnswer {
   const entries = collect(view, held, { ...request, to: smallest(request.to, limit) });
   if (entries.length === 0) return { ok: false, refusal: { code: 'corrupt', position: request.from } };
   return { ok: true, value: { entries, knownCommitted } };
+}
+
+/** The reply is JSON, so a backlog is cheaper to fetch with `read`. */
+const READ_MANY_BYTES = 512 * 1024;
+/** Empty entries must fill a reply too. */
+const ENTRY_OVERHEAD_BYTES = 16;
+
+/** Implements `LogServer.readMany`. */
+export function readMany(view: View, ranges: readonly LogletRange[]): StoredEntries[] {
+  const results: StoredEntries[] = [];
+  let maxBytes = READ_MANY_BYTES;
+  for (const range of ranges) {
+    if (maxBytes <= 0) break;
+    const answer = read(view, { ...range, maxBytes, uncommitted: true });
+    const result = answer.ok ? answer.value : { entries: [], knownCommitted: 0n };
+    maxBytes -= sumBy(result.entries, ({ payload }) => payload.length + ENTRY_OVERHEAD_BYTES);
+    results.push(result);
+  }
+  return results;
 }
 
 function readRefusal(held: LogletRecord, request: ReadRequest): Refusal | undefined {

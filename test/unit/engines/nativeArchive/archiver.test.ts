@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { PortError } from '../../../../src/core/errors.ts';
+import { NotOffered, PortError } from '../../../../src/core/errors.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import { HOUR_MS } from '../../../../src/core/quantities.ts';
 import { readBackedUpEnd } from '../../../../src/engines/native/observe/backedUp.ts';
@@ -106,6 +106,29 @@ test('sends no request for an idle log, and does not pause a single busy one', a
   expect(pause).not.toHaveBeenCalled();
   for (let index = 0; index < 20; index += 1) await createLog(`idle-${index}`);
   expect(await count()).toEqual(alone);
+});
+
+test('reads many busy logs with one request to each server, and one by one if that request fails', async () => {
+  const { archiver, createLog, cluster, readMoment } = await archivedLog();
+  const logs = [];
+  while (logs.length < 20) logs.push(await createLog(`busy-${logs.length}`));
+  await runUntilMoment(archiver);
+  const servers = [...cluster.servers.values()];
+  const [single, merged] = (['read', 'readMany'] as const).map((call) =>
+    servers.map((one) => vi.spyOn(one, call)),
+  );
+  const archiveInAll = async (text: string) => {
+    for (const log of logs) await log.append(payloads(`${log.logId} ${text}`));
+    await runUntilMoment(archiver);
+  };
+  await archiveInAll('a');
+  expect([...single, ...merged].flatMap(({ mock }) => mock.calls).length).toBeLessThanOrEqual(servers.length);
+  for (const spy of merged)
+    spy.mockRejectedValue(new NotOffered({ subject: 'readMany', message: 'too old' }));
+  await archiveInAll('b');
+  expect(await readMoment()).toMatchObject(
+    Object.fromEntries(logs.map(({ logId: id }) => [id, [`${id} a`, `${id} b`]])),
+  );
 });
 
 test('continues with a server down, and without the sequencer', async () => {
