@@ -52,7 +52,8 @@ export class AbandonedLogs {
       const state = `${log.last.logletId} ${committed} ${limit}`;
       const suspect = this.#suspects.get(logId) ?? { state, since: now, tries: 0 };
       this.#suspects.set(logId, suspect);
-      if (suspect.state !== state || this.#running.has(logId)) [suspect.state, suspect.since] = [state, now];
+      if (this.#running.has(logId)) continue;
+      if (suspect.state !== state) [suspect.state, suspect.since, suspect.error] = [state, now, undefined];
       // A log has a layout only if it agrees with its backup. Otherwise a successor could reuse positions.
       if (log.layout !== undefined && now - suspect.since >= backOffMs(WAIT, suspect.tries))
         void this.#reconfigure(log, suspect);
