@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { serverProgram } from '../../../src/engines/restate/nodes/local.ts';
 import { Build } from '../../compat/support/build.ts';
 import { LAST_RELEASE } from '../../compat/support/upgrade.ts';
 import type { CliSandbox } from '../../support/cli.ts';
@@ -18,7 +19,11 @@ describeWith('s3', 'a run that was killed under the last release', () => {
 
   /** Runs a command of the last release until it has completed a step, and lets this build resume it. */
   async function killAndResume(cli: CliSandbox, command: string[], step: string) {
-    const env = { TEST_AT_RECORD_LIKE: `"done","step":"${step}"` };
+    const env = {
+      TEST_AT_RECORD_LIKE: `"done","step":"${step}"`,
+      // That release would otherwise start the older Restate that it has installed.
+      VLOG_DR_RESTATE_SERVER: await serverProgram(),
+    };
     const killed = await cli.run([...command, ...APPLY], { bin, killAtRecord: 1, env });
     expect(killed.signal, killed.stderr).toBe('SIGKILL');
     const { runs } = await cli.json(0, 'runs', 'list');
