@@ -10,14 +10,13 @@ import { TaskPool } from '../src/system/concurrency.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { listCores, pin } from './harness/cores.ts';
-import { statisticsOf, timed } from './harness/measure.ts';
+import { compare } from './harness/lines.ts';
+import { single, statisticsOf, timed } from './harness/measure.ts';
 import { type NativeFollower, startNativeFollower, type Trace } from './harness/nativeFollower.ts';
 import { listDescendants, readPeakMegabytes } from './harness/processUsage.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
 const GOAL = { rate: 2_000, lagMs: 1_000, momentMs: 5_000, megabytes: 300, cost: 0.1 };
-/** The heartbeats of idle logs fall on rounds, so their interval varies by this much. */
-const IDLE_TOLERANCE = 1.2;
 const ENTRY_BYTES = 200;
 const ENTRIES_PER_APPEND = 10;
 const FULL = {
@@ -25,7 +24,7 @@ const FULL = {
   idle: 1_000,
   rate: GOAL.rate,
   loadMs: 20_000,
-  idleMs: 12_000,
+  idleMs: 15_000,
   turns: 4,
   turnMs: 3_000,
 };
@@ -44,7 +43,6 @@ interface Load extends Window {
 /** Measures `backup --follow --data` on a native cluster with three LogServers and an S3 server. */
 export const nativeArchive: Benchmark = {
   name: 'native-archive',
-  isFullOnly: true,
   async run(setting) {
     const missing = s3Missing();
     if (missing.length > 0) return { lines: [], missing };
@@ -62,12 +60,19 @@ export const nativeArchive: Benchmark = {
     return {
       lines: [
         ...[oneBusy, manyBusy, manyIdle].flatMap(({ lines }) => lines),
-        await compareRequests(manyBusy, oneBusy, 2),
-        await compareRequests(manyIdle, oneIdle, IDLE_TOLERANCE),
+        compareRequests(manyBusy, oneBusy, { most: 2 }),
+        compareRequests(manyIdle, oneIdle),
+        // Moments fall on rounds, so their rate varies a little. The count for each moment is exact.
+        compare(
+          `${manyIdle.name}, requests for each moment`,
+          single(manyIdle.perMoment, 'requests'),
+          [oneIdle.name, single(oneIdle.perMoment, 'requests')],
+          { most: 1 },
+        ),
       ],
       notes: [
-        `the lag lasts from an entry's acknowledgement until the store confirms its batch; each append has ${ENTRIES_PER_APPEND} entries`,
-        'the requests of idle logs leave out the background checks, which take one request for each 1,000 objects that they list',
+        `The lag lasts from an entry's acknowledgement until the store confirms its batch. Each append has ${ENTRIES_PER_APPEND} entries.`,
+        'The requests of idle logs leave out the background checks, which take one request for each 1,000 objects that they list.',
       ],
     };
   },
@@ -205,20 +210,19 @@ async function describeLag(
 }
 
 /** Each batch counts twice, because the follower deletes it later. */
-function countPerSecond({ from, to }: Window, trace: Trace, more = 0): number {
+function countRequests({ from, to }: Window, trace: Trace): number {
   const sent = trace.filter(({ at }) => at >= from && at < to);
   const batches = sent.filter(({ method, path }) => method === 'PUT' && path.includes('.batch'));
-  return (1_000 * (sent.length + batches.length + more)) / (to - from);
+  return sent.length + batches.length;
 }
 
-async function compareRequests(many: Result, one: Result, most: number): Promise<Line> {
-  const ratio = many.requests / one.requests;
-  return {
-    ...(await toLine(`${many.name}, requests to the store`, many.requests, 'requests/s')),
-    peer: { name: one.name, measured: await statisticsOf([one.requests], 'requests/s') },
-    ratio,
-    goal: { says: `ratio ≤ ${most}`, met: ratio <= most },
-  };
+function countPerSecond(window: Window, trace: Trace, more = 0): number {
+  return (1_000 * (countRequests(window, trace) + more)) / (window.to - window.from);
+}
+
+function compareRequests(many: Result, one: Result, goal?: { readonly most: number }): Line {
+  const [ours, peer] = [single(many.requests, 'requests/s'), single(one.requests, 'requests/s')];
+  return compare(`${many.name}, requests to the store`, ours, [one.name, peer], goal);
 }
 
 /**
@@ -256,22 +260,15 @@ async function measureCost(
     pin([...backup, ...application], cores);
   }
   const [ours, peer] = [await statisticsOf(followed), await statisticsOf(alone)];
-  const compare = async (what: string, unit: string, a: number, b: number): Promise<Line> => ({
-    ...(await toLine(what, a, unit)),
-    peer: { name: 'no follower', measured: await statisticsOf([b], unit) },
-    ratio: a / b,
-  });
-  const [says, seconds] = [`within ${100 * GOAL.cost}%`, (turns * turnMs) / 1_000];
+  const seconds = (turns * turnMs) / 1_000;
+  const pair = (unit: string, a: number, b: number) =>
+    [single(a, unit), ['no follower', single(b, unit)]] as const;
   return [
-    {
-      ...(await compare('append, p50', 'ms', ours.median, peer.median)),
-      goal: { says, met: ours.median <= (1 + GOAL.cost) * peer.median },
-    },
-    await compare('append, p99', 'ms', ours.p99, peer.p99),
-    {
-      ...(await compare('append rate', 'appends/s', followed.length / seconds, alone.length / seconds)),
-      goal: { says, met: followed.length >= (1 - GOAL.cost) * alone.length },
-    },
+    compare('append, p50', ...pair('ms', ours.median, peer.median), { most: 1 + GOAL.cost }),
+    compare('append, p99', ...pair('ms', ours.p99, peer.p99)),
+    compare('append rate', ...pair('appends/s', followed.length / seconds, alone.length / seconds), {
+      least: 1 - GOAL.cost,
+    }),
   ];
 }
 
@@ -281,7 +278,7 @@ async function measureIdle(
   cluster: BenchCluster,
   count: number,
   { idleMs }: Sizes,
-): Promise<Result> {
+): Promise<Result & { readonly perMoment: number }> {
   const name = plural(count, 'idle log');
   setting.say(name);
   const follower = await startNativeFollower(
@@ -295,10 +292,14 @@ async function measureIdle(
   await sleep(idleMs);
   const memory = await toLine(`${name}, peak memory`, readPeakMegabytes(follower.pid), 'MB', GOAL.megabytes);
   const trace = await follower.stop();
-  const written = trace.filter(({ at, method }) => method === 'PUT' && at > began && at < began + idleMs);
+  const written = trace.filter(
+    ({ at, method, path }) =>
+      method === 'PUT' && path.includes('.batch') && at > began && at < began + idleMs,
+  );
   const window =
     written.length > 1 ? { from: written[0].at, to: written.at(-1).at } : { from: began, to: began + idleMs };
-  return { name, lines: [memory], requests: countPerSecond(window, trace) };
+  const perMoment = countRequests(window, trace) / Math.max(1, written.length - 1);
+  return { name, lines: [memory], requests: countPerSecond(window, trace), perMoment };
 }
 
 async function toLine(what: string, value: number, unit: string, most?: number): Promise<Line> {

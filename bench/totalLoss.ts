@@ -23,7 +23,6 @@ interface History {
 /** Times the way from running, empty servers to the first append, for a day of archive and for a tenth of it. */
 export const totalLoss: Benchmark = {
   name: 'total-loss',
-  isFullOnly: true,
   async run(setting) {
     const storage = s3Missing().length === 0 ? inBucket(await startS3(setting)) : inDirectory(setting);
     const mebibytes = setting.sizeMib ?? (setting.quick ? 2 : 1_024);
