@@ -36,12 +36,29 @@ async function count(gates: Record<string, FaultProxy>, act: () => Promise<unkno
   return structuredClone(counts);
 }
 
-function countPerDay(gates: Record<string, FaultProxy>) {
-  return count(gates, () => realClock.sleep(WINDOW_MS), Math.round(DAY_MS / WINDOW_MS));
+function countPerDay(gates: Record<string, FaultProxy>, windowMs = WINDOW_MS) {
+  return count(gates, () => realClock.sleep(windowMs), Math.round(DAY_MS / windowMs));
 }
 
 function watch(config: string, ...command: string[]): Watched {
   return new Watched(command[0], [BIN, ...command, '--json', '--config', config], process.env, () => {});
+}
+
+async function countNative(windowMs: number, ...flags: string[]) {
+  const { gate, locate } = await (await SoakStore.start()).openGate();
+  const { url, endpoint, region } = locate('dr');
+  const sandbox = await CliSandbox.up(
+    ...['--servers', '3', '--logs', '2', '--repo', url, '--repo-endpoint', endpoint, '--repo-region', region],
+  );
+  onTestFinished(() => sandbox.down());
+  const follower = watch(sandbox.file('vlog-dr.yaml'), 'backup', '--follow', ...flags);
+  await follower.start();
+  await eventually('the backup', () => follower.latest('following') !== undefined);
+  await realClock.sleep(10_000);
+  const idle = await countPerDay({ gate }, windowMs);
+  const load = sandbox.startLoad('1');
+  const busy = await countPerDay({ gate }, windowMs).finally(() => load.stop());
+  return { gate, sandbox, follower, idle, busy };
 }
 
 // These tests print the figures of docs/reference/repository.md.
@@ -49,30 +66,8 @@ describeWith('s3', 'the requests to the object store with the default options', 
   const options = { timeout: 2 * WINDOW_MS + 600_000 };
 
   test('an idle native cluster writes nothing', options, async () => {
-    const { gate, locate } = await (await SoakStore.start()).openGate();
-    const { url, endpoint, region } = locate('dr');
-    const sandbox = await CliSandbox.up(
-      ...[
-        '--servers',
-        '3',
-        '--logs',
-        '2',
-        '--repo',
-        url,
-        '--repo-endpoint',
-        endpoint,
-        '--repo-region',
-        region,
-      ],
-    );
-    onTestFinished(() => sandbox.down());
-    const follower = watch(sandbox.file('vlog-dr.yaml'), 'backup', '--follow');
-    await follower.start();
-    await eventually('the backup', () => follower.latest('following') !== undefined);
-    await realClock.sleep(10_000);
-    const idle = await countPerDay({ gate });
-    const load = sandbox.startLoad('1');
-    const busy = await countPerDay({ gate }).finally(() => load.stop());
+    // Without `--data`, the follower compacts nothing, so a shorter window is enough.
+    const { gate, sandbox, follower, idle, busy } = await countNative(WINDOW_MS / 5);
     const reconfiguration = await count({ gate }, async () => {
       await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
       await realClock.sleep(2_000);
@@ -81,6 +76,14 @@ describeWith('s3', 'the requests to the object store with the default options', 
     console.info(JSON.stringify({ idle, busy, reconfiguration, point }));
     expect(idle.gate).toMatchObject({ write: 0, delete: 0 });
     expect(reconfiguration.gate.write).toBeGreaterThan(0);
+    expect(follower.raised).toEqual([]);
+  });
+
+  test('the archive of an idle native cluster writes little more than its moments', options, async () => {
+    const { follower, idle, busy } = await countNative(WINDOW_MS, '--data');
+    console.info(JSON.stringify({ idle, busy }));
+    expect(idle.gate.write).toBeLessThan(DAY_MS / 3_000);
+    expect(busy.gate.write).toBeGreaterThan(idle.gate.write);
     expect(follower.raised).toEqual([]);
   });
 
