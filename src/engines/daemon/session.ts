@@ -76,9 +76,11 @@ export async function openSession(
   const runTasks = async (signal: AbortSignal, superseded: AbortSignal): Promise<void> => {
     // A restore point may need minutes to finish. Before a reload, the backup continues until it has.
     const stopBackup = new AbortController();
-    signal.addEventListener('abort', () => {
+    const stopUnlessSuperseded = (): void => {
       if (!superseded.aborted) stopBackup.abort();
-    });
+    };
+    // Node keeps a combined signal alive while it has a listener, and this listener holds the whole session.
+    signal.addEventListener('abort', stopUnlessSuperseded, { once: true });
     const others = Promise.all([
       keeper?.run(signal),
       checker.run(inspector, signal),
