@@ -223,6 +223,17 @@ export function hasLaterVersion(json: unknown, known = 1): boolean {
   return Number.isInteger(version) && Number(version) > known;
 }
 
+/** An unknown member is not damage if the document's digest covers it. */
+function hasLaterMembers(json: unknown, { issues: [issue] }: z.ZodError): boolean {
+  if (issue?.code !== 'unrecognized_keys') return false;
+  const { digest, ...content } = json as Record<string, unknown>;
+  try {
+    return digest !== undefined && digestOf(content) === digest;
+  } catch {
+    return false;
+  }
+}
+
 /** Parses and validates JSON text. Returns the value or a one-line problem, and never throws. */
 export function decodeJson<T>(schema: z.ZodType<T>, text: string, knownVersion = 1): Decoded<T> {
   let json: unknown;
@@ -233,7 +244,7 @@ export function decodeJson<T>(schema: z.ZodType<T>, text: string, knownVersion =
   }
   const parsed = compiled(schema).safeParse(json, UNTIL_FIRST_PROBLEM);
   if (parsed.success) return { ok: true, value: parsed.data };
-  return hasLaterVersion(json, knownVersion)
+  return hasLaterVersion(json, knownVersion) || hasLaterMembers(json, parsed.error)
     ? UNKNOWN_VERSION
     : { ok: false, problem: firstProblem(parsed.error) };
 }
@@ -304,7 +315,7 @@ export const metaStoreHealthSchema = z.strictObject({
 export type MetaStoreHealth = Frozen<z.infer<typeof metaStoreHealthSchema>>;
 /**
  * One line of a history stream: a chain, a keep-alive, the end marker, or the failure that interrupted the
- * stream. Servers built from commit dda11f9d send keep-alives.
+ * stream. Servers of release 0.1.0 send keep-alives.
  */
 export const chainLineSchema = z.union([
   z.strictObject({ chain: leanChainSchema }),

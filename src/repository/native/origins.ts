@@ -10,7 +10,7 @@ import {
   positionSchema,
   versionSchema,
 } from '../../core/codec/common.ts';
-import { ignorePortError } from '../../core/errors.ts';
+import { ignorePortError, UnknownVersion } from '../../core/errors.ts';
 import { type ClusterId, clusterId as toClusterId } from '../../core/ids.ts';
 import { isRestoredFrom } from '../../core/restorePoint.ts';
 import { createObject } from '../documents.ts';
@@ -21,12 +21,12 @@ import { unlessSigned } from '../signed/keyless.ts';
 import { decodeSigned, documentKey, encodeDocument, withDigest } from './snapshots/format.ts';
 import { examine, refsByLog } from './snapshots/read.ts';
 
-const originLogSchema = z.object({
+const originLogSchema = z.strictObject({
   logId: logIdSchema,
   end: positionSchema,
   /** The source's chain and loglets, oldest first. Readers' cursors name them long after the point is pruned. */
-  chain: z.object({ generation: generationSchema, version: versionSchema }).exactOptional(),
-  loglets: z.array(z.object({ logletId: logletIdSchema, end: positionSchema })).exactOptional(),
+  chain: z.strictObject({ generation: generationSchema, version: versionSchema }).exactOptional(),
+  loglets: z.array(z.strictObject({ logletId: logletIdSchema, end: positionSchema })).exactOptional(),
 });
 
 export type OriginLog = Frozen<z.infer<typeof originLogSchema>>;
@@ -37,13 +37,13 @@ export function toOriginLog({ logId, end, chain, segments }: NativePoint['logs']
   return { logId, end, chain, loglets: [...ends.values()] };
 }
 
-const originSchema = z.object({
+const originSchema = z.strictObject({
   clusterId: clusterIdSchema,
   /** The cluster of the restore point. */
   source: clusterIdSchema,
   /** The id that the configuration had before the restore, if the restore has replaced it. */
   formerId: clusterIdSchema.exactOptional(),
-  point: z.object({ id: pointIdSchema, at: z.number() }),
+  point: z.strictObject({ id: pointIdSchema, at: z.number() }),
   restoredAt: z.number(),
   /** The end of each log in the point. */
   logs: z.array(originLogSchema),
@@ -51,16 +51,16 @@ const originSchema = z.object({
    * How far the source was backed up at the restore. If it gets further, the source has kept running. Unlike a
    * comparison with `restoredAt`, that does not depend on two machines' clocks.
    */
-  sourceHad: z.object({
+  sourceHad: z.strictObject({
     pointAt: z.number(),
-    logs: z.array(z.object({ logId: logIdSchema, end: positionSchema })).exactOptional(),
+    logs: z.array(z.strictObject({ logId: logIdSchema, end: positionSchema })).exactOptional(),
   }),
 });
 
 /** The restore that created a native cluster. */
 export type Origin = Frozen<z.infer<typeof originSchema>>;
 
-const documentSchema = z.object({
+const documentSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('origin'),
   origin: originSchema,
@@ -81,6 +81,7 @@ export async function readOrigin(repository: Repository, clusterId: ClusterId): 
     decodeSigned(documentSchema, bytes),
   );
   if (found?.ok && found.value.origin.clusterId === clusterId) return found.value.origin;
+  if (found?.ok === false && found.isUnknownVersion) throw new UnknownVersion(originKey(clusterId));
   return await deriveOrigin(repository, clusterId);
 }
 
@@ -107,7 +108,7 @@ export async function listFormerIds(repository: Repository, clusterId: ClusterId
 }
 
 /**
- * Releases up to 21cf742f recorded no origin, and neither does an account that may only read. The id of a
+ * Releases up to 0.5.0 recorded no origin, and neither does an account that may only read. The id of a
  * restored loglet is derived from the id of its point, so the oldest chain snapshots show the origin too, until
  * they or the point are pruned.
  */

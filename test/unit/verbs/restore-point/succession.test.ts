@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { UnknownVersion } from '../../../../src/core/errors.ts';
 import { clusterId } from '../../../../src/core/ids.ts';
 import { DAY_MS } from '../../../../src/core/quantities.ts';
 import { FollowerRetention } from '../../../../src/engines/clusters/retention.ts';
@@ -8,9 +9,11 @@ import { createNativePoint } from '../../../../src/engines/native/backup/createP
 import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/native/backup/pruneReplaced.ts';
 import { findPointToRestore } from '../../../../src/engines/native/load/choosePoint.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
+import { createObject } from '../../../../src/repository/documents.ts';
 import { allDataPrefix, objectOfKey } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { listOrigins } from '../../../../src/repository/native/origins.ts';
+import { encodeDocument, withDigest } from '../../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
@@ -112,6 +115,33 @@ test('finds a successor that an earlier release restored without recording it', 
   await backUp(second, 'second');
   await second.repository.delete(`clusters/${idOf(2)}/origin.json`);
   await expect(find(second)).rejects.toMatchObject({ code: 'E_NOT_RESTORABLE' });
+});
+
+async function rewriteOrigin({ repository, clusterId }: TestCluster, rewrite) {
+  const key = `clusters/${clusterId}/origin.json`;
+  const document = JSON.parse(new TextDecoder().decode(await repository.get(key)));
+  await repository.delete(key);
+  await createObject(repository, key, encodeDocument(rewrite(document)));
+}
+
+test.each([
+  { schemaVersion: 2, added: {} },
+  { schemaVersion: 1, added: { isCopy: true } },
+])('an origin from a newer release stops a restore and a prune: %j', async ({ schemaVersion, added }) => {
+  const { second } = await twoClusters();
+  await takePoint(second, 'second');
+  await rewriteOrigin(second, ({ kind, origin }) =>
+    withDigest({ schemaVersion, kind, origin: { ...origin, ...added } }),
+  );
+  await expect(find(second)).rejects.toThrow(UnknownVersion);
+  await expect(prune(second)).rejects.toThrow(UnknownVersion);
+});
+
+test('a damaged origin does not stop a restore', async () => {
+  const { second } = await twoClusters();
+  const { id } = await takePoint(second, 'second');
+  await rewriteOrigin(second, (document) => ({ ...document, garbage: true }));
+  expect(await find(second)).toMatchObject({ point: { id } });
 });
 
 test.each([takePoint, backUp])(
