@@ -5,7 +5,7 @@ import type { BackupResult } from '../verbs/backup/results.ts';
 import { ignoreFlags } from './ignoredFlags.ts';
 import { mapDocuments, type Wrapper } from './wrapper.ts';
 
-/** The flags and JSON fields that `backup` and `backups list` had in dda11f9d. */
+/** The flags and JSON fields that `backup` and `backups list` had in 0.1.0. */
 
 const FOLLOW_FLAGS = ['checkEvery', 'assessEvery', 'metricsPort', 'metricsHost', 'heartbeatUrl'] as const;
 

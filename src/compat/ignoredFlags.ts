@@ -5,7 +5,7 @@ import { openSandbox } from '../lab/sandbox/layout.ts';
 import type { App } from '../verbs/app.ts';
 import type { Wrapper } from './wrapper.ts';
 
-/** Flags that dda11f9d accepted and ignored. They are still ignored, now with a warning. */
+/** Flags that 0.1.0 accepted and ignored. They are still ignored, now with a warning. */
 
 /** Returns the options without the named flags, and warns once if any of them was given. */
 export function ignoreFlags<Path extends CommandPath>(

@@ -4,7 +4,7 @@ import type { AnyPlan } from '../verbs/savedPlans.ts';
 import { withDocuments } from './wrapper.ts';
 
 /**
- * Fields that the `--json` plans of dda11f9d had. They are only printed: saved plans and their digests do not
+ * Fields that the `--json` plans of 0.1.0 had. They are only printed: saved plans and their digests do not
  * have them.
  */
 export const withPlanFields = withDocuments(addPlanFields);

@@ -7,7 +7,7 @@ import { describeRunPlan, toStepRow } from '../verbs/runs/command.ts';
 import { renderPage } from './html.ts';
 import { capture, type Wrapper } from './wrapper.ts';
 
-/** `--format` of `playbook report` and `runs show`. As in dda11f9d, `--json` takes precedence over it. */
+/** `--format` of `playbook report` and `runs show`. As in 0.1.0, `--json` takes precedence over it. */
 
 export const withPlaybookReportFormat: Wrapper<'playbook report'> =
   (current) => async (app, args, options) => {

@@ -17,7 +17,7 @@ interface WatchedStore {
 }
 
 /**
- * `GET /v1/logs/:logId/watch` streams every new value of a register. The follower of dda11f9d depends on it.
+ * `GET /v1/logs/:logId/watch` streams every new value of a register. The follower of 0.1.0 depends on it.
  */
 export function addWatchRoute({ routes }: HttpServer, deps: WatchedStore): void {
   const stopping = new AbortController();

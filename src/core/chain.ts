@@ -102,7 +102,7 @@ export function trimChain(chain: Chain, trimPoint: Position): Chain {
  * segment at the trim point is kept, because its stores are witnesses of its successor.
  *
  * A segment with separate stripes stays while the lineage of the last loglet names it. Releases up to
- * 3c403f12 cannot parse that lineage, and first meet it in the replies to their seal. They cannot parse the
+ * 0.2.0 cannot parse that lineage, and first meet it in the replies to their seal. They cannot parse the
  * segment either, so keeping it makes them fail before they seal a log that they could not continue.
  */
 export function segmentsAfterTrim(segments: readonly Segment[], trimPoint: Position): Segment[] {

@@ -31,7 +31,7 @@ export const restoredSegmentSchema = z.strictObject({
    */
   objectsRead: digestSchema,
   /**
-   * Only in plans of release 21cf742f: the number of objects that it did not download, because the store
+   * Only in plans of release 0.5.0: the number of objects that it did not download, because the store
    * reported the right digest for them. They are read when the plan is applied.
    */
   notDownloaded: z.number().int().min(1).exactOptional(),

@@ -1,4 +1,4 @@
-/** Converts playbooks that were written for dda11f9d: users' files, and the copies saved with runs. */
+/** Converts playbooks that were written for 0.1.0: users' files, and the copies saved with runs. */
 
 /** Finding codes that were renamed, with their current names. */
 const RENAMED_FINDINGS: Readonly<Record<string, string>> = {

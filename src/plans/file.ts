@@ -14,7 +14,7 @@ import type { Plan } from './plan.ts';
 export interface SavedPlan<P extends Plan = Plan> {
   readonly plan: P;
   readonly evidence: EvidenceOptions;
-  /** The MetaStore that the plan was made for. Releases up to d245e23f did not save it. */
+  /** The MetaStore that the plan was made for. Releases up to 0.4.0 did not save it. */
   readonly targetMetaStore?: string;
   /**
    * Present if an earlier release wrote the plan. Its digests only match the original `text`, so a run stores

@@ -4,7 +4,7 @@ import type { SavedPlan, UpgradedPlan } from '../plans/file.ts';
 import type { Journal } from '../runs/journal.ts';
 import type { OpenRun, RunStore } from '../runs/store.ts';
 
-/** Converts the plans and journal results of dda11f9d to the current format. All values are plain JSON. */
+/** Converts the plans and journal results of 0.1.0 to the current format. All values are plain JSON. */
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -66,7 +66,7 @@ function isPassedStep(step: string, results: StepResults): boolean {
 }
 
 /**
- * The plans of dda11f9d and 3c403f12 describe each unknown fact only in words. This maps the words to codes;
+ * The plans of 0.1.0 and 0.2.0 describe each unknown fact only in words. This maps the words to codes;
  * the first match counts.
  */
 const RELEASED_UNKNOWNS = [

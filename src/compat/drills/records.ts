@@ -17,7 +17,7 @@ import { renderPage } from '../html.ts';
  */
 
 const MANIFEST = 'manifest.json';
-/** 3c403f12 wrote only these files, and no manifest. */
+/** Release 0.2.0 wrote only these files, and no manifest. */
 const PLAIN_FILES = ['report.md', 'result.json'];
 
 const manifestSchema = z.strictObject({
@@ -36,7 +36,7 @@ const storedResultSchema = drillResultSchema.extend({ lost: drillResultSchema.sh
 export interface CheckedRecord {
   readonly record: string;
   readonly problems: readonly string[];
-  /** False for a record of 3c403f12, which can be read but has no digests to check. */
+  /** False for a record of 0.2.0, which can be read but has no digests to check. */
   readonly hasManifest: boolean;
   /** Absent if it cannot be read. */
   readonly result?: DrillResult;

@@ -1,7 +1,7 @@
 import type { AssessedLog, Assessment } from '../../core/findings/assessment.ts';
 import { withDocuments } from '../wrapper.ts';
 
-/** Adds the fields that `assess --json` had for Restate in dda11f9d. */
+/** Adds the fields that `assess --json` had for Restate in 0.1.0. */
 export const withAssessFields = withDocuments(addAssessFields);
 
 function addAssessFields(assessment: Assessment): object {

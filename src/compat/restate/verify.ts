@@ -13,7 +13,7 @@ import { capture, type Wrapper } from '../wrapper.ts';
 const LOGS_AT_A_TIME = 16;
 
 /**
- * Adds `nodes`, `logs` and `partitions`, which `verify --json` had for Restate in dda11f9d. The records are
+ * Adds `nodes`, `logs` and `partitions`, which `verify --json` had for Restate in 0.1.0. The records are
  * not checked a second time: missing and thin ranges come from the problems that the current command found.
  */
 export const withVerifyFields: Wrapper<'verify'> = (current) => async (app, args, options) => {

@@ -183,7 +183,7 @@ export const descriptorSchema = z.strictObject({
   retired: retiredStoresSchema,
   /**
    * The stores that were checked when this loglet was provisioned. Each is at least as old as the loglet, and
-   * held no sibling of the loglet or of its ancestors. Releases up to 3c403f12 listed every store that
+   * held no sibling of the loglet or of its ancestors. Releases up to 0.2.0 listed every store that
    * answered.
    */
   stores: storesSchema,

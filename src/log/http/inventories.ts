@@ -55,7 +55,7 @@ export class Inventories {
     return except.length === 0 ? this.#readLog(logId) : this.#readLogExcept(logId, except);
   }
 
-  /** A server of release d245e23f or earlier cannot leave loglets out. */
+  /** A server of release 0.4.0 or earlier cannot leave loglets out. */
   async *#readLogExcept(logId: LogId, except: readonly LogletId[]): AsyncIterable<InventoryItem> {
     const request = { logIds: [logId], except: encodeExcepted(except) };
     const items = await this.#excepting.use(() => toArray(this.#readPaged(request, new Map(), new Map())));
@@ -108,7 +108,7 @@ export class Inventories {
     return this.#readChecked(call, request.logIds?.length ?? 1, { known, received });
   }
 
-  /** Reads an inventory from a server of release 3c403f12 or earlier. */
+  /** Reads an inventory from a server of release 0.2.0 or earlier. */
   #readPlain(query: InventoryQuery): AsyncIterable<InventoryItem> {
     const parameters = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
     const path = `/v1/inventory?${parameters.join('&')}`;

@@ -160,7 +160,7 @@ export class HttpMetaStore implements MetaStore {
 }
 
 /**
- * A server built from commit dda11f9d ignores `after` and sends the whole history. Values that are older than
+ * A server of release 0.1.0 ignores `after` and sends the whole history. Values that are older than
  * `after` are therefore held back until it is clear whether `after` itself follows them. If it does not, the
  * server has applied the filter.
  */

@@ -78,7 +78,7 @@ export class ShortHistories {
     });
     const lines = reply.status === 200 ? decodeBatchLines(reply.body) : undefined;
     if (lines?.length === calls.length) return lines.map(decodeShortHistory);
-    // Release d245e23f lacks the route, and a proxy may not forward it.
+    // Release 0.4.0 lacks the route, and a proxy may not forward it.
     this.#route.refused();
     return calls.map(() => null);
   }

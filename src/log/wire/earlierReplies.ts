@@ -1,10 +1,10 @@
 import { spanAt, union } from '../../core/archive.ts';
 
-/** Reads the records and replies of a dda11f9d LogServer. */
+/** Reads the records and replies of a 0.1.0 LogServer. */
 
 /**
- * dda11f9d listed damaged entries as single positions. Converts such a list to the JSON form of spans, and
- * returns any other value unchanged.
+ * Release 0.1.0 listed damaged entries as single positions. Converts such a list to the JSON form of spans,
+ * and returns any other value unchanged.
  */
 export function upgradePositions(list: unknown): unknown {
   const isPosition = (one: unknown): one is string => typeof one === 'string' && /^\d{1,19}$/.test(one);

@@ -5,7 +5,7 @@ import type { RegistersStatus } from './follower.ts';
 type SetStatus = RegistersStatus & { readonly isBackedUp: boolean };
 
 /**
- * The metrics that dda11f9d exported for Restate. Existing dashboards and alert rules still use these names.
+ * The metrics that 0.1.0 exported for Restate. Existing dashboards and alert rules still use these names.
  */
 export function listSetMetrics(status: SetStatus, now: number): Metric[] {
   const single = (value: number) => [{ labels: {}, value }];

@@ -53,7 +53,7 @@ function judgeProbe(expected: ServerStatus, probed: ProbedPeer | undefined): Pat
 }
 
 /**
- * Releases 364d43e1 and d245e23f can only ask their peers for their status. They wait for one second, which a
+ * Releases 0.3.0 and 0.4.0 can only ask their peers for their status. They wait for one second, which a
  * first TLS handshake may exceed, so a missing peer is asked about twice.
  */
 async function askEarlierServer(server: LogServer, peers: readonly ServerStatus[]): Promise<PeerReport> {

@@ -51,7 +51,7 @@ export function encodeCommit(writes: readonly JournalWrite[], epoch: number): Co
   return { bytes, loglets };
 }
 
-/** Reads the epoch from the beginning of a record. Release d245e23f wrote none, which reads as 0. */
+/** Reads the epoch from the beginning of a record. Release 0.4.0 wrote none, which reads as 0. */
 export function decodeEpoch(bytes: Buffer): number {
   return readCopy(bytes, 0) === 0 ? Number(bytes.readBigUInt64BE(AT.position)) : 0;
 }
