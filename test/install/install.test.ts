@@ -86,8 +86,10 @@ test.each(['tarball', 'git'] as const)(
       for (const name of Object.keys(require('vlog-dr/package.json').dependencies))
         await import(name);
     })()`;
-    await run(project, process.execPath, '--no-experimental-require-module', '-e', loadAll);
-    await run(project, process.execPath, ...argsToRequireLibraries(join(project, 'node_modules/vlog-dr')));
+    // npm keeps a bundled library inside the package, where the project cannot resolve it.
+    const installed = join(project, 'node_modules/vlog-dr');
+    await run(installed, process.execPath, '--no-experimental-require-module', '-e', loadAll);
+    await run(installed, process.execPath, ...argsToRequireLibraries(installed));
   },
 );
 
