@@ -78,6 +78,7 @@ jobs:
       matrix:
         part:
           - packages
+          - releases
           - slow
           - previous-restate
           - native

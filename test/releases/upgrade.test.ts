@@ -11,16 +11,27 @@ import {
 } from '../compat/support/upgrade.ts';
 import { rebuildManyLogs } from '../support/manyLogs.ts';
 import { needs } from '../support/programs.ts';
+import { takeTonight } from '../support/rotation.ts';
 
 /** Real builds of each release, mixed with the current code. */
 
 const metaStores = needs('etcd') ? ['file', 'etcd'] : ['file'];
 /** These releases know neither striped loglets nor batches of MetaStore requests. */
 const BEFORE_STRIPES = ['dda11f9d', '3c403f12'];
+/** Each command, and the accident that gives it work to do. */
+const INTERRUPTED = [
+  ['rebuild-metastore --from-loglets', 'sandbox lose-metastore'],
+  ['force-new-cluster', 'sandbox lose-metastore'],
+  ['reconfigure 1', 'sandbox status'],
+  ['repair', 'sandbox corrupt s1'],
+];
 
 describe.each(RELEASES)('a cluster of %s', (release) => {
-  test.each(metaStores)('is upgraded under load and loses nothing (MetaStore: %s)', (metaStore) =>
-    upgradeUnderLoad(release, metaStore),
+  const turn = RELEASES.indexOf(release);
+
+  test.each(takeTonight(metaStores, turn))(
+    'is upgraded under load and loses nothing (MetaStore: %s)',
+    (metaStore) => upgradeUnderLoad(release, metaStore),
   );
 
   test('serves old clients from new servers while one of them has a damaged entry', async () => {
@@ -77,26 +88,24 @@ describe.each(RELEASES)('a cluster of %s', (release) => {
     else expect(code).toBe(0);
   });
 
-  test.each([
-    ['rebuild-metastore --from-loglets', 'sandbox lose-metastore'],
-    ['force-new-cluster', 'sandbox lose-metastore'],
-    ['reconfigure 1', 'sandbox status'],
-    ['repair', 'sandbox corrupt s1'],
-  ])('resumes `%s` after the old tool was killed at any record', async (command, accident) => {
-    const { old, current } = await startRelease(release);
-    for (let record = 1; ; record += 1) {
-      await old.run(accident);
-      if (command === 'repair') await old.run('verify', 3);
-      if (!(await old.killAtRecord(`${command} --apply --yes`, record))) {
-        expect(record).toBeGreaterThan(3);
-        break;
+  test.each(takeTonight(INTERRUPTED, turn))(
+    'resumes `%s` after the old tool was killed at any record',
+    async (command, accident) => {
+      const { old, current } = await startRelease(release);
+      for (let record = 1; ; record += 1) {
+        await old.run(accident);
+        if (command === 'repair') await old.run('verify', 3);
+        if (!(await old.killAtRecord(`${command} --apply --yes`, record))) {
+          expect(record).toBeGreaterThan(3);
+          break;
+        }
+        const { runId, state } = (await current.json('runs list')).runs.at(-1);
+        if (state !== 'done') await current.run(`runs resume ${runId}`);
       }
-      const { runId, state } = (await current.json('runs list')).runs.at(-1);
-      if (state !== 'done') await current.run(`runs resume ${runId}`);
-    }
-    await current.run('sandbox load --entries 5');
-    await expectNothingLost(current);
-  });
+      await current.run('sandbox load --entries 5');
+      await expectNothingLost(current);
+    },
+  );
 });
 
 test.each(BEFORE_STRIPES)(

@@ -41,3 +41,9 @@ export function takeTurns(name: string, total: number, count = 1): () => boolean
     return chosen.includes(next++);
   };
 }
+
+/** Returns one variant under `.ci/nightly`, and the next one on the following night. Elsewhere it returns all. */
+export function takeTonight<T>(variants: readonly T[], offset: number): T[] {
+  const { NIGHT } = process.env;
+  return NIGHT ? [variants[(Number(NIGHT) + offset) % variants.length]] : [...variants];
+}
