@@ -81,6 +81,7 @@ jobs:
           - releases
           - slow
           - previous-restate
+          - etcd
           - native
           - restate-1
           - restate-2
@@ -91,7 +92,8 @@ jobs:
           - soak
           - simulation
           - backup-simulation
-          - measurements
+          - requests
+          - benchmarks
     container:
       image: node:20-bookworm
       options: --privileged --init
