@@ -4,16 +4,47 @@ import { dataFile, openDatabases } from '../../src/log/server/lmdb/open.ts';
 import { readOwner } from '../../src/log/server/lmdb/owner.ts';
 import { type Operator, until } from '../compat/support/build.ts';
 import { RELEASES } from '../compat/support/fixtures.ts';
-import { expectNothingLost, restart, SERVERS, startRelease } from '../compat/support/upgrade.ts';
+import {
+  expectNothingLost,
+  expectProgress,
+  restart,
+  SERVERS,
+  startRelease,
+} from '../compat/support/upgrade.ts';
 
-async function needsJournal({ dir }: Operator, id: string): Promise<boolean> {
+const BEFORE_JOURNAL = ['dda11f9d', '3c403f12', '364d43e1'];
+const WITH_JOURNAL = RELEASES.filter((release) => !BEFORE_JOURNAL.includes(release));
+
+async function inspect({ dir }: Operator, id: string) {
   const databases = openDatabases(dataFile(join(dir, 'data', id)), true);
-  const { journal } = readOwner(databases);
+  const record = readOwner(databases);
   await databases.root.close();
-  return journal !== undefined;
+  return record;
 }
 
-test.each(RELEASES)('%s refuses a store that needs its journal, and opens it afterwards', async (release) => {
+async function needsJournal(operator: Operator, id: string): Promise<boolean> {
+  return (await inspect(operator, id)).journal !== undefined;
+}
+
+test.each(WITH_JOURNAL)('%s replays the journals after all servers have crashed', async (release) => {
+  const { old, current } = await startRelease(release);
+  for (const id of SERVERS) await restart(current, id);
+  const inspectAll = () => Promise.all(SERVERS.map((id) => inspect(current, id)));
+  const load = current.start('sandbox load --forever');
+  await until('a crash of servers that use their journals', async () => {
+    await expectProgress(current);
+    for (const { owner } of await inspectAll()) process.kill(owner.pid, 'SIGKILL');
+    if ((await inspectAll()).some(({ journal }) => journal !== undefined)) return true;
+    for (const id of SERVERS) await current.run(`sandbox start ${id}`);
+    return false;
+  }).finally(() => load.stop());
+
+  for (const id of SERVERS) await old.run(`sandbox start ${id}`);
+  await old.run('sandbox load --entries 20');
+  await expectNothingLost(old);
+});
+
+test.each(BEFORE_JOURNAL)('%s refuses a store only while it needs its journal', async (release) => {
   const { old, current } = await startRelease(release);
   for (const id of SERVERS) await restart(current, id);
   const load = current.start('sandbox load --forever');

@@ -31,7 +31,7 @@ function isMetaStoreFailing(follower: Running): boolean {
 const countAcknowledged = async ({ dir }: Operator) =>
   (await readFile(join(dir, 'acked.jsonl'), 'utf8')).split('\n').length - 1;
 
-async function expectProgress(operator: Operator) {
+export async function expectProgress(operator: Operator) {
   const before = await countAcknowledged(operator);
   await until('more acknowledged entries', async () => (await countAcknowledged(operator)) > before + 50);
 }
