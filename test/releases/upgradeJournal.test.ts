@@ -15,26 +15,22 @@ import {
 const BEFORE_JOURNAL = ['dda11f9d', '3c403f12', '364d43e1'];
 const WITH_JOURNAL = RELEASES.filter((release) => !BEFORE_JOURNAL.includes(release));
 
-async function inspect({ dir }: Operator, id: string) {
+async function needsJournal({ dir }: Operator, id: string): Promise<boolean> {
   const databases = openDatabases(dataFile(join(dir, 'data', id)), true);
-  const record = readOwner(databases);
+  const { journal } = readOwner(databases);
   await databases.root.close();
-  return record;
-}
-
-async function needsJournal(operator: Operator, id: string): Promise<boolean> {
-  return (await inspect(operator, id)).journal !== undefined;
+  return journal !== undefined;
 }
 
 test.each(WITH_JOURNAL)('%s replays the journals after all servers have crashed', async (release) => {
   const { old, current } = await startRelease(release);
   for (const id of SERVERS) await restart(current, id);
-  const inspectAll = () => Promise.all(SERVERS.map((id) => inspect(current, id)));
   const load = current.start('sandbox load --forever');
   await until('a crash of servers that use their journals', async () => {
+    const { logServers } = await current.json('sandbox status');
     await expectProgress(current);
-    for (const { owner } of await inspectAll()) process.kill(owner.pid, 'SIGKILL');
-    if ((await inspectAll()).some(({ journal }) => journal !== undefined)) return true;
+    for (const { pid } of logServers) process.kill(pid, 'SIGKILL');
+    for (const id of SERVERS) if (await needsJournal(current, id)) return true;
     for (const id of SERVERS) await current.run(`sandbox start ${id}`);
     return false;
   }).finally(() => load.stop());
