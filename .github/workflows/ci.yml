@@ -78,6 +78,7 @@ jobs:
       matrix:
         part:
           - packages
+          - upgrades
           - releases
           - slow
           - previous-restate
