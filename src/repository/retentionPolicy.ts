@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { canonicalJson } from '../core/canonical.ts';
 import { digestSchema, type Frozen } from '../core/codec/common.ts';
-import { ignorePortError } from '../core/errors.ts';
+import { ignorePortError, UnknownVersion } from '../core/errors.ts';
 import { createObject } from './documents.ts';
 import { decodeSigned, encodeDocument, padded, withDigest } from './native/snapshots/format.ts';
 import { listed, type Repository, readObject } from './repository.ts';
@@ -73,6 +73,7 @@ export async function readRetention(
 async function readPolicy(repository: Repository, key: string): Promise<StoredRetention> {
   const found = await readObject(repository, key, (bytes) => decodeSigned(documentSchema, bytes));
   if (found?.ok && found.value.key === key) return { policy: found.value.policy };
+  if (found?.ok === false && found.isUnknownVersion) throw new UnknownVersion(key);
   const problem = found?.ok ? 'Its content does not match its name.' : (found?.problem ?? 'It is missing.');
   return { policy: {}, damage: { key, problem } };
 }

@@ -1,6 +1,6 @@
 import { decodeJson } from '../../../core/codec/chain.ts';
 import { toJson } from '../../../core/codec/common.ts';
-import { PortError } from '../../../core/errors.ts';
+import { PortError, UnknownVersion } from '../../../core/errors.ts';
 import { type SwitchoverMark, switchoverMarkSchema } from '../../../core/restate/standby/standby.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
@@ -17,6 +17,7 @@ const MARK = 'vlog_dr_switchover';
 export async function readMark({ registers }: RestateCluster): Promise<SwitchoverMark | undefined> {
   const value = await registers.get(MARK);
   const decoded = value && decodeJson(switchoverMarkSchema, new TextDecoder().decode(value.bytes));
+  if (decoded?.ok === false && decoded.isUnknownVersion) throw new UnknownVersion(`read ${MARK}`);
   return decoded?.ok ? decoded.value : undefined;
 }
 

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { digestSchema, type Frozen, fingerprintSchema } from '../../../core/codec/common.ts';
-import { refusal } from '../../../core/errors.ts';
+import { refusal, UnknownVersion } from '../../../core/errors.ts';
 import { createObject } from '../../documents.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
 import { type Repository, readObject } from '../../repository.ts';
@@ -43,6 +43,7 @@ export async function readOrigin(repository: OriginSource, fingerprint: bigint):
   const key = originKey(fingerprint);
   const found = await readObject(repository, key, (bytes) => decodeSigned(originSchema, bytes));
   if (found === undefined || found.ok) return found?.value;
+  if (found.isUnknownVersion) throw new UnknownVersion(key);
   throw refusal('E_BAD_SNAPSHOT', {
     message: `${key} in ${repository.url} cannot be used. ${found.problem}`,
     hint:
