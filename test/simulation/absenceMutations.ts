@@ -23,6 +23,11 @@ export const ABSENCE_MUTATIONS: readonly Mutation[] = [
     edits: [{ code: 'return mayBeTrimmedPast(tip, witnesses) ?', instead: 'return false ?' }],
   },
   {
+    name: 'end a backup at the tail of a sealed store that has lost entries',
+    profiles: ['mixed'],
+    edits: [{ code: ' && !hasLostEntries ?', instead: ' ?' }],
+  },
+  {
     name: 'let replaced disks hide no sibling',
     profiles: ['mixed'],
     edits: [{ code: 'unchecked.length + replaced.length > 0 ?', instead: 'unchecked.length > 0 ?' }],

@@ -12,7 +12,7 @@ import { admit } from '../faults.ts';
 import { pause } from '../workload.ts';
 import type { MixedCluster } from './cluster.ts';
 
-/** The share of histories that get an ending. Most of the others are too damaged for one anyway. */
+/** The share of histories that end with a recovery. The others end with a backup, which is cheaper. */
 const SHARE = 0.5;
 
 /**
@@ -21,7 +21,10 @@ const SHARE = 0.5;
  */
 export async function endWithDisaster(cluster: MixedCluster): Promise<void> {
   const { world, rng } = cluster;
-  if (!rng.chance(SHARE) || world.destroyed.size > 0) return;
+  const endings = rng.chance(SHARE)
+    ? [restoreOlderCopy, restoreOlderCopy, loseLastLoglet, retireUnderStripes]
+    : [backUpBesideOlderCopy];
+  if (world.destroyed.size > 0) return;
   for (const { serverId, disk } of world.serverList())
     if (disk.server.generation === undefined) await admit(world, serverId);
   await world.ensemble?.admit(world.greatestGeneration());
@@ -31,7 +34,7 @@ export async function endWithDisaster(cluster: MixedCluster): Promise<void> {
   if (findings.some(({ severity, code }) => severity !== 'info' && !HARMLESS.has(code))) return;
   world.operatorNames.add('ending');
   if (operator.last().kind === 'zookeeper' && world.rng('split').chance(0.5)) await splitEnsemble(operator);
-  await rng.pick([restoreOlderCopy, restoreOlderCopy, loseLastLoglet, retireUnderStripes])(operator);
+  await rng.pick(endings)(operator);
 }
 
 const HARMLESS = new Set([
@@ -170,6 +173,32 @@ async function restoreOlderCopy(operator: Operator): Promise<void> {
   const isStale =
     isSameLoglet && held.flat().some(({ payload }) => Buffer.from(payload).toString() === 'old');
   operator.require('a backup never takes other entries for held', !isStale, `${lost} still count as held`);
+}
+
+/**
+ * The sequencer dies, another member is restored from an older copy, and a client seals the survivors. A third
+ * member must remain, because nothing else would show that the restored store has lost entries.
+ */
+async function backUpBesideOlderCopy(operator: Operator): Promise<void> {
+  const { cluster } = operator;
+  const { world, rng } = cluster;
+  const { kind, nodeset, sequencer } = operator.last();
+  if (kind !== 'native' || nodeset.length < 3) return;
+  const { serverId } = rng.pick(nodeset.filter((member) => member.serverId !== sequencer.serverId));
+  const putBack = world.server(serverId).takeCopy();
+  await operator.append('old', rng.between(1, 3));
+  const { positions, outcome } = await operator.client().append([Buffer.from('last')]);
+  operator.require('the log takes appends', outcome === 'acknowledged', `last: ${outcome}`);
+  await cluster.setDown([sequencer.serverId]);
+  cluster.tell(`${serverId} is restored from an older copy`);
+  putBack();
+  await cluster.asClient((client) => client.reconfigure());
+  const backup = await operator.backUp();
+  operator.require(
+    'a complete backup has every acknowledged entry',
+    backup?.outcome !== 'done' || backup.upTo > positions[0],
+    `the backup ends at ${backup?.upTo}, but ${positions} was acknowledged`,
+  );
 }
 
 function takeCopy({ world }: MixedCluster, { kind, nodeset }: Segment): () => void {
