@@ -1,5 +1,5 @@
 import type { Decoded } from '../core/codec/chain.ts';
-import { isPortError } from '../core/errors.ts';
+import { isPortError, UnknownVersion } from '../core/errors.ts';
 import { capital } from '../core/text.ts';
 import { TaskPool } from '../system/concurrency.ts';
 
@@ -168,6 +168,20 @@ export async function readObject<T>(
     if (!isPortError(error, 'corrupt')) throw error;
     return { ok: false, problem: `${capital(error.detail)}.` };
   }
+}
+
+/**
+ * Like `readObject`, but throws `UnknownVersion` for an object of a newer release. Use it wherever a damaged
+ * object is ignored or replaced.
+ */
+export async function readUnlessNewer<T>(
+  repository: Pick<Repository, 'get'>,
+  key: string,
+  decode: (bytes: Uint8Array) => Decoded<T>,
+): Promise<Decoded<T> | undefined> {
+  const found = await readObject(repository, key, decode);
+  if (found?.ok === false && found.isUnknownVersion) throw new UnknownVersion(key);
+  return found;
 }
 
 const PARALLEL_LOCK_READS = 16;

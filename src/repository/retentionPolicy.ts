@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import { canonicalJson } from '../core/canonical.ts';
 import { digestSchema, type Frozen } from '../core/codec/common.ts';
-import { ignorePortError, UnknownVersion } from '../core/errors.ts';
+import { ignorePortError } from '../core/errors.ts';
 import { createObject } from './documents.ts';
 import { decodeSigned, encodeDocument, padded, withDigest } from './native/snapshots/format.ts';
-import { listed, type Repository, readObject } from './repository.ts';
+import { listed, type Repository, readUnlessNewer } from './repository.ts';
 
 /** How long a cluster's backups are kept. A value is absent until a command has set it. */
 export const retentionPolicySchema = z.object({
@@ -71,9 +71,8 @@ export async function readRetention(
 }
 
 async function readPolicy(repository: Repository, key: string): Promise<StoredRetention> {
-  const found = await readObject(repository, key, (bytes) => decodeSigned(documentSchema, bytes));
+  const found = await readUnlessNewer(repository, key, (bytes) => decodeSigned(documentSchema, bytes));
   if (found?.ok && found.value.key === key) return { policy: found.value.policy };
-  if (found?.ok === false && found.isUnknownVersion) throw new UnknownVersion(key);
   const problem = found?.ok ? 'Its content does not match its name.' : (found?.problem ?? 'It is missing.');
   return { policy: {}, damage: { key, problem } };
 }

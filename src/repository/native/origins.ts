@@ -10,11 +10,11 @@ import {
   positionSchema,
   versionSchema,
 } from '../../core/codec/common.ts';
-import { ignorePortError, UnknownVersion } from '../../core/errors.ts';
+import { ignorePortError } from '../../core/errors.ts';
 import { type ClusterId, clusterId as toClusterId } from '../../core/ids.ts';
 import { isRestoredFrom } from '../../core/restorePoint.ts';
 import { createObject } from '../documents.ts';
-import { type Repository, readObject } from '../repository.ts';
+import { type Repository, readUnlessNewer } from '../repository.ts';
 import type { NativePoint } from '../restorePoint.ts';
 import { RestorePoints } from '../restorePoints.ts';
 import { unlessSigned } from '../signed/keyless.ts';
@@ -77,11 +77,10 @@ export async function writeOrigin(repository: Repository, origin: Origin): Promi
 
 /** Returns `undefined` for a cluster that was not restored from this repository. */
 export async function readOrigin(repository: Repository, clusterId: ClusterId): Promise<Origin | undefined> {
-  const found = await readObject(repository, originKey(clusterId), (bytes) =>
+  const found = await readUnlessNewer(repository, originKey(clusterId), (bytes) =>
     decodeSigned(documentSchema, bytes),
   );
   if (found?.ok && found.value.origin.clusterId === clusterId) return found.value.origin;
-  if (found?.ok === false && found.isUnknownVersion) throw new UnknownVersion(originKey(clusterId));
   return await deriveOrigin(repository, clusterId);
 }
 

@@ -4,6 +4,11 @@ import { choosePruneRetention, FollowerRetention } from '../../../src/engines/cl
 import { readMark } from '../../../src/engines/restate/standby/switchoverMark.ts';
 import { encodeDocument, withDigest } from '../../../src/repository/native/snapshots/format.ts';
 import { originKey, readOrigin } from '../../../src/repository/restate/bases/origins.ts';
+import {
+  readPromotion,
+  withdrawPromotion,
+  writePromotion,
+} from '../../../src/repository/restate/bases/promotions.ts';
 import { listRetentionKeys, updateRetention } from '../../../src/repository/retentionPolicy.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
@@ -26,6 +31,14 @@ describe.each([{ schemaVersion: 2 }, { isHeld: true }])('an intact document with
       UnknownVersion,
     );
     expect(await listRetentionKeys(repository, '7')).toEqual([key]);
+  });
+
+  test.each(['7/promotion.json', '8/withdrawn.json'])('%s is not ignored', async (name) => {
+    const repository = new MemoryRepository();
+    await writePromotion(repository, { fingerprint: '7', successor: '8', promotedAt: 1 });
+    await withdrawPromotion(repository, '8');
+    await rewrite(repository, `restate-bases/${name}`);
+    await expect(readPromotion(repository, 7n)).rejects.toThrow(UnknownVersion);
   });
 
   test('the origin of a Restate cluster is not reported as damaged', async () => {

@@ -1,8 +1,7 @@
 import { grouped } from '../../../core/compare.ts';
-import { UnknownVersion } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { listed, type Repository, readObject } from '../../repository.ts';
+import { listed, type Repository, readUnlessNewer } from '../../repository.ts';
 import {
   type Batch,
   batchesPrefix,
@@ -71,8 +70,7 @@ export interface PeriodContent {
 }
 
 export async function readBatch(repository: Repository, key: string) {
-  const found = await readObject(repository, key, (bytes) => decodeBatch(key, bytes));
-  if (found?.ok === false && found.isUnknownVersion) throw new UnknownVersion(key);
+  const found = await readUnlessNewer(repository, key, (bytes) => decodeBatch(key, bytes));
   return found ?? { ok: false as const, problem: 'It no longer exists.' };
 }
 

@@ -1,9 +1,9 @@
 import { z } from 'zod';
 import { digestSchema, type Frozen, fingerprintSchema } from '../../../core/codec/common.ts';
-import { refusal, UnknownVersion } from '../../../core/errors.ts';
+import { refusal } from '../../../core/errors.ts';
 import { createObject } from '../../documents.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
-import { type Repository, readObject } from '../../repository.ts';
+import { type Repository, readUnlessNewer } from '../../repository.ts';
 
 /**
  * A restored cluster has a new fingerprint, so its backups never mix with those of the cluster that it came
@@ -41,9 +41,8 @@ export async function writeOrigin(
 /** Returns `undefined` for a cluster that was not restored from a repository. */
 export async function readOrigin(repository: OriginSource, fingerprint: bigint): Promise<Origin | undefined> {
   const key = originKey(fingerprint);
-  const found = await readObject(repository, key, (bytes) => decodeSigned(originSchema, bytes));
+  const found = await readUnlessNewer(repository, key, (bytes) => decodeSigned(originSchema, bytes));
   if (found === undefined || found.ok) return found?.value;
-  if (found.isUnknownVersion) throw new UnknownVersion(key);
   throw refusal('E_BAD_SNAPSHOT', {
     message: `${key} in ${repository.url} cannot be used. ${found.problem}`,
     hint:

@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { digestSchema, fingerprintSchema } from '../../../core/codec/common.ts';
 import { createObject } from '../../documents.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
-import { type Repository, readObject } from '../../repository.ts';
+import { type Repository, readUnlessNewer } from '../../repository.ts';
 
 /**
  * States that a standby has replaced a cluster. It is stored with the old cluster, whose follower looks for
@@ -82,14 +82,14 @@ async function findInForce(
 ): Promise<{ readonly key: string; readonly promotion?: Promotion }> {
   for (let number = 1; ; number += 1) {
     const key = promotionKey(fingerprint, number);
-    const found = await readObject(repository, key, (bytes) => decodeSigned(promotionSchema, bytes));
+    const found = await readUnlessNewer(repository, key, (bytes) => decodeSigned(promotionSchema, bytes));
     if (!found?.ok || found.value.fingerprint !== String(fingerprint)) return { key };
     if (!(await isWithdrawn(repository, found.value.successor))) return { key, promotion: found.value };
   }
 }
 
 async function isWithdrawn(repository: Repository, successor: string): Promise<boolean> {
-  const found = await readObject(repository, withdrawalKey(successor), (bytes) =>
+  const found = await readUnlessNewer(repository, withdrawalKey(successor), (bytes) =>
     decodeSigned(withdrawalSchema, bytes),
   );
   return found?.ok === true && found.value.successor === successor;
