@@ -1,12 +1,17 @@
 import { appendFile, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { digestOf, sha256 } from '../../../src/core/canonical.ts';
 import { Descriptors } from '../../../src/core/codec/descriptor.ts';
 import { dataFile, openDatabases } from '../../../src/log/server/lmdb/open.ts';
 import { encodeRecord } from '../../../src/log/server/lmdb/records.ts';
+import { withDigest } from '../../../src/repository/native/snapshots/format.ts';
 import { encodeLine } from '../../../src/runs/store.ts';
+import { BIN } from '../../../src/system/machine.ts';
 import { openFixture, startFixture } from '../../compat/support/fixtures.ts';
+import { CliSandbox } from '../../support/cli.ts';
+import { eventually } from '../../support/restate.ts';
+import { Watched } from '../../support/soak/watched.ts';
 
 /**
  * Intact data from a newer version must be reported as having an unknown version, never as damage or a lost
@@ -78,6 +83,37 @@ test('the last line of a journal is not truncated as a torn write when it is fro
   expect(await readFile(file, 'utf8')).toBe(before);
 });
 
+async function raiseVersion(file: string) {
+  const { digest: _, ...content } = JSON.parse(await readFile(file, 'utf8'));
+  await writeFile(file, JSON.stringify(withDigest({ ...content, schemaVersion: 2 })));
+}
+
+test('a retention from a newer version stops a prune, and a follower backs up without replacing it', async () => {
+  const sandbox = await CliSandbox.up('--servers', '3', '--repo', 'file:///REPO');
+  const repository = `${sandbox.dir}.repo`;
+  onTestFinished(() => sandbox.down());
+  const args = [BIN, 'backup', '--follow', '--data', '--restore-points', '2s', '--json'];
+  const lines: string[] = [];
+  const follower = new Watched('follower', args, process.env, (line) => lines.push(line));
+  const follow = async (keep: string) => {
+    const before = follower.latest('restorePoint');
+    await follower.start('--keep-points', keep, '--config', sandbox.file('vlog-dr.yaml'));
+    await eventually('a restore point', () => follower.latest('restorePoint') !== before);
+    await follower.kill(10_000);
+  };
+  const listRetentions = async () =>
+    (await readdir(repository, { recursive: true })).filter((name) => /retention\/\d+\.json$/.test(name));
+  await follow('500');
+  const [name] = await listRetentions();
+  await raiseVersion(join(repository, name));
+
+  await follow('1');
+  expect(lines.join('\n')).toContain('newer version');
+  const { stderr } = await sandbox.must(4, 'backups', 'prune', '--keep', '1');
+  expect(stderr).toContain('E_UNKNOWN_VERSION');
+  expect(await listRetentions()).toEqual([name]);
+});
+
 test('backups list reports that a snapshot is from a newer version', async () => {
   const operator = await openFixture(RELEASE, 'damaged');
   const names = await readdir(join(operator.dir, 'repository'), { recursive: true });
@@ -89,7 +125,7 @@ test('backups list reports that a snapshot is from a newer version', async () =>
       .sort()
       .at(-1) ?? '',
   );
-  await writeFile(file, JSON.stringify({ ...JSON.parse(await readFile(file, 'utf8')), schemaVersion: 2 }));
+  await raiseVersion(file);
   expect((await operator.run('backups list', 3)).stdout).toContain('newer version');
 });
 

@@ -55,3 +55,12 @@ test("a newer release's switchover is not mistaken for an abandoned one", async 
   expect(await read({})).toBeUndefined();
   await expect(read({ schemaVersion: 2, sealedAt: 1 })).rejects.toThrow(UnknownVersion);
 });
+
+test('a wrong bit in the version is damage, so the retention can be replaced', async () => {
+  const repository = new MemoryRepository();
+  await updateRetention(repository, ['7'], () => ({ keepPoints: 500 }));
+  const [key] = await listRetentionKeys(repository, '7');
+  const document = JSON.parse(new TextDecoder().decode(await repository.get(key)));
+  await repository.put(key, encodeDocument({ ...document, schemaVersion: 3 }));
+  expect(await updateRetention(repository, ['7'], () => ({ keepPoints: 9 }))).toEqual({ keepPoints: 9 });
+});

@@ -273,9 +273,26 @@ function decodeSignedText<T extends { digest: string }>(
   knownVersion = 1,
 ): Decoded<T> {
   const decoded = decodeJson(schema, text, knownVersion);
-  if (!decoded.ok) return decoded;
+  if (!decoded.ok)
+    return decoded.isUnknownVersion && hasAlteredVersion(text, knownVersion) ? WRONG_DIGEST : decoded;
   const { digest, ...rest } = decoded.value;
-  return digestOf(rest) === digest ? decoded : { ok: false, problem: 'It does not match its own digest.' };
+  return digestOf(rest) === digest ? decoded : WRONG_DIGEST;
+}
+
+const WRONG_DIGEST = { ok: false, problem: 'It does not match its own digest.' } as const;
+
+/** One wrong bit can raise a document's version. Its digest then still fits the version that was written. */
+function hasAlteredVersion(text: string, knownVersion: number): boolean {
+  const { digest, schemaVersion: declared, ...rest } = JSON.parse(text) as Record<string, unknown>;
+  const known = Array.from({ length: knownVersion }, (_, index) => index + 1);
+  try {
+    return known.some(
+      (schemaVersion) => schemaVersion !== declared && digestOf({ ...rest, schemaVersion }) === digest,
+    );
+  } catch {
+    // A newer format may have values that this release cannot encode canonically.
+    return false;
+  }
 }
 
 /** `repository.json`. A chain uses this id to name the repository that its activations depend on. */
