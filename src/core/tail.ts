@@ -137,6 +137,23 @@ export function foreseenAtSeal(answers: readonly TailAnswer[]): TailAnswer[] {
 }
 
 /**
+ * Infers a tail for a caller that will not seal the loglet, but must know that nothing more was acknowledged.
+ * If open copies contradict a known commit, they have either answered early or lost entries. Only a seal tells
+ * these cases apart, so such a copy is assumed to have held as much as any other.
+ */
+export function inferTailWithoutSeal(loglet: LogletShape, answers: readonly TailAnswer[]): TailInference {
+  const inferred = inferTail(loglet, answers);
+  if (inferred.kind !== 'tail' || inferred.contradiction === undefined) return inferred;
+  const known = inferred.contradiction.to;
+  const reached = answers.map(({ localTail }) => localTail).reduce(largest, known);
+  const isSuspect = ({ tailAtSeal, localTail }: TailAnswer) => tailAtSeal === undefined && localTail < known;
+  const assumed = answers.map((answer) => (isSuspect(answer) ? { ...answer, localTail: reached } : answer));
+  const raised = inferTail(loglet, assumed);
+  // An assumed tail proves no commit.
+  return raised.kind === 'tail' ? { ...raised, committed: inferred.committed } : raised;
+}
+
+/**
  * P: the largest position such that a commit quorum of the responders *stored* everything below it. Every
  * seal quorum intersects that quorum, so every tail that can be inferred lies at or above P. Repaired entries
  * do not count: if a reader trusted a repair that lost a race, two different entries could be served at one

@@ -28,6 +28,11 @@ export const ABSENCE_MUTATIONS: readonly Mutation[] = [
     edits: [{ code: ' && !hasLostEntries ?', instead: ' ?' }],
   },
   {
+    name: 'end a backup at the last known commit if an open copy has lost entries',
+    profiles: ['mixed'],
+    edits: [{ code: 'localTail: reached }', instead: 'localTail: known }' }],
+  },
+  {
     name: 'let replaced disks hide no sibling',
     profiles: ['mixed'],
     edits: [{ code: 'unchecked.length + replaced.length > 0 ?', instead: 'unchecked.length > 0 ?' }],

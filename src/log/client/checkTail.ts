@@ -1,7 +1,7 @@
 import { type Chain, lastSegment, type Segment, segmentAt } from '../../core/chain.ts';
 import { DrError, ignoreDrError, ignorePortError, isPortError, refusal } from '../../core/errors.ts';
 import type { Position, ServerId } from '../../core/ids.ts';
-import { foreseenAtSeal, inferTail, tailAnswers } from '../../core/tail.ts';
+import { inferTailWithoutSeal, tailAnswers } from '../../core/tail.ts';
 import { inflect } from '../../core/text.ts';
 import { describeReplies } from '../askAll.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';
@@ -142,10 +142,10 @@ export async function unreadFrom(ctx: LogContext, from: Position): Promise<Unrea
   // The log ends at the position at which an operator accepted a loss.
   if (last.loss !== undefined && from >= last.loss.from) return undefined;
   const { copies } = await storesOf(last, ctx.logServers).states();
-  const answers = tailAnswers(copies);
-  const end = inferTail(last, foreseenAtSeal(answers));
-  if (end.kind === 'tail' && end.tail <= from) return undefined;
-  return { from, ...(end.kind === 'tail' && { to: end.tail }), servers: await findUnreachable(ctx, last) };
+  const end = inferTailWithoutSeal(last, tailAnswers(copies));
+  const to = end.kind === 'tail' && end.contradiction === undefined ? end.tail : undefined;
+  if (to !== undefined && to <= from) return undefined;
+  return { from, ...(to !== undefined && { to }), servers: await findUnreachable(ctx, last) };
 }
 
 /** Handles a segment that has ended. The chain gives its end, even if none of its servers is reachable. */

@@ -3,7 +3,7 @@ import { grouped, largest } from '../../../core/compare.ts';
 import { attempt, isPortError, NotOffered } from '../../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../core/quorum.ts';
-import { committedLowerBound, foreseenAtSeal, inferTail } from '../../../core/tail.ts';
+import { committedLowerBound, inferTailWithoutSeal } from '../../../core/tail.ts';
 import type { Servers } from '../../../log/loglets/stores.ts';
 import type { CopyTail, LogServer, Tails } from '../../../log/logServer.ts';
 import { toCopyTail } from '../../../log/server/tails.ts';
@@ -73,7 +73,7 @@ function findBounds(segment: Segment, copies: readonly (CopyTail | undefined)[])
   const committed = told.reduce(largest, committedLowerBound(segment, answers));
   const active = new Set(answers.filter(({ isActive }) => isActive).map(({ serverId }) => serverId));
   const isClosed = answers.some(({ closedAt }) => closedAt !== undefined);
-  const inferred = inferTail(segment, foreseenAtSeal(answers));
+  const inferred = inferTailWithoutSeal(segment, answers);
   return {
     committed,
     isClosed,

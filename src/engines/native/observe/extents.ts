@@ -3,7 +3,7 @@ import { type Chain, endOfSegment, type Segment } from '../../../core/chain.ts';
 import { largest, least } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { Interval, Position } from '../../../core/ids.ts';
-import { foreseenAtSeal, inferTail, tailAnswers } from '../../../core/tail.ts';
+import { inferTailWithoutSeal, tailAnswers } from '../../../core/tail.ts';
 import { describeReplies } from '../../../log/askAll.ts';
 import { commitBound, showsActive } from '../../../log/client/finality.ts';
 import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
@@ -67,7 +67,7 @@ function findCommitted(segment: Segment, { copies }: Responses, acknowledged: Po
 
 /** Without the sequencer, only a seal quorum or the segment's end limits what may have been acknowledged. */
 function findDoubt(segment: Segment, { copies, replies }: Responses, from: Position): Extent['doubt'] {
-  const inferred = inferTail(segment, foreseenAtSeal(tailAnswers(copies)));
+  const inferred = inferTailWithoutSeal(segment, tailAnswers(copies));
   const hasLostEntries = inferred.kind === 'tail' && inferred.contradiction !== undefined;
   const to =
     endOfSegment(segment) ?? (inferred.kind === 'tail' && !hasLostEntries ? inferred.tail : undefined);

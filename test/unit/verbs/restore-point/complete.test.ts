@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { clusterId } from '../../../../src/core/ids.ts';
+import { TailWatch } from '../../../../src/engines/native/archive/tailWatch.ts';
 import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
 import { comparePoint } from '../../../../src/engines/native/backup/compareLive.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
@@ -144,17 +145,38 @@ test('a data backup is incomplete until a reconfiguration confirms the last ackn
   expect(await backupData(deps, [LOG])).toMatchObject([{ outcome: 'done', upTo: 3n }]);
 });
 
-test('a data backup does not take the tail from a sealed store that has lost entries', async () => {
-  const { world, client, deps } = await start();
-  const sequencer = await world.sequencer();
-  const [other] = (await world.members()).filter((member) => member !== sequencer);
-  const rollBack = other.takeCopy();
-  await client.append(payloads('d'));
-  await client.append(payloads('e'));
-  sequencer.kill();
-  rollBack();
-  await expect(client.reconfigure()).rejects.toThrow();
-  expect(await backupData(deps, [LOG])).toMatchObject([{ outcome: 'partly', unknownFrom: 4n }]);
+describe.each(['sealed', 'open'])('the sequencer dies, and a copy has lost entries (%s)', (state) => {
+  /** Position 4 was acknowledged, but no survivor knows that. */
+  async function loseEntries() {
+    const { world, client, deps } = await start();
+    const sequencer = await world.sequencer();
+    const [other] = (await world.members()).filter((member) => member !== sequencer);
+    const rollBack = other.takeCopy();
+    await client.append(payloads('d'));
+    await client.append(payloads('e'));
+    sequencer.kill();
+    rollBack();
+    if (state === 'sealed') await expect(client.reconfigure()).rejects.toThrow();
+    return { reader: world.client(), deps };
+  }
+
+  test('a data backup is incomplete', async () => {
+    const { deps } = await loseEntries();
+    expect(await backupData(deps, [LOG])).toMatchObject([{ outcome: 'partly', unknownFrom: 4n }]);
+  });
+
+  test('a reader has not reached the end', async () => {
+    const { reader } = await loseEntries();
+    expect(await reader.unreadFrom(4n)).toMatchObject({ from: 4n });
+  });
+
+  test('the archive does not end the log before that position', async () => {
+    const { reader, deps } = await loseEntries();
+    const { segments } = await reader.refresh();
+    const watch = new TailWatch(deps.cluster.logServers);
+    await watch.poll(segments);
+    expect(watch.bounds(segments[0]).limit).toBe(state === 'open' ? 5n : undefined);
+  });
 });
 
 test('a loss fails backups until it is accepted, and is then carried with the entries on both sides', async () => {
