@@ -138,8 +138,8 @@ export function foreseenAtSeal(answers: readonly TailAnswer[]): TailAnswer[] {
 
 /**
  * Infers a tail for a caller that will not seal the loglet, but must know that nothing more was acknowledged.
- * If open copies contradict a known commit, they have either answered early or lost entries. Only a seal tells
- * these cases apart, so such a copy is assumed to have held as much as any other.
+ * If open copies contradict a known commit, they have either answered early or lost entries. Only a seal
+ * shows which, so such a copy is assumed to have held as much as any other.
  */
 export function inferTailWithoutSeal(loglet: LogletShape, answers: readonly TailAnswer[]): TailInference {
   const inferred = inferTail(loglet, answers);
