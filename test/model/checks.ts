@@ -27,7 +27,10 @@ async function listRanges(world: World): Promise<RestorableRange[]> {
   return ranges;
 }
 
-/** A follower takes bases and prunes during `event`. That must not shorten the retained range. */
+/**
+ * A follower takes bases and prunes during `event`. That must not shorten the retained range. If that range
+ * starts in a gap, the newest moment before the gap must stay too.
+ */
 export async function checkRetention(world: World, event: () => Promise<void>): Promise<void> {
   if (world.damage !== undefined || world.writesFirstFormat) return await event();
   const before = await listRanges(world);
@@ -37,6 +40,16 @@ export async function checkRetention(world: World, event: () => Promise<void>): 
   for (const { from, until } of before.filter((range) => range.until >= keepFrom))
     if (!after.some((range) => range.from <= Math.max(from, keepFrom) && until <= range.until))
       throw new Violation('retention', `${world.format(from)} to ${world.format(until)} is no longer listed`);
+  const [had, has] = [findNewestMoment(before, keepFrom), findNewestMoment(after, keepFrom)];
+  if (has < had)
+    throw new Violation(
+      'retention',
+      `${world.format(had)}, the last moment before a gap, is no longer listed`,
+    );
+}
+
+function findNewestMoment(ranges: readonly RestorableRange[], at: number): number {
+  return Math.max(...ranges.filter(({ from }) => from <= at).map(({ until }) => Math.min(until, at)));
 }
 
 /** Any moment is restored exactly or refused, and a moment in a listed range is not refused. */

@@ -3,7 +3,7 @@ import { damageObject, restoreCluster } from './disasters.ts';
 import { rewriteInFirstFormat } from './firstFormat.ts';
 import { backUpOnce, createPoint, type Follower, startFollower } from './processes.ts';
 import { copyLine, type Line, last } from './truth.ts';
-import { HOUR_MS, type Process, Violation, World } from './world.ts';
+import { HOUR_MS, KEEP_MS, type Process, Violation, World } from './world.ts';
 
 export interface Outcome {
   readonly violation?: { readonly rule: string; readonly message: string };
@@ -65,6 +65,7 @@ class Run {
       [sometimes(1), 'back up once', () => backUpOnce(world, this.#spawnCommand())],
       [sometimes(2), 'create a point', () => createPoint(world, this.#spawnCommand())],
       [rng.chance(0.35) ? 3 : 0, 'damage', () => damageObject(world)],
+      [sometimes(1), 'outage', () => this.#outlastRetention()],
       [sometimes(2), 'restore', () => this.#restore()],
     ];
     world.writesFirstFormat = rng.chance(0.25);
@@ -134,6 +135,20 @@ class Run {
     };
     await (ms < HOUR_MS ? wait() : checkRetention(world, wait));
     return `${ms} ms`;
+  }
+
+  /** No follower runs for longer than the retention, and Restate may trim unarchived records meanwhile. */
+  async #outlastRetention(): Promise<string> {
+    const { world } = this;
+    this.#killAll();
+    this.#work();
+    const trimmed = world.hasSnapshots && world.rng.chance(0.7) ? await this.#trim() : 'nothing';
+    await world.pass(KEEP_MS + HOUR_MS);
+    await checkRetention(world, async () => {
+      this.#follow();
+      for (const ms of [0, 800, 800, 800]) await world.pass(ms);
+    });
+    return `trimmed ${trimmed}`;
   }
 
   async #setClock(): Promise<string> {

@@ -61,6 +61,14 @@ test('a replaced branch keeps its newest moment until the new branch has a backu
   expect(await first.restorable()).toEqual([[75, 101]]);
 });
 
+test('a replaced branch keeps its newest moment while the retained range starts before the new branch', async () => {
+  const { first, second } = await restored();
+  await prune(second, 35);
+  expect(await first.restorable()).toEqual([[75, 101]]);
+  await prune(second, 30);
+  expect(await first.restorable()).toEqual([]);
+});
+
 test('a replaced branch keeps its newest moment if the snapshots of the new branch are missing', async () => {
   const { repository, first, second } = await restored();
   for (const key of await keysWith(repository, '/8/chunks/')) await repository.delete(key);

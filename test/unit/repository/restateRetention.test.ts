@@ -57,16 +57,18 @@ test('the newest restorable moment and every restore point survive any retention
   expect(await setup.prune(LATER)).toContain(setup.bases.refOf(point).key);
 });
 
-test('an old history is deleted once a newer one is restorable and its range has expired', async () => {
+test('an old history is deleted only when a newer one can restore the start of the retained range', async () => {
   const setup = await SampleArchive.filled();
   await setup.addHistory(2, 110, 141n);
   await setup.addBase(120);
-  await setup.prune(100);
-  expect(await setup.restorable()).toEqual([
-    [75, 101],
-    [120, 141],
-  ]);
-  await setup.prune(105);
+  for (const keepFrom of [100, 105, 119]) {
+    await setup.prune(keepFrom);
+    expect(await setup.restorable()).toEqual([
+      [75, 101],
+      [120, 141],
+    ]);
+  }
+  await setup.prune(120);
   expect(await setup.restorable()).toEqual([[120, 141]]);
   expect(await keysWith(setup.repository, '/0000000001/logs/')).toEqual([]);
   expect(await setup.archive.listNumbers()).toEqual([2]);

@@ -21,7 +21,7 @@ export interface PrunePolicy {
   readonly lockedDays?: number | undefined;
   /** Without it, all register sets are kept. */
   readonly sets?: SetRetention | undefined;
-  /** Whether a later branch of the cluster is restorable. */
+  /** See `RetentionInput`. */
   readonly isSuperseded?: boolean;
 }
 

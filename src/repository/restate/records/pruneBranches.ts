@@ -104,12 +104,13 @@ export async function planBranchesPrune(
   );
   const byCount =
     keepBases === undefined ? now : ((await listMoments(backups, retained)).at(-keepBases) ?? 0);
+  const rangeStart = Math.min(byCount, keepMs === 0 ? now : countedFrom - keepMs);
   const branches: BranchPrune[] = [];
   let [isSuperseded, newerSets, hasNewerStoreSet] = [false, 0, false];
   for (const { fingerprint, outageMs } of retained) {
     const archive = new RecordArchive(repository, fingerprint);
     if (branches.length > 0 && (await archive.listNumbers()).length > 0)
-      isSuperseded ||= await isAnyRestorable(branches);
+      isSuperseded ||= await isAnyRestorableBy(branches, rangeStart);
     // An outage does not age the backups. Otherwise the first prune after a late restore would delete the
     // whole branch, just when the operator may find that another moment was the right one.
     const before = (ms: number): number => (ms === 0 ? now : Math.max(0, countedFrom - outageMs - ms));
@@ -155,13 +156,14 @@ async function listMoments(
 }
 
 /**
- * An earlier branch may expire completely only if a later one can be restored with the objects that exist
- * now.
+ * An earlier branch may expire completely only if a later one can restore a moment up to the start of the
+ * retained range, with the objects that exist now.
  */
-async function isAnyRestorable(later: readonly BranchPrune[]): Promise<boolean> {
+async function isAnyRestorableBy(later: readonly BranchPrune[], at: number): Promise<boolean> {
   for (const { archive } of later) {
     const damage = await KnownDamage.read(archive.repository, archive.fingerprint);
-    if ((await new ArchiveCheck(damage, archive.fingerprint).run()).restorable.length > 0) return true;
+    const { restorable } = await new ArchiveCheck(damage, archive.fingerprint).run();
+    if (restorable.some(({ from }) => from <= at)) return true;
   }
   return false;
 }

@@ -18,8 +18,8 @@ export interface RetentionInput {
   readonly keepFrom: number;
   readonly now: number;
   /**
-   * Whether a later branch of the cluster is restorable. If so, the newest moment of this one expires like
-   * any other.
+   * Whether a later branch of the cluster can restore the start of the retained range, or an earlier moment.
+   * If so, the newest moment of this one expires like any other.
    */
   readonly isSuperseded?: boolean | undefined;
 }
@@ -38,8 +38,8 @@ const GRACE_MS = 10 * 60_000;
 
 /**
  * Decides what can be deleted. Pure. The following stay restorable: every restore point, every moment from
- * `keepFrom` on, and the newest restorable moment however old it is. A point holds its own records, so it
- * needs only its base.
+ * `keepFrom` on, the newest moment before `keepFrom`, and the newest moment of all. A point holds its own
+ * records, so it needs only its base.
  */
 export function decideRetention(input: RetentionInput): Retention {
   const { histories, bases, points, keepFrom, now, isSuperseded = false } = input;
@@ -51,14 +51,18 @@ export function decideRetention(input: RetentionInput): Retention {
   const newestRestorable =
     histories.findLast((history) => continued.get(history)?.some(isUsable)) ??
     histories.findLast((history) => continued.get(history)?.length);
+  // If `keepFrom` is in a gap of the archive, the times in that gap are restored from the end of this history.
+  const beforeRange = histories.findLast((history) =>
+    continued.get(history)?.some((base) => base.moment <= keepFrom && isUsable(base)),
+  );
   const needed = new Set(points);
   const floors = new Map<number, Floor>();
   const expiredHistories: History[] = [];
   const ranges: RestorableRange[] = [];
   for (const [history, own] of continued) {
     const endsAt = findHistoryEnd(history, own) || history.start.at;
-    const isNewest = history === newestRestorable || history === histories.at(-1);
-    if (endsAt < keepFrom && (isSuperseded || !isNewest)) {
+    const isIrreplaceable = [beforeRange, newestRestorable, histories.at(-1)].includes(history);
+    if (endsAt < keepFrom && (isSuperseded || !isIrreplaceable)) {
       expiredHistories.push(history);
       continue;
     }
