@@ -75,6 +75,11 @@ test('of two successors, the one with the later data is current', async () => {
   expect(await succeed(8n)).toMatchObject({ current: 8n, rivals: [10n] });
 });
 
+test('a restore under another name neither replaces its source nor competes with it', async () => {
+  await addBranch(first.repository, { fingerprint: 8n, replaces: 7n, restoredAt: 120 }, { name: 'staging' });
+  expect(await succeed(7n)).toMatchObject({ current: 7n, rivals: [] });
+});
+
 test('a promotion that was interrupted before its first backup has no data to follow', async () => {
   await writePromotion(first.repository, { fingerprint: '7', successor: '8', promotedAt: 120 });
   expect(await succeed(7n)).toMatchObject({ current: 7n });

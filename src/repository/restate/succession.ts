@@ -1,7 +1,7 @@
 import { TaskPool } from '../../system/concurrency.ts';
 import { unlessSigned } from '../signed/keyless.ts';
 import { Bases } from './bases/bases.ts';
-import { type Branch, listAncestry } from './bases/branches.ts';
+import { type Branch, isRenamed, listAncestry, readClusterName } from './bases/branches.ts';
 import { readPromotion } from './bases/promotions.ts';
 import { findLastBackup } from './records/pruneBranches.ts';
 import type { SetBackups } from './registerSets.ts';
@@ -17,6 +17,7 @@ export interface Succession {
 }
 
 interface Member extends Branch {
+  readonly name: string | undefined;
   /** The fingerprints of this cluster and of all that came before it. */
   readonly ancestry: readonly bigint[];
   readonly lastBackupAt: number;
@@ -29,8 +30,8 @@ const PARALLEL_REQUESTS = 8;
 
 /**
  * Follows restores and promotions forwards. A cluster that was backed up after a restore has kept running, so
- * that restore made a copy and not a successor. If several clusters have replaced the same one, the line with
- * the latest data counts, because the others were abandoned.
+ * that restore made a copy and not a successor. So does a restore under another name. If several clusters have
+ * replaced the same one, the line with the latest data counts, because the others were abandoned.
  */
 export async function findSuccession(backups: SetBackups, given: bigint): Promise<Succession> {
   const family = await readFamily(backups, given);
@@ -38,7 +39,10 @@ export async function findSuccession(backups: SetBackups, given: bigint): Promis
   if (start === undefined) return { current: given, isPromoted: false, rivals: [] };
   const line = followLine(family, [start]);
   const rivals = family.filter(
-    ({ fingerprint, lastDataAt }) => !start.ancestry.includes(fingerprint) && lastDataAt > findLastData(line),
+    ({ fingerprint, name, lastDataAt }) =>
+      !start.ancestry.includes(fingerprint) &&
+      !isRenamed(start.name, name) &&
+      lastDataAt > findLastData(line),
   );
   return {
     current: line.at(-1)?.fingerprint ?? given,
@@ -57,9 +61,10 @@ function followLine(family: readonly Member[], line: readonly Member[]): readonl
   return lines.toSorted((a, b) => lastData(b) - lastData(a))[0] ?? line;
 }
 
-function hasReplaced({ fingerprint, origin }: Member, earlier: Member): boolean {
+function hasReplaced({ fingerprint, name, origin }: Member, earlier: Member): boolean {
   if (origin?.replaces !== String(earlier.fingerprint)) return false;
-  return earlier.promotedSuccessor === String(fingerprint) || earlier.lastBackupAt <= origin.restoredAt;
+  if (earlier.promotedSuccessor === String(fingerprint)) return true;
+  return !isRenamed(earlier.name, name) && earlier.lastBackupAt <= origin.restoredAt;
 }
 
 function findLastData(line: readonly Member[]): number {
@@ -93,6 +98,7 @@ async function readFamily(backups: SetBackups, given: bigint): Promise<Member[]>
     const lastBackupAt = (await findLastBackup(backups, branch, bases)) ?? 0;
     return {
       ...branch,
+      name: await readClusterName(backups, branch.fingerprint),
       ancestry: earlier.map(({ fingerprint }) => fingerprint),
       lastBackupAt,
       lastDataAt: bases.length === 0 ? 0 : lastBackupAt,

@@ -90,10 +90,9 @@ export class SampleArchive {
   }
 
   /** Returns the key of a backup of the registers that was taken at this time. */
-  async addSet(at: number, source: 'store' | 'caches' = 'store'): Promise<string> {
+  async addSet(at: number, source: 'store' | 'caches' = 'store', name = 'lab'): Promise<string> {
     const set = new Map([['sample', { version: at, bytes: Uint8Array.of(1) }]]);
-    return (await this.sets(at).write({ name: 'lab', fingerprint: this.archive.fingerprint }, set, source))
-      .ref.key;
+    return (await this.sets(at).write({ name, fingerprint: this.archive.fingerprint }, set, source)).ref.key;
   }
 
   sets(now = LATER): SetBackups {

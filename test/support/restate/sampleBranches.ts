@@ -9,7 +9,7 @@ import { SampleArchive } from './sampleArchive.ts';
 export async function addBranch(
   repository: Repository,
   { fingerprint, replaces, restoredAt }: { fingerprint: bigint; replaces: bigint; restoredAt: number },
-  { isBackedUp = true } = {},
+  { isBackedUp = true, name = 'lab' } = {},
 ): Promise<SampleArchive> {
   const source = { fingerprint: String(replaces), at: 50 };
   await writeOrigin(repository, {
@@ -19,7 +19,7 @@ export async function addBranch(
     restoredAt,
   });
   const branch = new SampleArchive(repository, fingerprint);
-  await branch.addSet(restoredAt + 1);
+  await branch.addSet(restoredAt + 1, 'store', name);
   if (!isBackedUp) return branch;
   await branch.addHistory(1, restoredAt, BigInt(restoredAt + 61));
   for (const after of [15, 45]) await branch.addBase(restoredAt + after);

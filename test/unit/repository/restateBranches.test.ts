@@ -89,6 +89,16 @@ test('a staging copy does not prune a cluster that was backed up after the copy 
   expect(await keysWith(repository, '/7/')).toEqual(before);
 });
 
+test('a cluster that was restored under another name does not prune its source', async () => {
+  const first = await SampleArchive.filled();
+  await first.addSet(1);
+  const { repository } = first;
+  const origin = { fingerprint: 8n, replaces: 7n, restoredAt: 120 };
+  const before = await keysWith(repository, '/7/');
+  await prune(await addBranch(repository, origin, { name: 'staging' }), 0);
+  expect(await keysWith(repository, '/7/')).toEqual(before);
+});
+
 test('a damaged origin is reported, and the current branch is still pruned', async () => {
   const { repository, first, second } = await restored();
   await repository.put(originKey(8n), Buffer.from('{'));

@@ -239,11 +239,20 @@ describe('init --from-repository', () => {
     const repository = await backUpRestate(saved, 99n, await backUpRestate(saved));
     await expect(runInit({ fromRepository: URL }, repository)).rejects.toThrow('several clusters');
     const source = { fingerprint: String(FINGERPRINT), at: 1 };
-    await writeOrigin(repository, { fingerprint: '99', replaces: source.fingerprint, source, restoredAt: 2 });
+    const origin = { fingerprint: '99', replaces: source.fingerprint, source };
+    await writeOrigin(repository, { ...origin, restoredAt: Number.MAX_SAFE_INTEGER });
     const fingerprintWith = async (values: object) =>
       (await runInit({ fromRepository: URL, ...values }, repository)).config.cluster.fingerprint;
     expect(await fingerprintWith({})).toBe('99');
     expect(await fingerprintWith({ clusterId: source.fingerprint })).toBe(source.fingerprint);
+  });
+
+  test('asks if the source of a restored cluster was backed up after the restore', async () => {
+    const saved = stringify(RESTATE_CONFIG);
+    const repository = await backUpRestate(saved, 99n, await backUpRestate(saved));
+    const source = { fingerprint: String(FINGERPRINT), at: 1 };
+    await writeOrigin(repository, { fingerprint: '99', replaces: source.fingerprint, source, restoredAt: 2 });
+    await expect(runInit({ fromRepository: URL }, repository)).rejects.toThrow('several clusters');
   });
 
   test('skips a damaged configuration, and does not save the same one twice', async () => {

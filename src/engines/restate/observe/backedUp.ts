@@ -8,6 +8,7 @@ import { listLineage, readOrigin } from '../../../repository/restate/bases/origi
 import { mayBeTakenDuring } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups, SetOwner } from '../../../repository/restate/registerSets.ts';
+import { findSuccession } from '../../../repository/restate/succession.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
@@ -89,9 +90,10 @@ export async function summarizeBackups(backups: SetBackups, fingerprint: bigint)
 export async function listCurrentClusters(backups: SetBackups): Promise<SetOwner[]> {
   const all = await backups.clusters();
   const origins = await Promise.all(all.map((fingerprint) => readOrigin(backups.repository, fingerprint)));
-  const current = all.filter((one) => origins.every((origin) => origin?.replaces !== String(one)));
   const named = await Promise.all(
-    current.map(async (fingerprint) => {
+    all.map(async (fingerprint) => {
+      const wasRestored = origins.some((origin) => origin?.replaces === String(fingerprint));
+      if (wasRestored && (await findSuccession(backups, fingerprint)).current !== fingerprint) return [];
       const name = (await readNewestRegisters(backups, fingerprint))?.nodes?.clusterName;
       return name === undefined ? [] : [{ fingerprint, name }];
     }),

@@ -65,6 +65,20 @@ export async function findOnlyTip(backups: SetBackups): Promise<bigint | undefin
   return undefined;
 }
 
+/** Returns `undefined` if the cluster has no intact backup of its registers. */
+export async function readClusterName(backups: SetBackups, fingerprint: bigint): Promise<string | undefined> {
+  for (const ref of (await backups.list(fingerprint)).toReversed()) {
+    const item = await backups.read(ref);
+    if ('document' in item) return item.document.cluster.name;
+  }
+  return undefined;
+}
+
+/** A restore under another cluster name makes a copy, even without `--as-copy`. */
+export function isRenamed(source: string | undefined, restored: string | undefined): boolean {
+  return source !== undefined && restored !== undefined && source !== restored;
+}
+
 async function readBranch(repository: Repository, fingerprint: bigint): Promise<Branch> {
   try {
     const origin = await readOrigin(repository, fingerprint);

@@ -2,7 +2,7 @@ import { mapAhead } from '../../../system/concurrency.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import { findRetentionClock } from '../../retentionPolicy.ts';
 import { type BaseRef, Bases } from '../bases/bases.ts';
-import { type Branch, listAncestry } from '../bases/branches.ts';
+import { type Branch, isRenamed, listAncestry, readClusterName } from '../bases/branches.ts';
 import type { SetBackups } from '../registerSets.ts';
 import { ArchiveCheck } from './check.ts';
 import { readBaseTimes } from './moments.ts';
@@ -54,13 +54,16 @@ export interface RetainedBranch extends Branch {
 
 /**
  * Lists the current branch and those that it has replaced, newest first. The list ends before a branch that
- * was backed up after the restore: that cluster has kept running, as production does beside a staging copy,
- * and has its own retention.
+ * has another name, or was backed up after the restore. Such a cluster was only copied, and has its own
+ * retention.
  */
 export async function listRetainedBranches(backups: SetBackups, current: bigint): Promise<RetainedBranch[]> {
   const { repository } = backups;
   const retained: RetainedBranch[] = [];
-  for (const branch of await listAncestry(repository, current)) {
+  const ancestry = await listAncestry(repository, current);
+  const name = ancestry.length > 1 ? await readClusterName(backups, current) : undefined;
+  for (const branch of ancestry) {
+    if (retained.length > 0 && isRenamed(await readClusterName(backups, branch.fingerprint), name)) break;
     const bases = await new Bases(repository, branch.fingerprint).list();
     const replacedAt = retained.at(-1)?.origin?.restoredAt;
     const outageMs =
