@@ -175,6 +175,10 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'A standby was promoted in place of this cluster.',
     'Do not recover the old nodes, and keep them stopped.',
   ],
+  RESTORED_ELSEWHERE: [
+    'This cluster still runs, although another one was restored in its place.',
+    'Do not let both clusters run.',
+  ],
   SWITCHOVER_UNFINISHED: ['A switchover has not finished.', 'Do not repair the old cluster.'],
   PROMOTION_UNFINISHED: [
     'The promotion of this standby has not finished.',

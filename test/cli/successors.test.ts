@@ -7,7 +7,7 @@ import { openFileRepository } from '../../src/repository/backends/file.ts';
 import { writePromotion } from '../../src/repository/restate/bases/promotions.ts';
 import { findSuccession } from '../../src/repository/restate/succession.ts';
 import { runMain } from '../support/inProcess.ts';
-import { SampleArchive } from '../support/restate/sampleArchive.ts';
+import { LATER, SampleArchive } from '../support/restate/sampleArchive.ts';
 import { addBranch } from '../support/restate/sampleBranches.ts';
 
 let dir: string;
@@ -37,6 +37,7 @@ async function promote(replaces: bigint, fingerprint: bigint, promotedAt: number
   await restore(replaces, fingerprint, promotedAt);
 }
 
+const UNCONTESTED = { rivals: [], competitors: [] };
 const succeed = (fingerprint: bigint) => findSuccession(first.sets(), fingerprint);
 
 async function run(...args: string[]) {
@@ -54,14 +55,14 @@ async function run(...args: string[]) {
 test('a failback leads from both earlier clusters to the newest one', async () => {
   await promote(7n, 8n, 120);
   await promote(8n, 9n, 200);
-  expect(await succeed(7n)).toEqual({ current: 9n, isPromoted: true, rivals: [] });
-  expect(await succeed(8n)).toEqual({ current: 9n, isPromoted: true, rivals: [] });
-  expect(await succeed(9n)).toEqual({ current: 9n, isPromoted: false, rivals: [] });
+  expect(await succeed(7n)).toEqual({ current: 9n, isPromoted: true, ...UNCONTESTED });
+  expect(await succeed(8n)).toEqual({ current: 9n, isPromoted: true, ...UNCONTESTED });
+  expect(await succeed(9n)).toEqual({ current: 9n, isPromoted: false, ...UNCONTESTED });
 });
 
 test('a restore does not replace a cluster that was backed up afterwards, but a promotion does', async () => {
   await restore(7n, 8n, 80);
-  expect(await succeed(7n)).toEqual({ current: 7n, isPromoted: false, rivals: [8n] });
+  expect(await succeed(7n)).toEqual({ current: 7n, isPromoted: false, rivals: [8n], competitors: [8n] });
   await promote(7n, 9n, 90);
   expect(await succeed(7n)).toMatchObject({ current: 9n, rivals: [] });
 });
@@ -71,13 +72,28 @@ test('of two successors, the one with the later data is current', async () => {
   await restore(7n, 9n, 200, false);
   expect(await succeed(7n)).toMatchObject({ current: 8n });
   await restore(7n, 10n, 300);
-  expect(await succeed(7n)).toMatchObject({ current: 10n });
+  expect(await succeed(7n)).toMatchObject({ current: 10n, competitors: [] });
   expect(await succeed(8n)).toMatchObject({ current: 8n, rivals: [10n] });
+});
+
+test('a restored cluster competes with a source that has outlived it, unless it did so by a day', async () => {
+  await restore(7n, 8n, 120);
+  await first.addBase(200);
+  expect(await succeed(7n)).toMatchObject({ current: 7n, rivals: [], competitors: [8n] });
+  expect(await succeed(8n)).toMatchObject({ current: 8n, ...UNCONTESTED });
+  await first.addBase(200 + LATER);
+  expect(await succeed(7n)).toMatchObject({ current: 7n, ...UNCONTESTED });
+});
+
+test('two successors compete if they ran at the same time', async () => {
+  await restore(7n, 8n, 120);
+  await restore(7n, 9n, 150);
+  expect(await succeed(7n)).toMatchObject({ current: 9n, competitors: [8n] });
 });
 
 test('a restore under another name neither replaces its source nor competes with it', async () => {
   await addBranch(first.repository, { fingerprint: 8n, replaces: 7n, restoredAt: 120 }, { name: 'staging' });
-  expect(await succeed(7n)).toMatchObject({ current: 7n, rivals: [] });
+  expect(await succeed(7n)).toMatchObject({ current: 7n, ...UNCONTESTED });
 });
 
 test('a promotion that was interrupted before its first backup has no data to follow', async () => {

@@ -62,6 +62,7 @@ const CODES = {
   // parts.
   RESTORE_UNFINISHED: { severity: 'critical' },
   CLUSTER_REPLACED: { severity: 'critical' },
+  RESTORED_ELSEWHERE: { severity: 'critical' },
   SWITCHOVER_UNFINISHED: { severity: 'critical' },
   PROMOTION_UNFINISHED: { severity: 'critical' },
   PRODUCTION_SILENT: { severity: 'critical' },

@@ -13,6 +13,7 @@ const ARCHIVE = 'Start the follower with --data. If it is running, remove the ca
 const REMEDIES: Readonly<Partial<Record<FindingCode, string>>> = {
   RESTORE_UNFINISHED: 'Run the same restore again. It continues with the missing logs.',
   CLUSTER_REPLACED: 'Use the configuration of the promoted cluster.',
+  RESTORED_ELSEWHERE: 'Stop the cluster that is not production, and its follower.',
   SWITCHOVER_UNFINISHED: 'Finish the switchover, with the configuration of the standby.',
   PROMOTION_UNFINISHED: 'Finish the promotion or abandon it, with the configuration of the standby.',
   PRODUCTION_SILENT:
@@ -125,6 +126,7 @@ const DIAGNOSTIC = [
   'assess',
   'doctor',
   'verify',
+  'backups list',
   'backups verify',
   'keys list',
   'restore-point list',

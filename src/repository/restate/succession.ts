@@ -1,3 +1,5 @@
+import { DAY_MS } from '../../core/quantities.ts';
+import { listOf, momentText } from '../../core/text.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { unlessSigned } from '../signed/keyless.ts';
 import { Bases } from './bases/bases.ts';
@@ -14,6 +16,11 @@ export interface Succession {
   readonly isPromoted: boolean;
   /** Clusters that share its history and have later data than `current`, but have not replaced it. */
   readonly rivals: readonly bigint[];
+  /**
+   * Clusters that were restored from the given one, and ran beside `current` until about the end of its data.
+   * In the repository, a rehearsal looks like a replacement that the old cluster has outlived.
+   */
+  readonly competitors: readonly bigint[];
 }
 
 interface Member extends Branch {
@@ -27,6 +34,8 @@ interface Member extends Branch {
 }
 
 const PARALLEL_REQUESTS = 8;
+/** A lost production is restored within this time, so a cluster whose data ends earlier was given up. */
+const GIVEN_UP_MS = DAY_MS;
 
 /**
  * Follows restores and promotions forwards. A cluster that was backed up after a restore has kept running, so
@@ -36,7 +45,7 @@ const PARALLEL_REQUESTS = 8;
 export async function findSuccession(backups: SetBackups, given: bigint): Promise<Succession> {
   const family = await readFamily(backups, given);
   const start = family.find(({ fingerprint }) => fingerprint === given);
-  if (start === undefined) return { current: given, isPromoted: false, rivals: [] };
+  if (start === undefined) return { current: given, isPromoted: false, rivals: [], competitors: [] };
   const line = followLine(family, [start]);
   const rivals = family.filter(
     ({ fingerprint, name, lastDataAt }) =>
@@ -44,11 +53,59 @@ export async function findSuccession(backups: SetBackups, given: bigint): Promis
       !isRenamed(start.name, name) &&
       lastDataAt > findLastData(line),
   );
+  const replacedAt = line.slice(1).at(-1)?.origin?.restoredAt ?? 0;
+  const competingFrom = Math.max(replacedAt, findLastData(line) - GIVEN_UP_MS);
+  const competitors = listDescendants(family, start).filter(
+    (one) => !line.includes(one) && one.lastDataAt > competingFrom,
+  );
   return {
     current: line.at(-1)?.fingerprint ?? given,
     isPromoted: line.length > 1 && start.promotedSuccessor !== undefined,
     rivals: rivals.map(({ fingerprint }) => fingerprint),
+    competitors: competitors.map(({ fingerprint }) => fingerprint),
   };
+}
+
+/**
+ * Finds the newest cluster that was restored in place of the given one and may still serve. Either it was
+ * backed up after `activeSince`, or it has replaced the given cluster.
+ */
+export async function findActiveReplacement(
+  backups: SetBackups,
+  given: bigint,
+  activeSince: number,
+): Promise<bigint | undefined> {
+  const family = await readFamily(backups, given);
+  const start = family.find(({ fingerprint }) => fingerprint === given);
+  if (start === undefined) return undefined;
+  const line = followLine(family, [start]);
+  return listDescendants(family, start)
+    .filter((one) => line.includes(one) || one.lastBackupAt > activeSince)
+    .toSorted((a, b) => b.lastBackupAt - a.lastBackupAt)[0]?.fingerprint;
+}
+
+/** Describes a cluster by its name, its origin and its last backup, so that an operator can recognize it. */
+export async function describeCluster(backups: SetBackups, fingerprint: bigint): Promise<string> {
+  const { name, origin, lastBackupAt } = await readMember(
+    backups,
+    await listAncestry(backups.repository, fingerprint),
+  );
+  const facts = listOf(
+    name !== undefined && `named ${name}`,
+    origin !== undefined &&
+      `restored at ${momentText(origin.restoredAt)} from the state of cluster ${origin.source.fingerprint} ` +
+        `at ${momentText(origin.source.at)}`,
+    lastBackupAt === 0 ? 'never backed up' : `backed up until ${momentText(lastBackupAt)}`,
+  );
+  return `${fingerprint} (${facts.join(', ')})`;
+}
+
+/** Lists the clusters that restores and promotions have made from this one, except for renamed copies. */
+function listDescendants(family: readonly Member[], ancestor: Member): Member[] {
+  return family.filter(
+    (one) =>
+      one !== ancestor && one.ancestry.includes(ancestor.fingerprint) && !isRenamed(ancestor.name, one.name),
+  );
 }
 
 function followLine(family: readonly Member[], line: readonly Member[]): readonly Member[] {
@@ -88,21 +145,24 @@ async function readFamily(backups: SetBackups, given: bigint): Promise<Member[]>
   );
   const related = ancestries.filter((ancestry) => ancestry.some(({ fingerprint }) => isOwn(fingerprint)));
   if (related.length === 0) return [];
-  const branches = new Map(
-    [own, ...related].flatMap((ancestry) =>
-      ancestry.map((branch, index) => [branch.fingerprint, { branch, earlier: ancestry.slice(index) }]),
-    ),
-  );
-  return await TaskPool.each([...branches.values()], PARALLEL_REQUESTS, async ({ branch, earlier }) => {
-    const bases = await new Bases(repository, branch.fingerprint).list();
-    const lastBackupAt = (await findLastBackup(backups, branch, bases)) ?? 0;
-    return {
-      ...branch,
-      name: await readClusterName(backups, branch.fingerprint),
-      ancestry: earlier.map(({ fingerprint }) => fingerprint),
-      lastBackupAt,
-      lastDataAt: bases.length === 0 ? 0 : lastBackupAt,
-      promotedSuccessor: (await readPromotion(repository, branch.fingerprint))?.successor,
-    };
-  });
+  const branches = new Map<bigint, [Branch, ...Branch[]]>();
+  for (const ancestry of [own, ...related])
+    for (const [index, branch] of ancestry.entries())
+      branches.set(branch.fingerprint, [branch, ...ancestry.slice(index + 1)]);
+  return await TaskPool.each([...branches.values()], PARALLEL_REQUESTS, (one) => readMember(backups, one));
+}
+
+async function readMember(backups: SetBackups, ancestry: readonly [Branch, ...Branch[]]): Promise<Member> {
+  const { repository } = backups;
+  const [branch] = ancestry;
+  const bases = await new Bases(repository, branch.fingerprint).list();
+  const lastBackupAt = (await findLastBackup(backups, branch, bases)) ?? 0;
+  return {
+    ...branch,
+    name: await readClusterName(backups, branch.fingerprint),
+    ancestry: ancestry.map(({ fingerprint }) => fingerprint),
+    lastBackupAt,
+    lastDataAt: bases.length === 0 ? 0 : lastBackupAt,
+    promotedSuccessor: (await readPromotion(repository, branch.fingerprint))?.successor,
+  };
 }

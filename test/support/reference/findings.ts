@@ -14,6 +14,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters, so vlog-dr writes to none of them.",
   CLUSTER_REPLACED:
     'A standby was promoted in place of the configured cluster, whose nodes must stay stopped.',
+  RESTORED_ELSEWHERE:
+    'The configured Restate cluster still runs, although a restore has created another one in its place.',
   SWITCHOVER_UNFINISHED: 'A switchover has begun, and has not finished. Production may be paused or sealed.',
   PROMOTION_UNFINISHED: 'The promotion of a standby has begun, and has not finished.',
   PRODUCTION_SILENT:

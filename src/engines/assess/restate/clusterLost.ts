@@ -1,6 +1,12 @@
 import type { Finding } from '../../../core/findings/finding.ts';
-import { withPredecessor, withRemains } from '../../../core/findings/restate/checks/clusterLost.ts';
+import {
+  reportRestoredElsewhere,
+  withPredecessor,
+  withRemains,
+} from '../../../core/findings/restate/checks/clusterLost.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
+import { listOf } from '../../../core/text.ts';
+import { describeCluster, findActiveReplacement } from '../../../repository/restate/succession.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import {
   listCurrentClusters,
@@ -38,7 +44,25 @@ export async function withRepository(
     const remains = await observeRemains({ ...context, backedUp, skipsRemoteDirectories: true });
     return withRemains(checked.findings, remains, { ...backedUp, isConfigured: fingerprint !== undefined });
   });
-  return value ?? checked.findings;
+  const restored = isReadable
+    ? await orUnreadable(() => findRestoredElsewhere(context, checked.observation))
+    : {};
+  return listOf(restored.value, ...(value ?? checked.findings));
+}
+
+/** A restored cluster counts as running for this long after its last backup. */
+const ACTIVE_MINUTES = 15;
+
+/** The other findings remain, because this cluster is production if the restore was only a rehearsal. */
+async function findRestoredElsewhere(
+  { backups, fingerprint, clock }: RestateContext,
+  { nodes }: RestateObservation,
+): Promise<Finding | undefined> {
+  if (backups === undefined || fingerprint === undefined) return undefined;
+  if (nodes.every((node) => cachedNodes(node)?.fingerprint !== fingerprint)) return undefined;
+  const restored = await findActiveReplacement(backups, fingerprint, clock.now() - ACTIVE_MINUTES * 60_000);
+  if (restored === undefined) return undefined;
+  return reportRestoredElsewhere(await describeCluster(backups, restored), ACTIVE_MINUTES);
 }
 
 /** A cheap test that spares a cluster whose store and nodes agree from any further request. */

@@ -1,6 +1,7 @@
 import { type DrError, refusal } from '../../../core/errors.ts';
-import { findSuccession, type Succession } from '../../../repository/restate/succession.ts';
-import type { RestateConnection } from '../connection.ts';
+import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import { describeCluster, findSuccession, type Succession } from '../../../repository/restate/succession.ts';
+import { type RestateConnection, requireBackups } from '../connection.ts';
 import { cachedNodes } from '../observe/identity.ts';
 
 /**
@@ -24,15 +25,43 @@ export async function followSuccessor(connection: RestateConnection): Promise<Re
   const { config, reporter } = connection;
   const succession = await readSuccession(connection);
   if (succession === undefined) return connection;
-  const { current: fingerprint, rivals } = succession;
-  for (const rival of rivals)
-    reporter.warn(
-      `Cluster ${rival} shares its history with cluster ${fingerprint} and has later backups, which this ` +
-        `command does not use. If it is your production, set \`cluster.fingerprint\` to "${rival}".`,
-    );
+  const { current: fingerprint, rivals, competitors } = succession;
+  const { backups } = requireBackups(connection);
+  for (const rival of new Set([...rivals, ...competitors]))
+    reporter.warn(await describeRivalry(backups, fingerprint, rival));
   if (fingerprint === connection.fingerprint) return connection;
-  reporter.warn(`${describeSuccessor(connection, fingerprint)} Using the backups of cluster ${fingerprint}.`);
+  reporter.warn(
+    `${describeSuccessor(connection, fingerprint)} ` +
+      `Using the backups of cluster ${await describeCluster(backups, fingerprint)}. ` +
+      'If that cluster was only a rehearsal, choose a time before it began; `vlog-dr backups list` shows them.',
+  );
   return { ...connection, fingerprint, config: { ...config, cluster: { ...config.cluster, fingerprint } } };
+}
+
+/** A cluster whose history a restore would leave out, although it may be production. */
+export interface Competitor {
+  readonly fingerprint: string;
+  readonly problem: string;
+}
+
+export async function findCompetitors(connection: RestateConnection): Promise<Competitor[]> {
+  const { backups, fingerprint } = connection;
+  if (backups === undefined || fingerprint === undefined) return [];
+  const { current, competitors } = await findSuccession(backups, fingerprint);
+  return await Promise.all(
+    competitors.map(async (one) => ({
+      fingerprint: String(one),
+      problem: await describeRivalry(backups, current, one),
+    })),
+  );
+}
+
+async function describeRivalry(backups: SetBackups, used: bigint, rival: bigint): Promise<string> {
+  return (
+    `Two histories compete. This command uses cluster ${await describeCluster(backups, used)}, ` +
+    `and none of the work of cluster ${await describeCluster(backups, rival)}. ` +
+    `If the latter is your production, set \`cluster.fingerprint\` to "${rival}".`
+  );
 }
 
 /** With `onlyIfPromoted`, a cluster that a restore has replaced may still be brought back. */

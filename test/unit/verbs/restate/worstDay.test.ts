@@ -6,7 +6,7 @@ import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 import { observeForRebuild } from '../../../../src/engines/restate/observe/backedUp.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
-import type { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
+import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { emptyNodesKind, planEmptyNodes } from '../../../../src/verbs/empty-nodes/apply.ts';
 import { observeForEmptying } from '../../../../src/verbs/empty-nodes/observe.ts';
 import type { EmptyNodesPlan } from '../../../../src/verbs/empty-nodes/plan.ts';
@@ -145,6 +145,43 @@ describe('assess does not report a total loss', () => {
     const { codes, text } = await assess(await depsFor(provisioned(), await withRestoredSuccessor()));
     expect(codes).not.toContain('CLUSTER_LOST');
     expect(text).toContain(`set \`cluster.fingerprint\` to "${NEW_FINGERPRINT}"`);
+  });
+});
+
+describe('assess, when a cluster was restored in place of one that still runs', () => {
+  const HOUR_MS = 3_600_000;
+
+  /** The restore took place a millisecond after the last backup of the old cluster. */
+  async function assessOld({ name = 'lab', isBackedUpAgain = false, afterMs = 0 }) {
+    const { repository } = await backUpLab();
+    const at = (now: number) => ({ now: () => now, sleep: async () => {} });
+    const backups = new SetBackups({ repository, clock: at(BACKED_UP_AT + 2), writtenBy: 'test' });
+    const source = { fingerprint: String(FINGERPRINT), at: BACKED_UP_AT };
+    const origin = { fingerprint: String(NEW_FINGERPRINT), replaces: source.fingerprint, source };
+    await writeOrigin(repository, { ...origin, restoredAt: BACKED_UP_AT + 1 });
+    await backups.write({ name, fingerprint: NEW_FINGERPRINT }, clusterRegisters(NEW_FINGERPRINT), 'store');
+    const registers = clusterRegisters(FINGERPRINT, { hasServices: true });
+    if (isBackedUpAgain) await backups.write({ name: 'lab', fingerprint: FINGERPRINT }, registers, 'store');
+    const deps = await depsFor(runningCluster(registers), backups);
+    const { findings } = await assessRestate({ ...deps, clock: at(BACKED_UP_AT + afterMs) });
+    return findings.find(({ code }) => code === 'RESTORED_ELSEWHERE');
+  }
+
+  test.each([
+    ['if the old cluster has no later backup', { afterMs: HOUR_MS }],
+    ['while both clusters are backed up', { isBackedUpAgain: true }],
+  ])('describes the restored cluster %s', async (_, situation) => {
+    expect(await assessOld(situation)).toMatchObject({
+      severity: 'critical',
+      message: expect.stringMatching(/cluster 99 \(named lab, restored at .+, backed up until .+\)/),
+    });
+  });
+
+  test.each([
+    ['a rehearsal that has ended', { isBackedUpAgain: true, afterMs: HOUR_MS }],
+    ['a cluster with another name', { name: 'staging' }],
+  ])('does not report %s', async (_, situation) => {
+    expect(await assessOld(situation)).toBeUndefined();
   });
 });
 

@@ -122,6 +122,16 @@ function explainOtherCluster(
   });
 }
 
+/** `restored` describes the other cluster, which counts as running for `minutes` after its last backup. */
+export function reportRestoredElsewhere(restored: string, minutes: number): Finding {
+  const message =
+    `This cluster still runs, but a restore has created cluster ${restored} in its place. ` +
+    'Both call the same deployments. If that cluster is production, stop these nodes and their follower. ' +
+    'If it was only a rehearsal, stop it and its follower, and keep backing up this cluster. ' +
+    `This finding then ends ${minutes} minutes after the last backup of the rehearsal.`;
+  return { code: 'RESTORED_ELSEWHERE', message, next: nextCommand('backups list') };
+}
+
 /** Adds the advice to restore an earlier cluster of the same name, right after the critical findings. */
 export function withPredecessor(
   findings: readonly Finding[],

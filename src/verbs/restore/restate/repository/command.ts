@@ -20,6 +20,7 @@ import { listUsedAddresses } from '../../../../engines/restate/load/usedAddresse
 import { listOwnLineage } from '../../../../engines/restate/moments/lineage.ts';
 import { type Selected, selectMoment, useMoment } from '../../../../engines/restate/moments/select.ts';
 import { openSource } from '../../../../engines/restate/moments/source.ts';
+import { findCompetitors } from '../../../../engines/restate/moments/successor.ts';
 import { finishPlan } from '../../../../plans/flow.ts';
 import type { App } from '../../../app.ts';
 import type { RepositoryJob } from '../../job.ts';
@@ -75,6 +76,7 @@ export async function restoreFromRepository(
       plannedAt,
       copy,
       life,
+      competitors: copy ? [] : await findCompetitors(connection),
       subscriptions,
       ingestion,
       areProducersStopped: options.flag('producersStopped'),

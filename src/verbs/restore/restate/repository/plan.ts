@@ -45,6 +45,7 @@ import {
 import { listOf } from '../../../../core/text.ts';
 import type { ReplayedEdit } from '../../../../engines/restate/history/replayedEdits.ts';
 import type { ArchiveMarks } from '../../../../engines/restate/load/oldCluster.ts';
+import type { Competitor } from '../../../../engines/restate/moments/successor.ts';
 import { type Draft, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
@@ -142,6 +143,7 @@ interface Request {
   readonly copy?: CopyMapping | undefined;
   /** The signs of life of the old clusters. A copy does not look for them. */
   readonly life?: { readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks } | undefined;
+  readonly competitors?: readonly Competitor[];
 }
 
 export const ACCEPT_UNPROVEN = encodeConsent({ kind: 'accept-unproven', subject: 'cluster' });
@@ -171,6 +173,13 @@ export function draftRestoreCluster(
   const { subscriptions = [], replayedEdits = [] } = request;
   const { producers } = request.ingestion ?? NO_PRODUCERS;
   const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
+  const doubts = [
+    ...running.doubts,
+    ...(request.competitors ?? []).map(({ fingerprint, problem }) => ({
+      problem,
+      need: encodeConsent({ kind: 'accept-running', subject: fingerprint }),
+    })),
+  ];
   const obstacles = listOf(
     ...running.obstacles,
     ...findTargetObstacles(target, request.cluster.name),
@@ -181,7 +190,7 @@ export function draftRestoreCluster(
   const isProven = selection.proof !== undefined && unknownRelease === undefined;
   const needs = listOf(
     !isProven && ACCEPT_UNPROVEN,
-    ...running.doubts.map(({ need }) => need),
+    ...new Set(doubts.map(({ need }) => need)),
     replayedEdits.length > 0 && ACCEPT_OVERWRITE,
     producers.length > 0 && PRODUCERS_STOPPED,
   );
@@ -216,7 +225,7 @@ export function draftRestoreCluster(
     decision: obstacles.length > 0 || needs.length > given.length ? 'refuse' : 'apply',
     problems: listOf(
       ...obstacles,
-      ...running.doubts.map(({ problem }) => problem),
+      ...doubts.map(({ problem }) => problem),
       ...warnings,
       ...describeReplayedEdits(replayedEdits, selection.at),
       producers.length > 0 && PRODUCERS_WOULD_SKIP,
