@@ -9,7 +9,7 @@ import { openSource, readRecords } from '../../src/engines/restate/moments/sourc
 import type { Base } from '../../src/repository/restate/bases/format.ts';
 import { RecordArchive } from '../../src/repository/restate/records/recordArchive.ts';
 import { readAll } from '../support/restateRecords.ts';
-import { assumesBaseInForce, assumesNoRollback } from './assumptions.ts';
+import { assumesBaseInForce, assumesNoRollback, statesDistance } from './assumptions.ts';
 import { encodeRulesRegister, encodeSchemaRegister } from './formats.ts';
 import { type Line, last, listCommands, listRunning, type TrueRecord } from './truth.ts';
 import { Violation, type World } from './world.ts';
@@ -125,6 +125,8 @@ async function findWrongMoment(
   const { at } = selection;
   if (request.at !== Infinity && (request.nearestProven ? at > request.at : at !== request.at))
     return 'the plan names another moment';
+  if (request.at !== Infinity && at < request.at && !statesDistance(selection, request.at))
+    return 'the plan does not say that its moment is earlier';
   const running = world.truth.lines.findLast(({ since }) => since <= at - slack(world));
   if (at > world.time.now + slack(world)) return 'that moment is in the future';
   for (const [logId, { records }] of line.logs.entries()) {

@@ -5,6 +5,7 @@ import { formatTime, parseTime } from '../../../core/moment.ts';
 import type { Selection } from '../../../core/restate/objects/selection.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
+import { durationText } from '../../../core/text.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { listUncheckedSnapshots } from '../../../repository/restate/records/moments.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
@@ -133,17 +134,29 @@ export async function selectTime(
   const isShort = isShortened || (wanted !== Infinity && !nearestProven && found?.cut.at !== wanted);
   if (found === undefined || isShort) throw notRestorable(title, damage, found?.cut.at);
   const warnings = damage.map(({ message }) => `${message} This restore does not need it.`);
+  const selected = await selectCut(connection, found, { ...options, wanted, warnings });
+  return wanted === Infinity ? selected : withDistance(selected, wanted, found.cut.at);
+}
+
+/** Chooses between the cut that was found and an earlier, proven one. */
+async function selectCut(
+  connection: RestateConnection,
+  found: Restorable,
+  { wanted, warnings, ...options }: SelectOptions & Pick<Selection, 'warnings'> & { readonly wanted: number },
+): Promise<Selected> {
+  const { nearestProven = false } = options;
+  const { backups } = requireBackups(connection);
   const { cut, proven } = found;
-  if (cut.proof !== undefined) return await toSelected(context.backups, found, { warnings });
+  if (cut.proof !== undefined) return await toSelected(backups, found, { warnings });
   const isClose = wanted === Infinity && cut.at - (proven?.at ?? 0) <= NEGLIGIBLE_MS;
   if (proven !== undefined && (nearestProven || isClose))
-    return await toSelected(context.backups, { ...found, cut: proven }, { warnings });
+    return await toSelected(backups, { ...found, cut: proven }, { warnings });
   const point =
     proven === undefined
       ? await findPointBefore(connection, found.source.base.cluster.fingerprint, cut.at)
       : undefined;
   if (!nearestProven)
-    return await toSelected(context.backups, found, {
+    return await toSelected(backups, found, {
       warnings,
       ...omitUndefined({ nearestProven: proven?.at ?? point?.at }),
     });
@@ -152,6 +165,19 @@ export async function selectTime(
     message: `No cut up to ${formatTime(cut.at)} can be proven consistent.`,
     hint: 'Plan again without `--nearest-proven`.',
   });
+}
+
+/** `--nearest-proven` also goes back across a gap of the archive, which may be hours long. */
+function withDistance({ selection, old }: Selected, wanted: number, coveredUntil: number): Selected {
+  if (selection.at >= wanted) return { selection, old };
+  const reason =
+    coveredUntil < wanted
+      ? `The repository has no moment between ${formatTime(coveredUntil)} and that time.`
+      : 'No later cut up to that time is proven.';
+  const distance =
+    `This moment is ${durationText(wanted - selection.at)} before the requested time, ` +
+    `${formatTime(wanted)}. ${reason}`;
+  return { selection: { ...selection, warnings: [distance, ...selection.warnings] }, old };
 }
 
 /**

@@ -309,3 +309,17 @@ test('a base rejects a snapshot from before a rollback by the archived copy of i
   world.truth.trim(0, lsn + 1);
   expect(await createPoint(world, world.spawn(0))).toContain('the log went back in time');
 });
+
+test('a time in a gap of the archive is refused, unless the plan says how much earlier its moment is', async () => {
+  const world = createWorld();
+  const follower = await follow(world);
+  await work(world);
+  follower.callsLeft = -1;
+  await pass(world, HOUR_MS);
+  const at = world.time.now;
+  expect(await checkRestore(world, { at })).toBeInstanceOf(DrError);
+  const { selection } = await selectTime(world.spawn(0).connection, at, { nearestProven: true });
+  expect(selection.warnings).toEqual([
+    expect.stringMatching(/1 h 0 min before the requested time.+no moment/),
+  ]);
+});
