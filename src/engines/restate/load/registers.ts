@@ -1,6 +1,6 @@
-import { DrError, ignorePortError, PortError } from '../../../core/errors.ts';
+import { attempt, DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
-import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import { listAnswered, type NodeEvidence } from '../../../core/restate/evidence.ts';
 import type { RebuiltRegister } from '../../../core/restate/rebuild/setEvidence.ts';
 import type { Placement } from '../../../core/restate/restore/newCluster.ts';
 import { PROVISIONING_ADVICE } from '../../../core/restate/restore/target.ts';
@@ -76,6 +76,27 @@ export async function provisionEmpty(
   if (features.toSorted().join() !== wanted.toSorted().join())
     await patchRegister(context, NODES, (bytes, version) => patchFeatures(bytes, version, wanted));
   return fingerprint;
+}
+
+/**
+ * The nodes may have been emptied and restored again since a run was interrupted. That run must then not
+ * write its logs and snapshots over those of the other cluster.
+ */
+export async function assertProvisionedAs(context: RestateContext, fingerprint: bigint): Promise<void> {
+  const { cluster, clock } = context;
+  const readFingerprint = async (): Promise<bigint | undefined> => {
+    const stored = await attempt(() => cluster.registers.get(NODES));
+    if (!isPortError(stored)) return decodedOrUndefined(stored, decodeNodes)?.fingerprint;
+    // The built-in store of emptied nodes cannot be read.
+    const stores = listAnswered(await cluster.observe()).flatMap(({ ident }) => ident.metadataServer ?? []);
+    if (stores.length > 0 && stores.every((state) => state === 'AWAITING_PROVISIONING')) return undefined;
+    throw stored;
+  };
+  if ((await retry(clock, RETRYING, readFingerprint)) === fingerprint) return;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `The nodes no longer belong to cluster ${fingerprint}, which this run provisioned.`,
+    hint: 'Run `vlog-dr assess`. If the nodes are empty, plan the restore again.',
+  });
 }
 
 /** Writes the deployments and the rules of the old cluster. */

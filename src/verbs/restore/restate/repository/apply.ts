@@ -19,6 +19,7 @@ import { requireBackups } from '../../../../engines/restate/connection.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
 import { assertOwnDestination } from '../../../../engines/restate/load/destination.ts';
 import { Loader, type Members, membersStepSchema } from '../../../../engines/restate/load/loader.ts';
+import { assertProvisionedAs } from '../../../../engines/restate/load/registers.ts';
 import { awaitPartitions } from '../../../../engines/restate/load/replay.ts';
 import { warnOfSettings } from '../../../../engines/restate/load/settings.ts';
 import { takeSnapshots } from '../../../../engines/restate/load/snapshots.ts';
@@ -108,6 +109,8 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         run: async (input: Restoring) =>
           String(await input.loader.provision(addresses[0] ?? '', digestContent(plan))),
       }),
+      // This check is not journaled, so that every resumed run repeats it.
+      { inner: [], run: (input) => assertProvisionedAs(input, BigInt(fingerprint.value)) },
       !isCopy &&
         hasOrigin.from({
           name: 'record the origin',
