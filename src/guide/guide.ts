@@ -10,6 +10,7 @@ import { inflect, listOf, momentText, plural } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
 import { chooseExit } from '../verbs/assess/command.ts';
+import { withUnfinishedRun } from '../verbs/assess/unfinishedRun.ts';
 import { adviseBeforePlaybook, adviseWithoutPlaybook } from './advice.ts';
 import { comesBefore, fitting, reasonsFor } from './choose.ts';
 import { type CliRunner, createRunner } from './commandRunner.ts';
@@ -39,13 +40,13 @@ export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
   const playbooks = (await loadPlaybooks(app, options)).map((one) => one.playbook);
   const guide: Guide = { app, options, runner: createRunner(app, options), playbooks };
   const stage = app.reporter.stage('assessing the cluster');
-  const assessment = await guide.runner.observe();
+  const config = await app.anyConfig();
+  const assessment = await withUnfinishedRun(await guide.runner.observe(), app.runs(config));
   const inService = assessment.logServers.filter(({ state }) => state !== 'retired');
   const answering = inService.filter(({ state }) => state !== 'unreachable');
   stage.done(
     `${answering.length} of ${plural(inService.length, 'server')} ${inflect(answering.length, 'answers', 'answer')}`,
   );
-  const config = await app.anyConfig();
   const standby = await findStandbyConfig(app, config, assessment);
   if (standby !== undefined) return await offerPromotion(guide, assessment, standby);
   const guidance = await guidanceFor(guide, assessment);

@@ -197,14 +197,18 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
 
 /** The texts that differ for a Restate cluster. */
 const TOLD_OF_RESTATE: Partial<typeof TOLD> = {
+  RESTORE_UNFINISHED: [
+    'The restore of this cluster has not finished.',
+    'Do not repair its logs, and do not change `cluster.fingerprint` yet.',
+  ],
   CLUSTER_LOST: [
     'The nodes have lost the data of the cluster.',
     'Do not rebuild the metadata, do not run `restatectl provision`, and do not discard any old disk.',
   ],
   WRONG_CLUSTER: [
     'A node is part of another cluster. ' +
-      'That happens after `restatectl provision`, or if its `node-name` changes.',
-    'Stop that node now, and do not provision again.',
+      'That happens after a restore or `restatectl provision`, or if its `node-name` changes.',
+    'Unless a restore created that cluster, stop that node now, and do not provision again.',
   ],
   METASTORE_LOST: [
     'The metadata store is gone.',

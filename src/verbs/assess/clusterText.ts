@@ -15,6 +15,7 @@ import {
 } from '../../core/text.ts';
 import { SEVERITY_WORD } from '../../plans/text.ts';
 import { bytesText } from '../../system/progress.ts';
+import { isRestateRestoring } from './unfinishedRun.ts';
 
 /**
  * Summarizes the infrastructure: one line each for the MetaStore, the servers in each state, and the backup.
@@ -25,7 +26,8 @@ export function clusterText(assessment: Assessment, isVerbose = false): string[]
   const isStopped =
     assessment.logs.length === 0 &&
     (codes.includes('SWITCHOVER_UNFINISHED') || codes.includes('CLUSTER_REPLACED'));
-  if (codes.includes('STANDBY') || isStopped) return ['', ...serversText(assessment)];
+  if (codes.includes('STANDBY') || isStopped || isRestateRestoring(assessment))
+    return ['', ...serversText(assessment)];
   return [
     '',
     ...metaStoreText(assessment),

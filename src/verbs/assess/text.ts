@@ -6,6 +6,7 @@ import { capital, folded, listOf, logsText } from '../../core/text.ts';
 import { MOST_IN_FULL, SEVERITY_WORD } from '../../plans/text.ts';
 import { clusterText } from './clusterText.ts';
 import { logText } from './logText.ts';
+import { adviseOnRestateRestore, isRestateRestoring } from './unfinishedRun.ts';
 
 /**
  * How much detail to show. A few logs are always shown in full; if there are many, only the requested ones
@@ -120,6 +121,7 @@ export function nextAfterAssess(assessment: Assessment): string {
     return findings.some(({ code }) => code === 'ARCHIVE_MISSING')
       ? 'unless this cluster is only a copy, start `vlog-dr backup --follow --data`.'
       : 'nothing to do.';
+  if (isRestateRestoring(assessment)) return adviseOnRestateRestore(assessment);
   if (next === null && findings.some(({ code }) => code === 'CLUSTER_REPLACED'))
     return 'use the configuration of the promoted cluster.';
   if (next === null && findings.some(({ code }) => code === 'SWITCHOVER_UNFINISHED'))

@@ -23,12 +23,24 @@ export async function withUnfinishedRun(assessment: Assessment, runs: RunStore):
  * Proposes to resume the unfinished run, and keeps `advice` as the alternative. If the run has failed, the
  * advice comes first, because it may remove the cause of the failure.
  */
-export function adviseResuming({ unfinishedRun, next, verdict }: Assessment, advice: string): string {
-  if (unfinishedRun === undefined) return advice;
+export function adviseResuming(assessment: Assessment, advice: string): string {
+  const { unfinishedRun, next, verdict } = assessment;
+  if (unfinishedRun === undefined || isRestateRestoring(assessment)) return advice;
   const { runId, command, state, startedAt } = unfinishedRun;
   if (state === 'failed' && verdict !== 'ok' && next?.command.verb !== 'doctor') return advice;
   return (
     `finish the ${state} run of ${command} from ${momentText(startedAt)} ` +
     `with \`${nextCommand('runs resume', runId)}\`. If you no longer want that run: ${advice}`
   );
+}
+
+export function isRestateRestoring({ cluster, findings }: Assessment): boolean {
+  return cluster.engine === 'restate' && findings.some(({ code }) => code === 'RESTORE_UNFINISHED');
+}
+
+/** The nodes do not show whether their restore is still running. Only the machine that started it knows. */
+export function adviseOnRestateRestore({ unfinishedRun }: Assessment): string {
+  return unfinishedRun?.command === 'restore-cluster'
+    ? `finish the restore with \`${nextCommand('runs resume', unfinishedRun.runId)}\`.`
+    : 'wait for the restore. On the machine that started it, `vlog-dr runs list` shows whether it is still running.';
 }

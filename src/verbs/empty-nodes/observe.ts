@@ -4,6 +4,7 @@ import type { Remains } from '../../core/restate/nodes/remains.ts';
 import { hasReached } from '../../core/restate/standby/standby.ts';
 import type { NodeControl } from '../../engines/restate/cluster.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';
+import { findHalfRestored } from '../../engines/restate/load/claim.ts';
 import { identAt } from '../../engines/restate/nodes/nodeControl.ts';
 import { type BackedUp, readBackedUp } from '../../engines/restate/observe/backedUp.ts';
 import { detectStoreKind } from '../../engines/restate/observe/observe.ts';
@@ -22,6 +23,8 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
   /** Whether a standby was promoted in place of the configured cluster. */
   readonly isReplaced?: boolean;
   readonly isStandby?: boolean;
+  /** The fingerprint of a cluster whose restore has not finished. */
+  readonly halfRestored?: bigint | undefined;
 }
 
 export async function observeForEmptying(context: RestateContext): Promise<EmptyingState> {
@@ -43,14 +46,20 @@ export async function observeForEmptying(context: RestateContext): Promise<Empty
   const standby = await ignorePortError(() => readState(context.cluster));
   // The origin of an abandoned promotion stays in the repository, but its cluster never served.
   const isAbandoned = standby?.outcome === 'abandoned' && promotion?.successor !== standby.fingerprint;
+  // An unfinished restore began on empty nodes, and has served no call either.
+  const halfRestored = await findHalfRestored(context.cluster);
   const nodes = remains.nodes.map((node) => {
-    if (!isAbandoned || String(node.other?.fingerprint) !== standby.fingerprint || !node.other) return node;
+    if (node.other === undefined) return node;
     const { restoredAt: _, ...other } = node.other;
+    if (other.fingerprint === halfRestored)
+      return { ...node, other: { ...other, isInUse: false, mayHaveWork: false, mayHaveOldRecords: false } };
+    if (!isAbandoned || String(other.fingerprint) !== standby.fingerprint) return node;
     return { ...node, other: { ...other, isInUse: false, mayHaveWork: false } };
   });
   return {
     isReplaced: promotion !== undefined,
     isStandby: standby !== undefined && (isAbandoned || !hasReached(standby, 'final')),
+    halfRestored,
     baseDirs: new Map(baseDirs),
     backedUp,
     remains: { ...remains, nodes },

@@ -139,10 +139,16 @@ function findNodeObstacle(
   );
 }
 
-function listRisks({ backedUp, provisionsItself }: EmptyingState, nodes: readonly PlannedNode[]): string[] {
+function listRisks(
+  { backedUp, provisionsItself, halfRestored }: EmptyingState,
+  nodes: readonly PlannedNode[],
+): string[] {
   const old = nodes.filter((node) => node.mayHoldOldRecords).map(({ name }) => name);
   const used = nodes.filter((node) => node.mayHoldNewWork).map(({ name }) => name);
   return listOf(
+    nodes.some(({ fingerprint }) => fingerprint === String(halfRestored)) &&
+      'The nodes hold a part of a restore that has not finished, and have served no call. ' +
+        'This plan abandons that restore. If it is still running on another machine, stop it first.',
     old.length > 0 &&
       `${listed(old)} may hold the ONLY COPY of work after ${momentText(backedUp.dataUntil ?? 0)}, ` +
         'where the repository ends. The restored cluster will not have that work.',

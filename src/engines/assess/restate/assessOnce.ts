@@ -18,7 +18,7 @@ import { outdatedStore } from '../../restate/registers/cached.ts';
 import { lastTestRestore, newestPoint } from '../backups.ts';
 import { withRepository } from './clusterLost.ts';
 import { assessCopies } from './copies.ts';
-import { findArchivedPredecessor, findSealedProduction } from './moves.ts';
+import { findArchivedPredecessor, findSealedProduction, findUnfinishedRestore } from './moves.ts';
 import { assessNodes } from './nodes.ts';
 import { assessArchive, assessBackup } from './repository.ts';
 import { describeStandby, findStandby } from './standby.ts';
@@ -34,10 +34,12 @@ export async function assessOnce(
     cluster.settings(),
   ]);
   const { evidence, store } = observation;
-  const standby =
-    (await findStandby(context, observation.nodes)) ?? (await findSealedProduction(context, observation));
-  if (standby !== undefined)
-    return { observation, assessment: describeStandby(context, observation, standby) };
+  const notServing =
+    (await findUnfinishedRestore(context, observation)) ??
+    (await findStandby(context, observation.nodes)) ??
+    (await findSealedProduction(context, observation));
+  if (notServing !== undefined)
+    return { observation, assessment: describeStandby(context, observation, notServing) };
   const answering = listAnswered(observation.nodes).map(({ address }) => address);
   const rebuilt = rebuildSet(evidence);
   const fingerprint = rebuilt.identity?.fingerprint;

@@ -1,5 +1,6 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import type { Finding } from '../../../core/findings/finding.ts';
+import { reportUnfinishedRestore } from '../../../core/findings/restate/checks/clusterLost.ts';
 import {
   reportReplacement,
   reportSealedProduction,
@@ -8,17 +9,36 @@ import {
 import type { RestateState } from '../../../core/findings/restate/clusterState.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { isStopped } from '../../../core/restate/standby/standby.ts';
-import { CHAINS } from '../../../core/restate/values.ts';
+import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
 import { readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { RestateContext } from '../../restate/context.ts';
+import { decodedOrUndefined, decodePartitionTable } from '../../restate/format/decode.ts';
+import { findHalfRestored } from '../../restate/load/claim.ts';
 import { orUnreadable } from '../../restate/observe/backedUp.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
 import { readState } from '../../restate/standby/state.ts';
 import { readMark } from '../../restate/standby/switchoverMark.ts';
 
-/** Finds out how a move between sites has affected a cluster that is not a standby. */
+/** Finds out how a restore or a move between sites has affected a cluster that is not a standby. */
+
+/**
+ * Returns the only finding of nodes that a restore is filling. The other checks would take them for a cluster
+ * that was provisioned by accident, or for a finished restore with sealed logs.
+ */
+export async function findUnfinishedRestore(
+  { cluster, backups }: RestateContext,
+  { store }: RestateObservation,
+): Promise<Finding[] | undefined> {
+  const table = decodedOrUndefined(store.registers.get(PARTITIONS), decodePartitionTable);
+  const fingerprint = table?.partitions.length === 0 ? await findHalfRestored(cluster) : undefined;
+  if (fingerprint === undefined) return undefined;
+  const { value: origin } = await orUnreadable(
+    async () => backups && readOrigin(backups.repository, fingerprint),
+  );
+  return [reportUnfinishedRestore(origin?.source.at)];
+}
 
 /**
  * Returns the only finding of a cluster that a switchover has sealed. Its leaders keep rewriting the

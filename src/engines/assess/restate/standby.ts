@@ -83,7 +83,7 @@ async function isRestartingStandby(
   return value;
 }
 
-/** Describes a standby, or a production that a switchover has sealed. Neither serves its logs. */
+/** Describes a cluster that does not serve its logs: a standby, a sealed production or an unfinished restore. */
 export function describeStandby(
   { name, cluster, clock }: RestateContext,
   { nodes, store }: RestateObservation,

@@ -18,7 +18,7 @@ import { openRestatePoints } from '../moments/points.ts';
 import { unknownMoment } from '../moments/relativeTime.ts';
 import { cachedNodes } from '../observe/identity.ts';
 import { detectStoreKind, isOfAnother, observeAllNodes } from '../observe/observe.ts';
-import { CLAIMED_BY_ANOTHER, readClaim } from './claim.ts';
+import { CLAIMED_BY_ANOTHER, findHalfRestored, readClaim } from './claim.ts';
 
 interface Content extends Pick<Selection, 'source' | 'logs'> {
   readonly plannedAt: number;
@@ -46,12 +46,16 @@ export async function observeTarget(
   const observed = await observeAllNodes(context);
   const store = await attempt(() => cluster.registers.readAll());
   const stored = isPortError(store) ? undefined : decodeSet('store', 'the store', store).set;
-  // An interrupted restore leaves a cluster that has neither logs nor partitions.
+  // A new run can continue an interrupted restore only while the cluster has neither logs nor partitions.
   const isUsed = (stored?.table?.partitions.length ?? 0) + (stored?.chains?.logs.size ?? 0) > 0;
   const isBare = stored?.nodes !== undefined && !isUsed;
-  const nodes = await Promise.all(observed.map((node) => classify(context, node, { old, isBare })));
+  const isHalfRestored = isUsed && (await findHalfRestored(cluster)) !== undefined;
+  const nodes = await Promise.all(
+    observed.map((node) => classify(context, node, { old, isBare: isBare || isHalfRestored })),
+  );
   const problems: string[] = [];
-  if (isUsed) problems.push('The metadata store is not empty. Give the new nodes an empty one.');
+  if (isHalfRestored) problems.push(CLAIMED_BY_ANOTHER);
+  else if (isUsed) problems.push('The metadata store is not empty. Give the new nodes an empty one.');
   else if (isPortError(store) && detectStoreKind(cluster.registers) === 'etcd')
     problems.push(`The etcd is unreachable (${store.message}). Start an empty one.`);
   if (isBare && (await holdsOtherRestore(context, { nodes, old, content })))

@@ -122,6 +122,15 @@ function explainOtherCluster(
   });
 }
 
+/** `at` is unknown for a copy, and until the restore has recorded its origin. */
+export function reportUnfinishedRestore(at: number | undefined): Finding {
+  const message =
+    `These nodes are being restored${at === undefined ? '' : ` to ${momentText(at)}`}, and take no calls yet. ` +
+    'If the restore was interrupted, repeat its command on the same machine. ' +
+    'To restore another moment instead, abandon it with `vlog-dr empty-nodes`.';
+  return { code: 'RESTORE_UNFINISHED', message };
+}
+
 /** `restored` describes the other cluster, which counts as running for `minutes` after its last backup. */
 export function reportRestoredElsewhere(restored: string, minutes: number): Finding {
   const message =
