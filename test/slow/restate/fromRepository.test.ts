@@ -141,6 +141,46 @@ describeWith('s3', 'without any copy of a volume', () => {
     await cli.must(0, 'runs', 'resume', runs.at(-1).runId, '--yes');
     await sandbox.check({ restorePoint: { at: point.at, until } });
   });
+
+  test('an unfinished restore is reported, can be abandoned, and is resumed by the same relative time', async () => {
+    sandbox = await upWithSnapshots({ inBucket: false, nodes: 1 });
+    const { cli } = sandbox;
+    const load = sandbox.startLoad({ isPaced: false });
+    await sandbox.until(load, 5);
+    await cli.must(0, 'restore-point', 'create', '--name', 'early');
+    await sandbox.until(load, 5);
+    const point = await cli.json(0, 'restore-point', 'create', '--name', 'late');
+    await sandbox.stopLoad();
+    await replaceAllNodes(sandbox, ['x1']);
+    const until = Date.now();
+    const restore = (...to: string[]) => ['restore', '--to', ...to, '--apply', '--yes'];
+    const killAfter = async (step: string, command: string[]): Promise<string> => {
+      const env = { TEST_AT_RECORD_LIKE: `"done","step":"${step}"` };
+      expect(await cli.run(command, { killAtRecord: 1, env })).toMatchObject({ signal: 'SIGKILL' });
+      return (await cli.json(0, 'runs', 'list')).runs.at(-1).runId;
+    };
+    const expectUnfinished = async (runId: string): Promise<void> => {
+      expect((await cli.json(3, 'assess')).findings).toMatchObject([{ code: 'RESTORE_UNFINISHED' }]);
+      for (const verb of ['assess', 'guide'])
+        expect((await cli.must(3, verb)).stdout).toContain(`runs resume ${runId}`);
+    };
+    const expectOutOfDate = async (runId: string): Promise<void> =>
+      expect((await cli.run(['runs', 'resume', runId, '--yes'])).stderr).toContain('no longer belong to');
+
+    const abandoned = await killAfter('write chains', restore('early'));
+    await expectUnfinished(abandoned);
+    expect((await cli.must(4, ...restore('late'))).stderr).toContain('abandon it with `vlog-dr empty-nodes');
+    await cli.must(0, 'empty-nodes', '--set-aside', 'x1', '--apply', '--yes');
+    await expectOutOfDate(abandoned);
+
+    const relative = restore('1 second ago', '--nearest-proven');
+    const runId = await killAfter('provision', relative);
+    await expectUnfinished(runId);
+    await expectOutOfDate(abandoned);
+    expect(await killAfter('write partitions', relative)).toBe(runId);
+    expect(await cli.json(0, ...relative)).toMatchObject({ runId, at: point.at });
+    await sandbox.check({ restorePoint: { at: point.at, until } });
+  });
 });
 
 describeWith(['s3', 'etcd'], 'with the metadata in etcd', () => {

@@ -1,4 +1,5 @@
 import type { Options } from '../../../../cli/options.ts';
+import { digestOf } from '../../../../core/canonical.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
 import { listRequired } from '../../../../core/restate/application/applicationSettings.ts';
 import { NO_PRODUCERS } from '../../../../core/restate/application/producers.ts';
@@ -27,6 +28,7 @@ import type { RepositoryJob } from '../../job.ts';
 import { planRestoreCluster, restoreClusterKind } from './apply.ts';
 import { describeSearch } from './checks.ts';
 import { RestoreTimer } from './measure.ts';
+import { continueRestore, findUnfinishedRestore } from './unfinished.ts';
 
 /** `restore --to` for Restate, onto empty nodes. */
 export async function restoreFromRepository(
@@ -36,6 +38,11 @@ export async function restoreFromRepository(
 ): Promise<ExitCode> {
   const timer = new RestoreTimer(connection);
   const nearestProven = options.flag('nearestProven');
+  // `wanted` would not do, because a relative time was made absolute in it.
+  const requestDigest = digestOf({ to: options.required('to'), nearestProven, copy: copyRequest ?? null });
+  const isSaving = options.text('planOut') !== undefined;
+  const unfinished = isSaving ? undefined : await findUnfinishedRestore(app, connection, requestDigest);
+  if (unfinished !== undefined) return await continueRestore(app, connection, unfinished, options);
   const watching = new AbortController();
   // The watch takes longer than the rest of the planning, so it starts first.
   const since = copyRequest ? undefined : findQuietArchives(connection, watching.signal);
@@ -67,13 +74,14 @@ export async function restoreFromRepository(
     const life = copy ? undefined : await findClusterSigns(connection, { ...search, since });
     // A saved plan may be applied with other credentials, and a running cluster's destination is never
     // written.
-    const testsWriting = options.text('planOut') === undefined && !life?.signs.length;
+    const testsWriting = !isSaving && !life?.signs.length;
     const use = { old, isCopy: copy !== undefined, testsWriting };
     const target = await withDestination(connection, observed, use);
     const plan = planRestoreCluster(selection, target, {
       cluster,
       current: current.fingerprint?.toString(),
       plannedAt,
+      requestDigest,
       copy,
       life,
       competitors: copy ? [] : await findCompetitors(connection),
@@ -92,7 +100,7 @@ export async function restoreFromRepository(
   };
   try {
     // A plan that is only shown or is saved for later must have been checked completely.
-    if (options.flag('apply') && options.text('planOut') === undefined)
+    if (options.flag('apply') && !isSaving)
       return await useMoment(current, { wanted, nearestProven }, restore);
     return await restore(await selectMoment(current, wanted, { nearestProven }));
   } finally {

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { type Frozen, pointIdSchema } from '../../../../core/codec/common.ts';
+import { digestSchema, type Frozen, pointIdSchema } from '../../../../core/codec/common.ts';
 import { inlineCommand } from '../../../../core/commandLine.ts';
 import { grouped } from '../../../../core/compare.ts';
 import { encodeConsent } from '../../../../core/consent.ts';
@@ -60,6 +60,8 @@ export const restoreClusterPlanSchema = z.strictObject({
   kind: z.literal('restore-cluster'),
   /** The moment to which the cluster is restored. */
   at: timeSchema,
+  /** Identifies the options that chose the moment and the mappings, so that the same command resumes the run. */
+  requestDigest: digestSchema.exactOptional(),
   verdict: z.enum(['proven', 'unproven']),
   /** `barrier`: all logs were paused at this cut. `messages`: the records show that the cut is consistent. */
   proof: z.enum(['barrier', 'messages']).exactOptional(),
@@ -127,6 +129,7 @@ interface Request {
   /** The configured cluster, or the last of its successors. */
   readonly current?: string | undefined;
   readonly plannedAt: number;
+  readonly requestDigest?: string;
   readonly isSigned: boolean;
   readonly acceptUnproven: boolean;
   /** The fingerprints that were given with `--accept-running`. */
@@ -207,6 +210,7 @@ export function draftRestoreCluster(
     kind: 'restore-cluster',
     cluster: request.cluster,
     ...selected,
+    ...(request.requestDigest !== undefined && { requestDigest: request.requestDigest }),
     ...(replacesSuccessor && { replaces: current }),
     verdict: isProven ? 'proven' : 'unproven',
     ...(target.destination !== undefined && { destination: target.destination }),
