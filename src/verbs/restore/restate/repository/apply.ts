@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { sameCommand } from '../../../../cli/typed.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
+import { encodeConsent } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { attempt, causeOf, DrError, isPortError, reasonOf } from '../../../../core/errors.ts';
 import {
@@ -321,6 +322,13 @@ export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
   text: restoreClusterText,
   next: (plan, typed) => {
     if (plan.decision === 'refuse' && plan.nodes.length === 0) return undefined;
+    // A proposed command would make this choice for the operator.
+    if (
+      plan.competitors?.some(
+        (subject) => !plan.given.includes(encodeConsent({ kind: 'accept-running', subject })),
+      )
+    )
+      return 'decide which cluster is production. Set `cluster.fingerprint` to it, or add the required flags.';
     const offersProven = plan.nearestProven !== undefined && !plan.given.includes(ACCEPT_UNPROVEN);
     return offersProven ? sameCommand(typed, '--nearest-proven') : nextByDecision(plan, typed);
   },

@@ -71,6 +71,8 @@ export const restoreClusterPlanSchema = z.strictObject({
   source: selectedSourceSchema,
   /** The cluster that the new one replaces, if that is a successor of the configured cluster. */
   replaces: z.string().exactOptional(),
+  /** The clusters whose work is left out, although one of them may be production. */
+  competitors: z.array(z.string()).exactOptional(),
   /** The deployments and rules that were in force at the cut. */
   services: servicesSchema.exactOptional(),
   /** The versions of Restate that the old nodes ran, and the features of their cluster. */
@@ -173,12 +175,12 @@ export function draftRestoreCluster(
   // A successor that the operator lets run on is not replaced.
   const replacesSuccessor =
     current !== request.cluster.id && !life?.signs.some(({ fingerprint }) => fingerprint === current);
-  const { subscriptions = [], replayedEdits = [] } = request;
+  const { subscriptions = [], replayedEdits = [], competitors = [] } = request;
   const { producers } = request.ingestion ?? NO_PRODUCERS;
   const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
   const doubts = [
     ...running.doubts,
-    ...(request.competitors ?? []).map(({ fingerprint, problem }) => ({
+    ...competitors.map(({ fingerprint, problem }) => ({
       problem,
       need: encodeConsent({ kind: 'accept-running', subject: fingerprint }),
     })),
@@ -212,6 +214,7 @@ export function draftRestoreCluster(
     ...selected,
     ...(request.requestDigest !== undefined && { requestDigest: request.requestDigest }),
     ...(replacesSuccessor && { replaces: current }),
+    ...(competitors.length > 0 && { competitors: competitors.map(({ fingerprint }) => fingerprint) }),
     verdict: isProven ? 'proven' : 'unproven',
     ...(target.destination !== undefined && { destination: target.destination }),
     restate: { versions: requirements.versions, features: requirements.features },
