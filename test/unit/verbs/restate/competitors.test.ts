@@ -15,12 +15,13 @@ const selection: Selection = {
   warnings: [],
 };
 
-function plan(acceptRunning: readonly string[]) {
+function plan(acceptRunning: readonly string[], sourceName = 'lab') {
   return planRestoreCluster(
     selection,
     { nodes: [{ address: 'http://n1/', state: 'empty' }], problems: [] },
     {
       cluster: { name: 'lab', id: '7' },
+      sourceName,
       plannedAt: 1,
       isSigned: true,
       acceptUnproven: false,
@@ -40,4 +41,8 @@ test('a restore leaves out a competing history only with a consent, which it doe
   });
   expect(restoreClusterKind.next?.(refused, {} as Typed)).toContain('decide which cluster is production');
   expect(plan(['8']).decision).toBe('apply');
+});
+
+test('a plan says that a cluster with another name does not replace its source', () => {
+  expect(plan(['8'], 'orders').problems).toContainEqual(expect.stringContaining('not named orders'));
 });

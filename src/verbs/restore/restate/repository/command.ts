@@ -82,6 +82,7 @@ export async function restoreFromRepository(
       current: current.fingerprint?.toString(),
       plannedAt,
       requestDigest,
+      sourceName: old.nodes?.clusterName,
       copy,
       life,
       competitors: copy ? [] : await findCompetitors(connection),

@@ -132,6 +132,8 @@ interface Request {
   readonly current?: string | undefined;
   readonly plannedAt: number;
   readonly requestDigest?: string;
+  /** The name of the cluster whose data is restored. */
+  readonly sourceName?: string | undefined;
   readonly isSigned: boolean;
   readonly acceptUnproven: boolean;
   /** The fingerprints that were given with `--accept-running`. */
@@ -171,7 +173,13 @@ export function draftRestoreCluster(
     warnings,
     ...selected
   } = selection;
-  const { requirements, copy, life, current = request.cluster.id } = request;
+  const {
+    requirements,
+    copy,
+    life,
+    current = request.cluster.id,
+    sourceName = request.cluster.name,
+  } = request;
   // A successor that the operator lets run on is not replaced.
   const replacesSuccessor =
     current !== request.cluster.id && !life?.signs.some(({ fingerprint }) => fingerprint === current);
@@ -234,6 +242,10 @@ export function draftRestoreCluster(
       ...obstacles,
       ...doubts.map(({ problem }) => problem),
       ...warnings,
+      copy === undefined &&
+        sourceName !== request.cluster.name &&
+        `The new cluster is not named ${sourceName}, so it does not replace that cluster. ` +
+          'Unlike a copy made with --as-copy, it calls the same deployments.',
       ...describeReplayedEdits(replayedEdits, selection.at),
       producers.length > 0 && PRODUCERS_WOULD_SKIP,
       unknownRelease,
