@@ -70,12 +70,12 @@ steps:
     when: { answer: { disks: restore } }
     why: >-
       The cluster gets a new id, which is written into the configuration file. The empty servers are admitted with that id, and
-      receive the entries. Each log accepts appends as soon as it is complete.
+      receive the entries. Clients get a retryable error until all logs are complete.
       The plan shows the position from which entries are lost.
     command: restore --to ${point}
     needs: { finding: [CLUSTER_LOST, RESTORE_AVAILABLE, RESTORE_UNFINISHED] }
     verify: { logs: some, writable: true }
-    ifItFails: Every visible log is complete. Resume the run to restore the remaining logs.
+    ifItFails: The entries that were written so far are kept. Resume the run to finish the restore.
     undo: Empty the servers and the MetaStore again. The backups of the lost cluster are not changed.
   - do: run
     id: backup

@@ -1,7 +1,7 @@
 schemaVersion: 1
 id: restore-in-place
 title: All disks and the MetaStore are lost - restore each log from its backup
-symptom: The servers run on empty disks, the MetaStore is empty, and the repository holds entries that no consistent moment covers.
+symptom: The servers run on new disks, and either no consistent moment covers the backed-up entries, or new logs must be kept.
 severity: critical
 drivers: [native]
 minutes: { least: 10, most: 240 }
@@ -9,7 +9,7 @@ appliesWhen:
   finding: ENTRIES_ONLY_IN_REPOSITORY
   not: { finding: [FORK, CONTRADICTION] }
 now: >-
-  No entry can be read from the servers. The repository holds the chains, and the entries that `backup --data` has saved. The
+  No backed-up entry can be read from the servers. The repository holds the chains, and the entries that `backup --data` has saved. The
   cluster keeps its id, and each log continues after its last backed-up entry. Unlike a restore point, those ends are not one
   consistent moment.
 doNot:
@@ -28,7 +28,8 @@ steps:
     question: Do the old disks still exist?
     show: servers
     options:
-      - id: gone
+      - id: restore
+        formerly: gone
         title: No, they are permanently lost
         consequence: The logs are restored from the repository. Entries after the last backup are lost.
       - id: perhaps

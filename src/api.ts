@@ -24,7 +24,10 @@ export interface Cluster extends AsyncDisposable {
    * of its calls.
    */
   log(name: string): Log;
-  /** Creates a log. Fails if the cluster has any trace of a log with that name. */
+  /**
+   * Creates a log. Fails if the cluster has any trace of a log with that name. While the cluster is being
+   * restored, this and every call of a log throw `E_RESTORING`, and can be retried.
+   */
   createLog(name: string): Promise<Log>;
   /** Waits for pending calls, and ends all followers. Later calls are refused. */
   close(): Promise<void>;

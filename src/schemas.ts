@@ -72,6 +72,7 @@ import { reconfigureResultSchema } from './verbs/reconfigure/plan.ts';
 import { repairResultSchema } from './verbs/repair/native/plan.ts';
 import { restateRepairResultSchema } from './verbs/repair/restate/plan.ts';
 import { restoreResultSchema } from './verbs/restore/native/log/plan.ts';
+import { restoreAsResultSchema } from './verbs/restore/native/past/plan.ts';
 import { restorePointResultSchema } from './verbs/restore/native/point/plan.ts';
 import { restoreClusterResultSchema } from './verbs/restore/restate/repository/plan.ts';
 import { restoreStateResultSchema } from './verbs/restore/restate/state/schema.ts';
@@ -143,6 +144,7 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   restore: z.union([
     restoreResultSchema,
     restorePointResultSchema,
+    restoreAsResultSchema,
     restoreClusterResultSchema,
     restoreStateResultSchema,
     resumedSubscriptionsSchema,

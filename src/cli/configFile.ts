@@ -21,12 +21,13 @@ export async function loadConfig(...from: Parameters<typeof loadAnyConfig>): Pro
 /** Flags win over the environment, which wins over the file. */
 export async function loadAnyConfig(flags: Flags, env: Environment, cwd: string): Promise<AnyConfig> {
   const file = await findFile(setting('config', flags, env), env, cwd);
-  const reread = async (): Promise<AnyConfig> => parseFile(file, await readConfig(file), flags, env, cwd);
+  const parse = (contents: string): AnyConfig => parseFile(file, contents, flags, env, cwd);
+  const reread = async (): Promise<AnyConfig> => parse(await readConfig(file));
   const text = await readConfig(file);
-  const config = parseFile(file, text, flags, env, cwd);
+  const config = parse(text);
   // A pipe can be read only once.
   return statSync(file, { throwIfNoEntry: false })?.isFile()
-    ? { ...config, source: { file, text, reread } }
+    ? { ...config, source: { file, text, reread, parse } }
     : config;
 }
 

@@ -13,6 +13,8 @@ export interface ConfigSource {
   readonly text: string;
   /** Reads the file again, with the same flags and environment. */
   reread(): Promise<AnyConfig>;
+  /** Parses other contents as if the file held them. */
+  parse(text: string): AnyConfig;
 }
 
 interface CommonConfig {

@@ -16,14 +16,24 @@ export function replaceClusterId(file: string, before: ClusterId, after: Cluster
   return replaceValue(file, 'id', before, after);
 }
 
+/** Returns the text that `replaceClusterId` would write. */
+export function withClusterId(text: string, before: ClusterId, after: ClusterId): string | undefined {
+  return withValue(text, 'id', before, after);
+}
+
+function withValue(text: string, key: string, before: string, after: string): string | undefined {
+  const find = (value: string): RegExp => new RegExp(`(?<=${key}["']?:\\s*["']?)${value}\\b`, 'gi');
+  if (find(after).test(text)) return text;
+  return text.match(find(before))?.length === 1 ? text.replace(find(before), after) : undefined;
+}
+
 async function replaceValue(file: string, key: string, before: string, after: string): Promise<boolean> {
   try {
     const path = await realpath(file);
     const [text, { mode, uid, gid }] = await Promise.all([readFile(path, 'utf8'), stat(path)]);
-    const find = (value: string): RegExp => new RegExp(`(?<=${key}["']?:\\s*["']?)${value}\\b`, 'gi');
-    if (find(after).test(text)) return true;
-    if (text.match(find(before))?.length !== 1) return false;
-    await replaceFile(path, text.replace(find(before), after));
+    const edited = withValue(text, key, before, after);
+    if (edited === undefined || edited === text) return edited === text;
+    await replaceFile(path, edited);
     // The services may read the file as another user. Only root can keep its owner.
     await succeeds(chown(path, uid, gid).catch(() => chown(path, -1, gid)));
     await chmod(path, mode);

@@ -52,6 +52,11 @@ export const ERROR_CATALOGUE = {
     exit: EXIT.refused,
     hint: 'Remove the cause named above, and plan again.',
   },
+  E_RESTORING: {
+    title: 'The cluster is being restored',
+    exit: EXIT.locked,
+    hint: 'Retry when the restore has finished. If it was interrupted, `vlog-dr assess` shows how to continue it.',
+  },
   E_STANDBY: {
     title: 'The nodes are not a usable standby',
     exit: EXIT.refused,
@@ -295,6 +300,11 @@ export const ERROR_CATALOGUE = {
     title: 'A file could not be written',
     exit: EXIT.unexpected,
     hint: 'Check free space and permissions.',
+  },
+  E_SERVER_FULL: {
+    title: 'The disk of a LogServer is full',
+    exit: EXIT.unreachable,
+    hint: 'Enlarge that disk or free space on it, and run the command again.',
   },
   E_EXISTS: {
     title: 'The name is already in use',

@@ -1,6 +1,7 @@
 import { explainZone, parseDate } from './dates.ts';
 import { type DrError, usageError } from './errors.ts';
 import { DAY_MS, parseDuration, SECOND_MS } from './quantities.ts';
+import { durationText } from './text.ts';
 
 /**
  * A time as it was typed: either in milliseconds since 1970, or relative to a clock that the caller chooses.
@@ -63,4 +64,16 @@ export function formatTime(at: number): string {
 
 export function looksLikeTime(text: string): boolean {
   return /^\d{4}-|^\d\d?:|\s/.test(text);
+}
+
+/** Lists the times between ranges of moments, which must be ascending. */
+export function listGaps(
+  ranges: readonly { readonly from: number; readonly until: number }[],
+): { from: number; to: number }[] {
+  const gaps = ranges.slice(1).map(({ from }, index) => ({ from: ranges[index]?.until ?? from, to: from }));
+  return gaps.filter(({ from, to }) => from < to);
+}
+
+export function describeGap({ from, to }: { readonly from: number; readonly to: number }): string {
+  return `GAP: no moment between ${formatTime(from)} and ${formatTime(to)} (${durationText(to - from)}).`;
 }

@@ -1,10 +1,11 @@
 import type { Span } from './archive.ts';
 import { sha256 } from './canonical.ts';
 import { type Chain, lastSegment, type Segment } from './chain.ts';
+import { nextCommand } from './commandLine.ts';
 import { sameGeneration } from './generation.ts';
 import { type LogId, type LogletId, logletId, type Position, type ServerId } from './ids.ts';
 import { isSealQuorum, quorumSystem } from './quorum.ts';
-import { listOf, logsText, ranges } from './text.ts';
+import { listed, listOf, logsText, ranges } from './text.ts';
 
 /** One log at a barrier. */
 export interface PausedLog {
@@ -87,18 +88,41 @@ export const MOST_TRIES = 32;
  * an interrupted restore finds its earlier work, and the chain shows which point the log was restored from.
  * Each retry gets a different id.
  */
-export function restoredLoglet(pointId: string, logId: LogId, tries: number): LogletId {
-  return logletId(prefixOf(pointId, logId) + (ALPHABET[tries] ?? '0').padStart(TRY_LENGTH, '0'));
+export function restoredLoglet(pointId: string, owner: string, tries: number): LogletId {
+  return logletId(prefixOf(pointId, owner) + (ALPHABET[tries] ?? '0').padStart(TRY_LENGTH, '0'));
 }
 
-export function isRestoredFrom(pointId: string, logId: LogId, loglet: LogletId): boolean {
-  return loglet.startsWith(prefixOf(pointId, logId));
+export function isRestoredFrom(pointId: string, owner: string, loglet: LogletId): boolean {
+  return loglet.startsWith(prefixOf(pointId, owner));
 }
 
-function prefixOf(pointId: string, logId: LogId): string {
-  const bytes = Buffer.from(sha256(`${pointId}/${logId}`), 'hex');
-  const owner = [...bytes.subarray(0, OWNER_LENGTH)].map((byte) => ALPHABET[byte % 32]).join('');
-  return pointId.slice(0, TIME_LENGTH) + owner;
+/** The owner of a loglet is its log. A log that gets another name must not look like part of a whole restore. */
+export function nameRenamed(source: LogId, logId: LogId): string {
+  return `${source} as ${logId}`;
+}
+
+function prefixOf(pointId: string, owner: string): string {
+  const bytes = Buffer.from(sha256(`${pointId}/${owner}`), 'hex');
+  const name = [...bytes.subarray(0, OWNER_LENGTH)].map((byte) => ALPHABET[byte % 32]).join('');
+  return pointId.slice(0, TIME_LENGTH) + name;
+}
+
+export function describeFullDisks(servers: readonly { readonly serverId: ServerId }[]): string {
+  const names = listed(servers.map(({ serverId }) => serverId));
+  return servers.length === 1 ? `The disk of ${names} is full.` : `The disks of ${names} are full.`;
+}
+
+/** The way to a log's past that leaves a running cluster as it is. */
+export function describeRestoreAs(logId = 'LOG', time = 'TIME'): string {
+  const command = nextCommand(
+    'restore',
+    logId,
+    '--to',
+    time,
+    '--as',
+    logId === 'LOG' ? 'NEW_LOG' : `${logId}-restored`,
+  );
+  return `To bring back the past entries of one log beside the running logs, run \`${command}\`.`;
 }
 
 interface PointEvidence {
@@ -122,7 +146,7 @@ export function findPointObstacles(observed: PointEvidence): string[] {
     return [
       'The MetaStore or a server still holds data of the cluster that was backed up. ' +
         'A restored cluster needs a new id, and only empty servers with an empty MetaStore can take one. ' +
-        'Run `vlog-dr assess` to see what can be recovered from that data.',
+        `Run \`vlog-dr assess\` to see what can be recovered from that data. ${describeRestoreAs()}`,
     ];
   const taken = point.logs.filter(({ logId }) => {
     const first = registers.get(logId)?.segments[0];
@@ -133,7 +157,7 @@ export function findPointObstacles(observed: PointEvidence): string[] {
   );
   return listOf(
     taken.length > 0 &&
-      `The cluster already has logs with the same names: ${taken.map(({ logId }) => logId).join(', ')}.`,
+      `The cluster already has logs with the same names: ${taken.map(({ logId }) => logId).join(', ')}. ${describeRestoreAs()}`,
     holders.size > 0 &&
       `${[...holders].join(', ')} hold loglets of these logs that are not in the MetaStore.`,
     servers.length === 0 && `No server can store the logs${complaints && `: ${complaints}`}.`,

@@ -19,6 +19,8 @@ interface Question extends Omit<GuidedQuestion, 'flag' | 'canGoBack'> {
   readonly question: string;
   /** The log or server that the step is running for, if it runs for several. */
   readonly item?: string;
+  /** The current value of each choice that had another one earlier. */
+  readonly renamed?: ReadonlyMap<string, string>;
   /** Set if messages must not reveal the expected word. They show this description instead. */
   readonly secret?: string;
   /** For `typed`: a second word that is accepted, and that means no. */
@@ -47,7 +49,8 @@ export async function answerTo(context: Context, question: Question): Promise<Pi
   const { runner, options } = context;
   const key = answerKey(question);
   const prepared = options.answers?.answers[key];
-  if (prepared !== undefined) return { value: accepted(question, prepared), by: 'answers' };
+  if (prepared !== undefined)
+    return { value: accepted(question, question.renamed?.get(String(prepared)) ?? prepared), by: 'answers' };
   if (runner.prompter.interactive) return { value: await askPerson(context, question), by: 'person' };
   if (!options.dryRun || question.initial === undefined)
     throw new DrError('E_NO_INPUT', {
@@ -149,6 +152,7 @@ async function chosen(context: Context, step: DecideStep): Promise<AnswerValue> 
       title: id === recommended ? `${title} (recommended)` : title,
       consequence,
     })),
+    renamed: new Map(step.options.map(({ id, formerly = id }) => [formerly, id])),
     initial: recommended,
     explanation: decisionExplained(step, recommended),
   });

@@ -157,6 +157,8 @@ const manualStepSchema = z.strictObject({
 
 const optionSchema = z.strictObject({
   id: slug,
+  /** An earlier id of this option, which answers files may still use. */
+  formerly: slug.optional(),
   title: line,
   /** The effect and the cost of choosing this option. */
   consequence: prose,

@@ -21,11 +21,11 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'Do not accept a loss, and do not delete the data of any member.',
   ],
   CLUSTER_LOST: [
-    'The MetaStore and the disks of all servers are empty. The repository holds a consistent backup of all logs.',
+    'The MetaStore and the disks of all servers were lost. The repository holds a consistent backup of all logs.',
     'Do not create the logs again, and do not discard any old disk.',
   ],
   ENTRIES_ONLY_IN_REPOSITORY: [
-    'The MetaStore and the disks of all servers are empty. The repository holds backed-up entries.',
+    'The disks of all servers were lost. The repository holds backed-up entries.',
     'Do not create the logs again, and do not discard any old disk.',
   ],
   NODES_NOT_EMPTY: ['The nodes must be emptied before a restore.', 'Do not delete their data.'],

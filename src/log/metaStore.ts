@@ -69,6 +69,15 @@ export interface MetaStore {
    */
   history(logId: LogId, after?: ChainIdentity): AsyncIterable<Chain>;
 
+  /**
+   * Reads the one record beside the registers, which holds the state of a restore (`restoreState.ts`).
+   * Linearizable. A server of 0.6.0 or earlier throws `NotOffered`.
+   */
+  getRestore(): Promise<string | undefined>;
+
+  /** Writes that record if and only if it holds `expected`, and returns whether it did. */
+  compareAndSetRestore(expected: string | undefined, text: string): Promise<boolean>;
+
   health(): Promise<MetaStoreHealth>;
 
   close(): Promise<void>;

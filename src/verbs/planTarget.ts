@@ -1,6 +1,6 @@
 import type { Cli, Files } from '../cli/app.ts';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
-import { replaceClusterId } from '../config/fingerprint.ts';
+import { replaceClusterId, withClusterId } from '../config/fingerprint.ts';
 import { metaStoreAt } from '../config/normalize.ts';
 import { DrError, refusal } from '../core/errors.ts';
 import type { EvidenceOptions } from '../core/evidence.ts';
@@ -36,8 +36,10 @@ interface NativeRun {
   readonly writeLines: Files['writeLines'];
   /** Controls the processes of the MetaStore's members. It is opened on demand. */
   readonly metaStoreAdmin: () => Promise<MetaStoreAdmin>;
-  /** Writes a new cluster id into the configuration file, and connects to that cluster. Idempotent. */
-  readonly adoptClusterId: (clusterId: ClusterId) => Promise<Cluster>;
+  /** Connects to the cluster as it will be configured once it has this id. Changes nothing. */
+  readonly connectAs: (clusterId: ClusterId) => Promise<Cluster>;
+  /** Writes a new cluster id into the configuration file. Idempotent. */
+  readonly adoptClusterId: (clusterId: ClusterId) => Promise<unknown>;
 }
 
 /** The context of an apply to a Restate cluster. */
@@ -101,7 +103,8 @@ async function openRun(
       journal,
       writeLines: drivers.writeLines,
       metaStoreAdmin: () => drivers.openMetaStoreAdmin(connection.config),
-      adoptClusterId: (clusterId) => adoptClusterId(drivers, connection, clusterId),
+      connectAs: (clusterId) => connectAs(drivers, connection, clusterId),
+      adoptClusterId: (clusterId) => adoptClusterId(connection, clusterId),
     };
   return {
     ...connection,
@@ -118,21 +121,26 @@ async function openRun(
   };
 }
 
-async function adoptClusterId(
-  drivers: Host,
-  { config, cluster }: Connection,
-  to: ClusterId,
-): Promise<Cluster> {
+/** Other settings depend on the id, such as the default prefix in etcd. */
+async function connectAs(drivers: Host, current: Connection, to: ClusterId): Promise<Cluster> {
+  const { config, cluster } = current;
+  if (cluster.clusterId === to) return cluster;
+  const text = config.source && withClusterId(config.source.text, cluster.clusterId, to);
+  const edited = text === undefined ? undefined : config.source?.parse(text);
+  // The step that edits the file fails for such a configuration, and asks the operator to do it.
+  const next = edited ?? { ...config, cluster: { ...config.cluster, id: to } };
+  const { connection, disconnect } = await drivers.reconnect(next);
+  drivers.defer(disconnect);
+  if (connection.engine === 'native') return connection.cluster;
+  throw new Error('a new cluster id has changed the engine');
+}
+
+async function adoptClusterId({ config, cluster }: Connection, to: ClusterId): Promise<void> {
   const { file, stateDir, source } = config;
   const from = cluster.clusterId;
-  if (from === to) return cluster;
+  if (from === to) return;
   await handOverRuns(stateDir, { from, to });
-  if (source !== undefined && (await replaceClusterId(file, from, to))) {
-    // Other settings depend on the id, such as the default prefix in etcd.
-    const { connection, disconnect } = await drivers.reconnect(await source.reread());
-    drivers.defer(disconnect);
-    if (connection.engine === 'native' && connection.cluster.clusterId === to) return connection.cluster;
-  }
+  if (source !== undefined && (await replaceClusterId(file, from, to))) return;
   throw new DrError('E_CONFIG', {
     message: `The new cluster id cannot be written into ${file}. The servers were not changed.`,
     hint: `Set \`cluster.id\` to ${to}, and resume the run.`,

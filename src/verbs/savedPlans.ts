@@ -17,6 +17,7 @@ import { reconfigurePlanSchema } from './reconfigure/plan.ts';
 import { repairPlanSchema } from './repair/native/plan.ts';
 import { restateRepairPlanSchema } from './repair/restate/plan.ts';
 import { restorePlanSchema } from './restore/native/log/plan.ts';
+import { restoreAsPlanSchema } from './restore/native/past/plan.ts';
 import { restorePointPlanSchema } from './restore/native/point/plan.ts';
 import { restoreClusterPlanSchema } from './restore/restate/repository/plan.ts';
 import { restoreStatePlanSchema } from './restore/restate/state/schema.ts';
@@ -48,6 +49,7 @@ export const anyPlanSchema = z.discriminatedUnion('kind', [
   repairPlanSchema,
   restorePlanSchema,
   restorePointPlanSchema,
+  restoreAsPlanSchema,
   dismissPlanSchema,
   forceNewClusterPlanSchema,
   registersPlanSchema,
@@ -90,6 +92,7 @@ const KINDS: Kinds = {
   'rebuild-registers': async () => (await import('./rebuild-metastore/restate/command.ts')).registersKind,
   'end-log': async () => (await import('./seal/restate/apply.ts')).endLogKind,
   'restore-point': async () => (await import('./restore/native/point/apply.ts')).restorePointKind,
+  'restore-as': async () => (await import('./restore/native/past/apply.ts')).restoreAsKind,
   'restore-registers': async () => (await import('./restore/restate/volumes/apply.ts')).restoreRegistersKind,
   'restore-cluster': async () => (await import('./restore/restate/repository/apply.ts')).restoreClusterKind,
   'restore-state': async () => (await import('./restore/restate/state/apply.ts')).restoreStateKind,

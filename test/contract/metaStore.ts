@@ -41,6 +41,20 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
       expect(await collect(store.history(LOG))).toEqual([]);
     });
 
+    test('changes the record of a restore only from the expected value, and lists no log for it', async () => {
+      expect(await store.getRestore()).toBeUndefined();
+      expect(await store.compareAndSetRestore('first', 'second')).toBe(false);
+      const won = await Promise.all(
+        ['a', 'b', 'c'].map((text) => store.compareAndSetRestore(undefined, text)),
+      );
+      expect(won.filter(Boolean)).toHaveLength(1);
+      const winner = 'abc'[won.indexOf(true)];
+      expect(await store.getRestore()).toBe(winner);
+      expect(await store.compareAndSetRestore(winner, 'next')).toBe(true);
+      expect(await store.compareAndSetRestore(winner, 'late')).toBe(false);
+      expect([await store.getRestore(), await store.list()]).toEqual(['next', []]);
+    });
+
     test('returns exactly the value that was set', async () => {
       const chain = aChain({ trimPoint: 2n ** 62n, frozen: true });
       await install([chain]);

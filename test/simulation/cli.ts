@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import Table from 'cli-table3';
 import { compileTemporarily } from '../../.build/compile.js';
-import { BACKUP_PROFILE, runBackupSeed } from './backups/run.ts';
+import { BACKUP_PROFILES, runBackupSeed } from './backups/run.ts';
 import { minimise, readable } from './minimise.ts';
 import { runSeed } from './run.ts';
 import { count, emptyTally, profilesNamed, type RunReport, type Tally } from './tally.ts';
@@ -35,10 +35,9 @@ const off = values.off.split(',').filter((one) => one !== '');
 const options = { off: new Set(off), ...(values.advised && { change: advised }) };
 
 async function replay(profile: string, seed: number): Promise<number> {
-  const result =
-    profile === BACKUP_PROFILE
-      ? await runBackupSeed(seed, { told: true })
-      : await runSeed(profile, seed, { ...options, told: true });
+  const result = BACKUP_PROFILES.includes(profile)
+    ? await runBackupSeed(seed, { told: true, profile })
+    : await runSeed(profile, seed, { ...options, told: true });
   for (const line of values.full ? result.story : readable(result.story)) console.log(line);
   console.log(
     `\nevents ${result.events}, fingerprint ${result.fingerprint}, ` +
@@ -104,7 +103,7 @@ async function simulate(): Promise<number> {
         failed,
       }),
     );
-  else if (values.profile === BACKUP_PROFILE) showBackups(tally, seconds);
+  else if (BACKUP_PROFILES.includes(values.profile)) showBackups(tally, seconds);
   else show(tally, perProfile, seconds);
   const [first] = failed;
   if (first !== undefined && !values['no-story']) await tellStory(first);
@@ -179,7 +178,7 @@ function share(part: number, whole: number): string {
 }
 
 async function tellStory({ profile, seed }: RunReport): Promise<void> {
-  if (profile === BACKUP_PROFILE)
+  if (BACKUP_PROFILES.includes(profile))
     return console.error(`\nAgain: npm run simulate -- --profile ${profile} --replay ${seed}`);
   const small = await minimise(profile, seed, options);
   if (small === undefined) return;

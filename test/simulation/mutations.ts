@@ -3,6 +3,7 @@ import { ADVICE_MUTATIONS } from './adviceMutations.ts';
 import { ARCHIVE_MUTATIONS } from './backups/archive/mutations.ts';
 import { BACKUP_MUTATIONS } from './backups/mutations.ts';
 import { REPLICA_MUTATIONS } from './backups/replicaMutations.ts';
+import { SITE_MUTATIONS } from './backups/sites/mutations.ts';
 import { CONFIGURATION_MUTATIONS } from './configurationMutations.ts';
 import type { Mutation } from './mutation.ts';
 import { STRIPED_MUTATIONS } from './stripedMutations.ts';
@@ -426,4 +427,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...BACKUP_MUTATIONS,
   ...ARCHIVE_MUTATIONS,
   ...REPLICA_MUTATIONS,
+  ...SITE_MUTATIONS,
 ];

@@ -1,4 +1,4 @@
-import { BACKUP_PROFILE } from './backups/run.ts';
+import { BACKUP_PROFILES } from './backups/run.ts';
 import { PROFILES } from './profiles.ts';
 
 /** The totals for a set of runs, summed across workers. */
@@ -84,7 +84,7 @@ function addAll(sums: Record<string, number>, more: Readonly<Record<string, numb
 export function profilesNamed(name: string): string[] {
   if (name === 'all') return Object.keys(PROFILES);
   if (name === 'striped') return Object.keys(PROFILES).filter((one) => one.startsWith('striped-'));
-  if (name === BACKUP_PROFILE) return [name];
+  if (BACKUP_PROFILES.includes(name)) return [name];
   const names = name.split(',');
   for (const one of names)
     if (PROFILES[one] === undefined)

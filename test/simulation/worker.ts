@@ -1,5 +1,5 @@
 import { parentPort, workerData } from 'node:worker_threads';
-import { BACKUP_PROFILE, runBackupSeed } from './backups/run.ts';
+import { BACKUP_PROFILES, runBackupSeed } from './backups/run.ts';
 import { reportOf } from './report.ts';
 import { runSeed } from './run.ts';
 import type { Scenario } from './scenario.ts';
@@ -39,10 +39,9 @@ export async function runShare(
       const profile = share.profiles[n % share.profiles.length] ?? 'calm';
       const seed = share.start + n;
       const options = { off: new Set(share.off), ...(share.advised === true && { change: advised }) };
-      const report =
-        profile === BACKUP_PROFILE
-          ? await runBackupSeed(seed)
-          : reportOf(await runSeed(profile, seed, options));
+      const report = BACKUP_PROFILES.includes(profile)
+        ? await runBackupSeed(seed, { profile })
+        : reportOf(await runSeed(profile, seed, options));
       const lost = forgotten.splice(0).map((message) => ({ invariant: 'no promise is forgotten', message }));
       const goesOn = await tell(
         lost.length === 0 ? report : { ...report, violations: [...report.violations, ...lost] },

@@ -32,6 +32,7 @@ export const LOG = logId('1');
  * durability policy `all`.
  */
 export interface World {
+  readonly clock?: VirtualClock;
   readonly servers?: number;
   readonly zones?: number;
   readonly durability?: Durability;
@@ -50,7 +51,7 @@ export interface World {
  * in-memory drivers.
  */
 export class TestCluster {
-  readonly clock = new VirtualClock();
+  readonly clock: VirtualClock;
   readonly random: SeededRandom;
   readonly metaStore = new MemoryMetaStore();
   readonly repository: Repository;
@@ -67,6 +68,7 @@ export class TestCluster {
   private constructor(world: World, repositoryId: string, random: SeededRandom) {
     const durability = world.durability ?? { kind: 'all' };
     const mode = world.snapshots ?? 'off';
+    this.clock = world.clock ?? new VirtualClock();
     this.random = random;
     this.clusterId = world.clusterId ?? CLUSTER_ID;
     this.repository = world.repository ?? new MemoryRepository();

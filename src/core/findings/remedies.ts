@@ -11,9 +11,10 @@ const ARCHIVE = 'Start the follower with --data. If it is running, remove the ca
  * playbook, or with a command that changes the cluster.
  */
 const REMEDIES: Readonly<Partial<Record<FindingCode, string>>> = {
-  RESTORE_UNFINISHED: 'Run the same restore again. It continues with the missing logs.',
+  RESTORE_UNFINISHED: 'Run the same restore again, or abandon it as the finding says.',
   CLUSTER_REPLACED: 'Use the configuration of the promoted cluster.',
-  RESTORED_ELSEWHERE: 'Stop the cluster that is not production, and its follower.',
+  RESTORED_ELSEWHERE:
+    'Stop the cluster that is not production, and its follower. After a native rehearsal, run `vlog-dr backup --as-production`.',
   SWITCHOVER_UNFINISHED: 'Finish the switchover, with the configuration of the standby.',
   PROMOTION_UNFINISHED: 'Finish the promotion or abandon it, with the configuration of the standby.',
   PRODUCTION_SILENT:

@@ -18,6 +18,8 @@ export function describeService({ cluster, verdict, logs, findings }: Served): s
   const isMoving = has('SWITCHOVER_UNFINISHED') || has('PROMOTION_UNFINISHED');
   if (has('STANDBY')) return isMoving ? 'The move to this standby is unfinished.' : 'This is a warm standby.';
   if (logs.length === 0 && (isMoving || has('CLUSTER_REPLACED'))) return 'This cluster takes no calls.';
+  if (logs.length === 0 && has('RESTORE_UNFINISHED'))
+    return 'The cluster is being restored, and no log is open yet.';
   if (logs.length === 0)
     return findings.some(({ code }) => code === 'METASTORE_ACCESS_FAILED')
       ? 'The logs could not be examined.'

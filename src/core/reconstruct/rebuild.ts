@@ -77,6 +77,8 @@ const logPlanSchema = z.strictObject({
    * continue without it.
    */
   repositoryMissing: z.uuid().exactOptional(),
+  /** The repository holds lost entries of the log up to this position, and `restore LOG` can bring them back. */
+  restorableTo: positionSchema.exactOptional(),
   /**
    * Present if the chain does not fit into the MetaStore. It explains how to continue without giving up
    * entries.

@@ -10,11 +10,18 @@ import {
   estimateTotalLoss,
   findArchiveProblems,
 } from '../../core/findings/native/archive.ts';
-import { adviseRestore, withUnfinishedRestores } from '../../core/findings/native/checks/clusterLost.ts';
+import {
+  adviseRestore,
+  dropLogFindings,
+  withUnfinishedRestores,
+} from '../../core/findings/native/checks/clusterLost.ts';
+import { withRunningRestore, withUnopenedLogs } from '../../core/findings/native/checks/restores.ts';
 import { isLost } from '../../core/findings/native/checks/segments.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import { buildReport, type DataStanding } from '../../core/findings/native/report.ts';
 import { type LogId, MAX_POSITION, type Position } from '../../core/ids.ts';
+import { isUnfinished } from '../../core/restoreState.ts';
+import { readRestoreState } from '../../log/restoreState.ts';
 import { listStoredSegments } from '../../repository/checks/dataCheck.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
@@ -23,7 +30,7 @@ import type { Cluster } from '../native/cluster.ts';
 import { judge } from '../native/observe/clusterState.ts';
 import { lastTestRestore, newestPoint } from './backups.ts';
 import { observeArchive } from './nativeArchive.ts';
-import { assessRestore, readRestoredLogs } from './totalLoss.ts';
+import { assessReplacement, assessRestore, readRestoredLogs } from './totalLoss.ts';
 
 /**
  * Assesses the whole cluster, read-only. Registers and servers are queried concurrently, so a reconfiguration
@@ -34,7 +41,8 @@ export async function assessNative(
   cluster: Cluster,
   chooseNext: (state: ClusterState, findings: readonly Finding[]) => Assessment['next'] = () => null,
 ): Promise<Assessment> {
-  const first = await judge(cluster);
+  const readRestore = () => ignorePortError(() => readRestoreState(cluster));
+  const [restoreBefore, first] = await Promise.all([readRestore(), judge(cluster)]);
   const isDoubtful = first.findings.some((finding) => PASSING.has(finding.code));
   const second = isDoubtful ? await judge(cluster) : first;
   const nameOf = ({ code, logId, logletId }: Finding) => [code, logId, logletId].join(' ');
@@ -42,21 +50,29 @@ export async function assessNative(
   const confirmed = second.findings.filter((one) => !PASSING.has(one.code) || before.has(nameOf(one)));
   const { repository } = cluster.archive ?? {};
   const restorable = await listRestorableLogs(cluster, second.state);
-  const { state, findings: found } = withUnfinishedRestores(
-    second.state,
-    adviseRestore(confirmed, restorable),
-    await readRestoredLogs(cluster, second.state),
-  );
+  // A restore may have begun or finished during the observation.
+  const restoreAfter = second.state.observation.registerReadable ? await readRestore() : undefined;
+  const running = [restoreAfter, restoreBefore].find(isUnfinished);
+  const opened = withUnopenedLogs(second.state, adviseRestore(confirmed, restorable));
+  const { state, findings: found } = running
+    ? withRunningRestore(second.state, confirmed, running)
+    : withUnfinishedRestores(opened.state, opened.findings, await readRestoredLogs(cluster, opened.state));
   const takenAt = cluster.clock.now();
   const point = await newestPoint(repository, cluster.clusterId, takenAt);
   const archived = await observeArchive(cluster, point.restorePoint);
-  const [data, tested, restore] = await Promise.all([
+  const [data, tested, restore = [], replaced = []] = await Promise.all([
     assessData(cluster, state, archived?.batched ?? []),
     lastTestRestore(repository, cluster.clusterId, takenAt),
     // An unreachable repository is reported as a separate finding.
-    ignorePortError(() => assessRestore(cluster, state)),
+    running ? [] : ignorePortError(() => assessRestore(cluster, state)),
+    ignorePortError(() => assessReplacement(cluster, state)),
   ]);
-  const findings = [...(restore ?? []), ...found, ...findUnrestorable({ ...point, ...tested })];
+  const findings = [
+    ...replaced,
+    ...restore,
+    ...dropLogFindings(found, restore),
+    ...findUnrestorable({ ...point, ...tested }),
+  ];
   findings.push(...findArchiveProblems(archived, findings));
   const report = buildReport({
     cluster: { id: cluster.clusterId, name: cluster.name },

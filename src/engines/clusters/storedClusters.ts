@@ -2,11 +2,15 @@ import { extractCluster } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { ignoreDrError } from '../../core/errors.ts';
+import type { ClusterId } from '../../core/ids.ts';
+import { clusterId } from '../../core/ids.ts';
 import type { NodesConfiguration } from '../../core/restate/values.ts';
 import { clustersIn, loadConfig, type SavedConfig } from '../../repository/identity.ts';
-import { filterReplacements, listSuccessors, readOrigins } from '../../repository/native/succession.ts';
 import type { Repository } from '../../repository/repository.ts';
 import type { SetBackups } from '../../repository/restate/registerSets.ts';
+import { describeCluster } from '../../repository/restate/succession.ts';
+import { TaskPool } from '../../system/concurrency.ts';
+import { ClusterHistories } from '../native/load/clusterHistories.ts';
 import { loadRestateConfig } from '../restate/backup/savedConfig.ts';
 import { listCurrentClusters, readNewestRegisters } from '../restate/observe/backedUp.ts';
 
@@ -22,12 +26,18 @@ export interface StoredCluster {
   readonly saved?: SavedConfig;
   /** Native only: the last of the clusters that have replaced this one, and that have a saved configuration. */
   readonly successor?: string;
+  /** Only if the repository has several clusters: its origin and its last moment. */
+  readonly description?: string;
   /** Restate only: the nodes in the newest backup. */
   readonly nodes?: NodesConfiguration;
 }
 
-/** A cluster that a restore has replaced is listed only if it is `wanted`. */
-export async function listClusters(backups: SetBackups, wanted?: string): Promise<StoredCluster[]> {
+/** A replaced cluster is listed only if its id is `wanted`, and a native copy also if only it has `wantedName`. */
+export async function listClusters(
+  backups: SetBackups,
+  wanted?: string,
+  wantedName?: string,
+): Promise<StoredCluster[]> {
   const { repository } = backups;
   const native = (await clustersIn(repository)).map(async (id): Promise<StoredCluster> => {
     const whole = await loadConfig({ repository, clusterId: id });
@@ -41,29 +51,49 @@ export async function listClusters(backups: SetBackups, wanted?: string): Promis
     const named = (await backups.clusters()).filter((one) => String(one) === wanted);
     const fingerprints =
       named.length > 0 ? named : (await listCurrentClusters(backups)).map(({ fingerprint }) => fingerprint);
-    return await Promise.all(fingerprints.map((fingerprint) => describeRestate(backups, fingerprint)));
+    return await TaskPool.each(fingerprints, 1, async (fingerprint) => {
+      const description =
+        fingerprints.length > 1
+          ? `Restate cluster ${await describeCluster(backups, fingerprint)}.`
+          : undefined;
+      return { ...(await describeRestate(backups, fingerprint)), ...omitUndefined({ description }) };
+    });
   };
-  const listNative = async () => await followSuccession(repository, await Promise.all(native), wanted);
+  const listNative = async () =>
+    await followSuccession(repository, await Promise.all(native), { id: wanted, name: wantedName });
   return (await Promise.all([listNative(), listRestate()])).flat();
 }
 
-/** A restored cluster takes the place of its source once a backup has saved its configuration. */
+/** A restored cluster takes the place of those that it replaces, once a backup has saved its configuration. */
 async function followSuccession(
   repository: Repository,
   clusters: readonly StoredCluster[],
-  wanted: string | undefined,
+  wanted: Readonly<Record<'id' | 'name', string | undefined>>,
 ): Promise<StoredCluster[]> {
-  const origins = clusters.length > 1 ? await readOrigins(repository) : [];
-  const replacements = await filterReplacements(repository, origins);
-  const configured = new Set(clusters.flatMap(({ id, saved }) => (saved === undefined ? [] : id)));
-  return clusters.flatMap((cluster) => {
-    const { id } = cluster;
-    const successor = listSuccessors(replacements, id).findLast(({ clusterId }) =>
-      configured.has(clusterId),
-    )?.clusterId;
-    if (id === wanted) return { ...cluster, ...omitUndefined({ successor }) };
-    const isOnlyRestored = !configured.has(id) && origins.some(({ clusterId }) => clusterId === id);
-    return successor !== undefined || isOnlyRestored ? [] : cluster;
+  if (clusters.length < 2) return [...clusters];
+  const histories = await ClusterHistories.read(repository);
+  const { lineage } = histories;
+  const byId = new Map(clusters.map((cluster) => [clusterId(cluster.id), cluster]));
+  const isConfigured = (id: ClusterId): boolean => byId.get(id)?.saved !== undefined;
+  const findConfigured = (id: ClusterId): ClusterId =>
+    [id, ...lineage.listPredecessors(id)].find(isConfigured) ?? id;
+  const all = [...byId.keys()].flatMap((id) => [id, ...lineage.listSuccessors(id)]);
+  const current = [...new Set((await histories.filterContenders(all)).map(findConfigured))];
+  const originals = current.filter((id) => !lineage.isCopy(id));
+  const isNamed = (id: ClusterId): boolean => wanted.name !== undefined && byId.get(id)?.name === wanted.name;
+  const copies = current.filter((id) => !originals.includes(id) && isConfigured(id));
+  const offered =
+    originals.length === 0
+      ? copies
+      : [...originals, ...(originals.some(isNamed) ? [] : copies.filter(isNamed))];
+
+  const shown = [...byId].filter(([id]) => id === wanted.id || offered.includes(id));
+  return await TaskPool.each(shown, 1, async ([id, cluster]) => {
+    const successor = current.includes(id)
+      ? undefined
+      : lineage.listSuccessors(id).findLast((one) => current.includes(one));
+    const description = shown.length > 1 ? (await histories.describe(id)).description : undefined;
+    return { ...cluster, ...omitUndefined({ successor, description }) };
   });
 }
 

@@ -1,13 +1,16 @@
 import type { AnyConfig } from '../../config/config.ts';
+import { clusterIdSchema } from '../../core/codec/common.ts';
 import { DrError } from '../../core/errors.ts';
-import { logsText } from '../../core/text.ts';
-import { listFormerIds, readOrigin } from '../../repository/native/origins.ts';
+import type { ClusterId } from '../../core/ids.ts';
+import { HOUR_MS } from '../../core/quantities.ts';
+import { readRestoreState } from '../../log/restoreState.ts';
+import { listFormerIds } from '../../repository/native/origins.ts';
+import { rest } from '../../system/retry.ts';
 import type { Drivers } from '../clusters/drivers.ts';
+import type { Alarms } from '../common/follow/alarms.ts';
+import type { Cluster } from '../native/cluster.ts';
 
-/**
- * Whether a restore has given the native cluster of `before` the id in `after`. Throws while that restore is
- * unfinished, because a moment that the follower recorded now would lack some logs.
- */
+/** Whether a restore has given the native cluster of `before` the id in `after`. It may still be running. */
 export async function isRestored(
   drivers: Pick<Drivers, 'reconnect'>,
   before: AnyConfig,
@@ -16,17 +19,41 @@ export async function isRestored(
   if (before.driver !== 'native' || after.driver !== 'native') return false;
   const { connection, disconnect } = await drivers.reconnect(after);
   try {
-    if (connection.engine !== 'native' || connection.cluster.archive === undefined) return false;
-    const { repository, clusterId } = connection.cluster.archive;
-    if (!(await listFormerIds(repository, clusterId)).includes(before.cluster.id)) return false;
-    const registered = new Set(await connection.cluster.metaStore.list());
-    const { logs = [] } = (await readOrigin(repository, clusterId)) ?? {};
-    const missing = logs.map(({ logId }) => logId).filter((logId) => !registered.has(logId));
-    if (missing.length === 0) return true;
-    throw new DrError('E_CONFIG', {
-      message: `The restore of ${logsText(missing)} has not finished. The follower switches to the restored cluster when it has.`,
-    });
+    return connection.engine === 'native' && (await hadId(connection.cluster, before.cluster.id));
   } finally {
     await disconnect();
+  }
+}
+
+async function hadId(cluster: Cluster, formerId: ClusterId): Promise<boolean> {
+  const { archive, clusterId } = cluster;
+  if ((await readRestoreState(cluster))?.formerId === formerId) return true;
+  return archive !== undefined && (await listFormerIds(archive.repository, clusterId)).includes(formerId);
+}
+
+/**
+ * Runs the tasks of a native follower. If a restore takes over its servers under a new id, the tasks end, but the
+ * process waits for the edited configuration.
+ */
+export async function runUntilTakenOver(
+  { cluster, alarms }: { readonly cluster: Cluster; readonly alarms: Alarms },
+  signal: AbortSignal,
+  runTasks: (signal: AbortSignal) => Promise<unknown>,
+): Promise<void> {
+  const ended = new AbortController();
+  try {
+    await runTasks(AbortSignal.any([signal, ended.signal]));
+  } catch (error) {
+    ended.abort();
+    const { found, held = found } =
+      error instanceof DrError && error.code === 'E_WRONG_CLUSTER' ? error.context : {};
+    const id = clusterIdSchema.safeParse(held).data;
+    if (id === undefined || !(await hadId({ ...cluster, clusterId: id }, cluster.clusterId))) throw error;
+    alarms.update(
+      'replaced',
+      null,
+      `A restore has given this cluster the new id ${id}. The follower continues when its configuration has that id.`,
+    );
+    while (!signal.aborted) await rest(cluster.clock, HOUR_MS, signal);
   }
 }

@@ -10,11 +10,14 @@ import { RepositoryChecker } from '../common/follow/checks/repositoryChecker.ts'
 import { TestRestorer } from '../common/follow/checks/testRestorer.ts';
 import type { BackupFollower, FollowStatus } from '../common/follow/follower.ts';
 import { PointKeeper } from '../common/follow/points.ts';
+import { requireRepository } from '../native/connection.ts';
+import { watchReplacement } from '../native/follow/replacement.ts';
 import { requireBackups } from '../restate/connection.ts';
 import { Pruner } from '../restate/follow/baseKeeper.ts';
 import { runUntilReplaced } from '../restate/follow/replacement.ts';
 import { watchFindings } from './findings.ts';
 import { followLocks } from './locks.ts';
+import { runUntilTakenOver } from './restored.ts';
 import {
   type EngineFollower,
   type FollowerContext,
@@ -86,6 +89,7 @@ export async function openSession(
       checker.run(inspector, signal),
       restorer?.run(signal),
       followLocks(connection, host, signal),
+      connection.engine === 'native' && watchReplacement(requireRepository(connection), alarms, signal),
       watchFindings(host, assessor, signal),
     ]);
     await Promise.all([
@@ -104,8 +108,9 @@ export async function openSession(
     }),
     run: async (superseded) => {
       const signal = AbortSignal.any([host.signal, superseded]);
-      if (connection.engine === 'native') return await runTasks(signal, superseded);
-      await runUntilReplaced({ ...connection, alarms }, signal, (current) => runTasks(current, superseded));
+      const run = (current: AbortSignal) => runTasks(current, superseded);
+      if (connection.engine === 'native') await runUntilTakenOver({ ...connection, alarms }, signal, run);
+      else await runUntilReplaced({ ...connection, alarms }, signal, run);
     },
   };
 }

@@ -94,7 +94,9 @@ export async function startNative(
   const assess = async () => {
     const { causes } = await chains.assess();
     // The alarm `archiveBehind` reports the same, and does not depend on this machine's clock.
-    return { causes: causes.filter(({ code }) => !request.hasData || code !== 'ARCHIVE_BEHIND') };
+    const others = causes.filter(({ code }) => !request.hasData || code !== 'ARCHIVE_BEHIND');
+    // This finding has the alarm `replaced`.
+    return { causes: others.filter(({ code }) => code !== 'RESTORED_ELSEWHERE') };
   };
   const assessor = { firstAfterMs: 0, everyMs: options.assessMs, assess };
   const counted = new CountedRepository(snapshots.repository);

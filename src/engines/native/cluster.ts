@@ -10,6 +10,7 @@ import { DEFAULT_PATIENCE, type LogContext, type LogletPolicy } from '../../log/
 import { assertOurs, type CreateLogRequest } from '../../log/client/createLog.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import type { ChainCache, MetaStore } from '../../log/metaStore.ts';
+import { assertNotRestoring } from '../../log/restoreState.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import { TaskPool } from '../../system/concurrency.ts';
@@ -118,6 +119,7 @@ export async function requireRegister(cluster: Cluster, logId: LogId): Promise<C
   const chain = await attempt(() => cluster.metaStore.get(logId), 'unavailable', 'outcomeUnknown');
   if (isPortError(chain)) throw metaStoreFailed(chain, NOT_INTERRUPTED);
   if (chain !== undefined) return chain;
+  await assertNotRestoring(cluster);
   const holders = await findHolders(cluster, logId);
   if (holders.length === 0)
     throw refusal('E_UNKNOWN_LOG', {

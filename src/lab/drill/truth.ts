@@ -40,6 +40,7 @@ export function toVerdict(plan: AnyPlan): Verdict {
     case 'empty-nodes':
     case 'restate-repair':
     case 'restore-state':
+    case 'restore-as':
     case 'restore-point':
     case 'promote-standby':
     case 'abandon-promotion':
@@ -80,6 +81,7 @@ export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
     case 'restore-point':
     case 'promote-standby':
       return plan.logs.filter((log) => log.logId === logId).map(({ end }) => ({ from: end }));
+    case 'restore-as':
     case 'end-log':
     case 'reconfigure':
     case 'fence':

@@ -17,9 +17,12 @@ import type { LogletState, ServerStatus } from '../../core/logletState.ts';
 import { isSealQuorum, quorumSystem } from '../../core/quorum.ts';
 import { agreed, describeReplies } from '../askAll.ts';
 import { openLoglet } from '../loglets/kinds.ts';
+import type { NodesetChoice } from '../loglets/nodeset.ts';
 import { chooseNodeset, rotationOffset } from '../loglets/nodeset.ts';
 import { provision } from '../loglets/stores.ts';
 import type { LogServer } from '../logServer.ts';
+import type { ClusterMetaStore } from '../restoreState.ts';
+import { assertNotRestoring } from '../restoreState.ts';
 import { metaStoreFailed } from './chainView.ts';
 import type { LogContext } from './context.ts';
 import { completeLast } from './reconfigure/activate.ts';
@@ -51,9 +54,12 @@ export interface CreateLogRequest {
  *   4. Record the log on every store, including those outside its nodeset.
  */
 export async function createLog(ctx: LogContext, request: CreateLogRequest): Promise<Chain> {
-  await assertUnknown(ctx);
+  const cluster = { metaStore: ctx.metaStore, clusterId: request.clusterId };
+  await assertUnknown(ctx, cluster);
   const leftOvers = await findLeftovers(ctx, request);
   const live = await probeServers(ctx, request.clusterId);
+  // A restore records its state before it admits the servers. It may have done both since the first check.
+  await assertNotRestoring(cluster);
   await sealLeftOvers(ctx, live.generation ?? FIRST_GENERATION, leftOvers);
   const descriptor = firstDescriptor(ctx, live, request);
   await provisionFirst(ctx, descriptor);
@@ -71,10 +77,11 @@ export async function createLog(ctx: LogContext, request: CreateLogRequest): Pro
   return current;
 }
 
-async function assertUnknown(ctx: LogContext): Promise<void> {
+async function assertUnknown(ctx: LogContext, cluster: ClusterMetaStore): Promise<void> {
   const observed = await ctx.view.observe();
   if (observed.kind === 'unavailable') throw metaStoreFailed(observed.error, NOTHING_CHANGED);
   if (observed.kind !== 'empty') throw exists(ctx);
+  await assertNotRestoring(cluster);
   if (ctx.view.known !== undefined) throw metaStoreLost(ctx.logId, 'this client has read its chain before');
   if ((await ctx.snapshots?.knows(ctx.logId)) === true)
     throw metaStoreLost(ctx.logId, 'the repository has a snapshot of it');
@@ -90,20 +97,29 @@ interface RestoredFirst {
   readonly restored: NonNullable<Descriptor['restored']>;
 }
 
+/** Chooses the nodeset of a log's first loglet. Pure. */
+export function placeFirst(
+  { logId, policy }: Pick<LogContext, 'logId' | 'policy'>,
+  candidates: LiveServers['candidates'],
+  servers?: readonly ServerId[],
+): NodesetChoice {
+  return chooseNodeset({
+    candidates,
+    configuredRules: policy.nextRules,
+    durability: policy.durability,
+    firm: true,
+    size: policy.nodesetSize,
+    ...(servers && { servers }),
+    turn: rotationOffset(logId, 0),
+  });
+}
+
 export function firstDescriptor(
   ctx: LogContext,
   live: LiveServers,
   request: CreateLogRequest & Partial<RestoredFirst>,
 ): Descriptor {
-  const choice = chooseNodeset({
-    candidates: live.candidates,
-    configuredRules: ctx.policy.nextRules,
-    durability: ctx.policy.durability,
-    firm: true,
-    size: ctx.policy.nodesetSize,
-    ...(request.servers && { servers: request.servers }),
-    turn: rotationOffset(ctx.logId, 0),
-  });
+  const choice = placeFirst(ctx, live.candidates, request.servers);
   if (choice.choice === 'none')
     throw refusal('E_NO_ADMISSIBLE_NODESET', {
       message: `Log ${ctx.logId} cannot be placed: ${choice.problems.join(' ')}${inBrackets(live.complaints)}`,
@@ -287,7 +303,9 @@ export function assertOurs(
 function isUntouched(state: LogletState): boolean {
   const { descriptor } = state;
   const isEmpty = state.localTail === descriptor.start && state.close === undefined;
-  return descriptor.index === 0 && state.activatedAt === undefined && isEmpty;
+  return (
+    descriptor.index === 0 && descriptor.restored === undefined && state.activatedAt === undefined && isEmpty
+  );
 }
 
 /**

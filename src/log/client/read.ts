@@ -12,6 +12,7 @@ import { largest, least, omitUndefined } from '../../core/compare.ts';
 import { ERROR_CATALOGUE } from '../../core/errorCatalogue.ts';
 import { DrError, refusal } from '../../core/errors.ts';
 import { MAX_POSITION, type Position } from '../../core/ids.ts';
+import { describeRestoreAs } from '../../core/restorePoint.ts';
 import { describeReplies, type Reply } from '../askAll.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';
 import type { LogletRead } from '../loglets/readCopy.ts';
@@ -240,6 +241,7 @@ function assertNotBelow({ logId, segments }: Chain, position: Position): void {
 function trimmed({ logId }: Chain, position: Position, trimPoint: Position): DrError {
   return new DrError('E_TRIMMED', {
     message: `Position ${position} of log ${logId} is below its trim point, ${trimPoint}.`,
+    hint: `Start reading at the trim point. ${describeRestoreAs(logId)}`,
     context: { position: String(position), trimPoint: String(trimPoint) },
   });
 }

@@ -2,6 +2,7 @@ import type { Chain, Entry } from '../../core/chain.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../core/ids.ts';
 import { type Reporter, silentReporter } from '../../system/ports.ts';
 import type { ChainCache } from '../metaStore.ts';
+import { assertNotRestoring } from '../restoreState.ts';
 import { type AppendOptions, type FinalEnd, finalEnd } from './append.ts';
 import { AppendQueue, type AppendResult } from './appendQueue.ts';
 import { ChainView, followed } from './chainView.ts';
@@ -62,8 +63,10 @@ export class VirtualLog {
         cache,
         reporter,
         follow: (chain) => followed(logServers, chain),
-        assertUnknown: () =>
-          assertOnNoServer(logServers.values(), { logId, ...(clusterId && { clusterId }) }),
+        assertUnknown: async () => {
+          if (clusterId !== undefined) await assertNotRestoring({ metaStore, clusterId });
+          await assertOnNoServer(logServers.values(), { logId, ...(clusterId && { clusterId }) });
+        },
       }),
       knownActive: new Set(),
     };

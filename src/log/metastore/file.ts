@@ -140,6 +140,30 @@ class FileMetaStore implements MetaStore {
     }
   }
 
+  getRestore(): Promise<string | undefined> {
+    return translated('get the restore', async () => (await this.#readRestore()).text);
+  }
+
+  compareAndSetRestore(expected: string | undefined, text: string): Promise<boolean> {
+    return translated('set the restore', async () => {
+      const current = await this.#readRestore();
+      if (current.text !== expected) return false;
+      await makeDirectory(restorePath(this.#dir));
+      return (
+        (await createFile(revisionPath(restorePath(this.#dir), current.revision + 1), text)) !== 'exists'
+      );
+    });
+  }
+
+  async #readRestore(): Promise<{ readonly revision: number; readonly text?: string }> {
+    assertExists(this.#dir);
+    const dir = restorePath(this.#dir);
+    const revision = await highestRevision(dir, 0);
+    return revision === 0
+      ? { revision }
+      : { revision, text: await readFile(revisionPath(dir, revision), 'utf8') };
+  }
+
   async health(): Promise<MetaStoreHealth> {
     const member = { id: 'file', endpoint: this.#dir };
     try {
@@ -252,11 +276,12 @@ function translated<T>(subject: string, call: () => Promise<T>): Promise<T> {
 
 /**
  * The directory holds `metastore.json`, and one `logs/<logId>/r<revision>.json` for each value that a
- * register ever had.
+ * register ever had. `restore/` holds the values of the restore's record in the same way.
  */
 const REVISION_FILE = /^r(\d{20})\.json$/;
 
 const identityPath = (dir: string) => `${dir}/metastore.json`;
+const restorePath = (dir: string) => `${dir}/restore`;
 const logsPath = (dir: string) => `${dir}/logs`;
 
 /**

@@ -1,4 +1,4 @@
-import type { z } from 'zod';
+import { z } from 'zod';
 import type { Chain, ChainIdentity } from '../../core/chain.ts';
 import {
   chainLineSchema,
@@ -101,6 +101,19 @@ export class HttpMetaStore implements MetaStore {
     const query = after === undefined ? '' : `?after=${encodeURIComponent(toJson(after))}`;
     const chains = this.#chains({ subject: `history ${logId}`, path: `${pathOf(logId)}/history${query}` });
     yield* after === undefined ? chains : skipThrough(after, chains);
+  }
+
+  async getRestore(): Promise<string | undefined> {
+    const call = { subject: 'get the restore', path: '/v1/restore' };
+    const reply = await this.#send(call);
+    if (reply.status === 404) throw new NotOffered({ ...call, message: 'the server is too old to store it' });
+    return decodeReply(z.object({ text: z.string().nullable() }), call, reply).text ?? undefined;
+  }
+
+  async compareAndSetRestore(expected: string | undefined, text: string): Promise<boolean> {
+    const body = toJson({ expected: expected ?? null, text });
+    const call = { subject: 'set the restore', path: '/v1/restore/compare-and-set', body, changes: true };
+    return (await this.#ask(z.object({ isWritten: z.boolean() }), call)).isWritten;
   }
 
   async health(): Promise<MetaStoreHealth> {

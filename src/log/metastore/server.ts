@@ -59,6 +59,10 @@ export async function startMetaStoreServer(options: MetaStoreServerOptions): Pro
 /** More concurrent writes would only queue for the disk, and would delay the calls of other clients. */
 const CALLS_AT_A_TIME = 8;
 
+const restoreRequestSchema = z.strictObject({
+  expected: z.string().nullable(),
+  text: z.string().max(65_536),
+});
 const batchItemSchema = z.strictObject({ logId: logIdSchema, body: z.unknown().optional() });
 
 /** A call that concerns one register. It returns the body of the response. */
@@ -106,6 +110,22 @@ function addRoutes(http: HttpServer, store: MetaStore): void {
   server.post('/v1/batch/compare-and-set', changes, batch(compareAndSet));
   server.post('/v1/batch/prove-writable', changes, batch(proveWritable));
   server.post(SHORT_HISTORIES_PATH, reads, batch(shortHistory));
+  server.get('/v1/restore', reads, async (_, reply) =>
+    sendJson(reply, { text: (await store.getRestore()) ?? null }),
+  );
+  server.post('/v1/restore/compare-and-set', changes, async (request, reply) => {
+    const { expected, text } = parsed(restoreRequestSchema, request.body);
+    const isWritten = await audit.record(
+      request,
+      { call: 'set-restore', what: { text } },
+      {
+        run: () => store.compareAndSetRestore(expected ?? undefined, text),
+        toOutcome: (isDone) => ({ outcome: isDone ? 'done' : 'refused' }),
+      },
+    );
+    return sendJson(reply, { isWritten });
+  });
+
   server.get('/v1/logs/:logId/history', reads, async (request, reply) => {
     const lines = chainLines(store.history(parseLogId(request), parseAfter(request)));
     return reply.type('application/x-ndjson').send(await joinIfShort(lines));

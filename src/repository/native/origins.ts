@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { canonicalJson } from '../../core/canonical.ts';
 import {
   clusterIdSchema,
   digestSchema,
@@ -10,15 +11,17 @@ import {
   positionSchema,
   versionSchema,
 } from '../../core/codec/common.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import { type ClusterId, clusterId as toClusterId } from '../../core/ids.ts';
+import { progressSchema } from '../../core/lineage.ts';
 import { isRestoredFrom } from '../../core/restorePoint.ts';
 import { createObject } from '../documents.ts';
-import { type Repository, readUnlessNewer } from '../repository.ts';
+import { listed, type Repository, readUnlessNewer } from '../repository.ts';
 import type { NativePoint } from '../restorePoint.ts';
 import { RestorePoints } from '../restorePoints.ts';
 import { unlessSigned } from '../signed/keyless.ts';
-import { decodeSigned, documentKey, encodeDocument, withDigest } from './snapshots/format.ts';
+import { decodeSigned, documentKey, encodeDocument, padded, withDigest } from './snapshots/format.ts';
 import { examine, refsByLog } from './snapshots/read.ts';
 
 const originLogSchema = z.strictObject({
@@ -47,18 +50,33 @@ const originSchema = z.strictObject({
   restoredAt: z.number(),
   /** The end of each log in the point. */
   logs: z.array(originLogSchema),
-  /**
-   * How far the source was backed up at the restore. If it gets further, the source has kept running. Unlike a
-   * comparison with `restoredAt`, that does not depend on two machines' clocks.
-   */
+  /** How far the source was backed up at the restore. */
   sourceHad: z.strictObject({
     pointAt: z.number(),
     logs: z.array(z.strictObject({ logId: logIdSchema, end: positionSchema })).exactOptional(),
   }),
 });
 
+/** The purpose of a restore. Releases up to 0.6.0 did not record it. */
+const intentSchema = z.strictObject({
+  /** The name of the restored cluster. */
+  name: z.string(),
+  replaces: z.array(progressSchema),
+  isFinished: z.boolean(),
+});
+export type Intent = Frozen<z.infer<typeof intentSchema>>;
+
 /** The restore that created a native cluster. */
-export type Origin = Frozen<z.infer<typeof originSchema>>;
+export type Origin = Frozen<z.infer<typeof originSchema>> & { readonly intent?: Intent };
+export type RecordedOrigin = Origin & { readonly intent: Intent };
+
+const recordSchema = z.strictObject({
+  schemaVersion: z.literal(1),
+  kind: z.literal('restore'),
+  origin: originSchema,
+  intent: intentSchema,
+  digest: digestSchema,
+});
 
 const documentSchema = z.strictObject({
   schemaVersion: z.literal(1),
@@ -69,14 +87,74 @@ const documentSchema = z.strictObject({
 
 const originKey = (cluster: ClusterId): string => `clusters/${cluster}/origin.json`;
 
-/** The first record stays, so a resumed restore changes nothing. */
-export async function writeOrigin(repository: Repository, origin: Origin): Promise<void> {
+/**
+ * The records of a cluster's restore are beside its restore points, where one short listing finds those of all
+ * clusters. They are never changed: the one with the highest number counts.
+ */
+const RECORD_KEY = /^restore-points\/([0-9a-f-]{36})\/(\d{6})-(begun|copy|replacement)\.restore$/;
+
+export interface RecordRef {
+  readonly key: string;
+  readonly clusterId: ClusterId;
+  readonly number: number;
+  readonly kind: string;
+}
+
+/** Lists the records of one cluster or of all, the newest of each cluster first. */
+export async function listRecords(repository: Repository, cluster?: ClusterId): Promise<RecordRef[]> {
+  const refs = await listed(repository, `restore-points/${cluster ? `${cluster}/` : ''}`, (key) => {
+    const [, id, number, kind = ''] = RECORD_KEY.exec(key) ?? [];
+    return id === undefined ? undefined : { key, clusterId: toClusterId(id), number: Number(number), kind };
+  });
+  return refs.reverse();
+}
+
+/** Returns `undefined` if the record is damaged or gone. */
+export async function readRecord(
+  repository: Repository,
+  ref: RecordRef,
+): Promise<RecordedOrigin | undefined> {
+  const found = await readUnlessNewer(repository, ref.key, (bytes) => decodeSigned(recordSchema, bytes));
+  if (!found?.ok || found.value.origin.clusterId !== ref.clusterId) return undefined;
+  return { ...found.value.origin, intent: found.value.intent };
+}
+
+/**
+ * Adds a record, unless the newest one says the same. A finished replacement also gets the origin that 0.6.0
+ * reads. A copy does not, because that release could take it for a replacement.
+ */
+export async function writeOrigin(repository: Repository, recorded: RecordedOrigin): Promise<void> {
+  const { clusterId, source, formerId, point, restoredAt, logs, sourceHad, intent } = recorded;
+  const origin = { clusterId, source, ...omitUndefined({ formerId }), point, restoredAt, logs, sourceHad };
+  const role = intent.replaces.length > 0 ? 'replacement' : 'copy';
+  const kind = intent.isFinished ? role : 'begun';
+  const [newest] = await listRecords(repository, clusterId);
+  const before = newest && (await readRecord(repository, newest));
+  if (before?.point.id !== origin.point.id || canonicalJson(before.intent) !== canonicalJson(intent)) {
+    const key = `restore-points/${clusterId}/${padded((newest?.number ?? 0) + 1, 6)}-${kind}.restore`;
+    await createObject(
+      repository,
+      key,
+      encodeDocument(withDigest({ schemaVersion: 1, kind: 'restore', origin, intent })),
+    );
+  }
+  if (kind !== 'replacement') return;
   const document = withDigest({ schemaVersion: 1, kind: 'origin', origin });
-  await createObject(repository, originKey(origin.clusterId), encodeDocument(document));
+  await createObject(repository, originKey(clusterId), encodeDocument(document));
 }
 
 /** Returns `undefined` for a cluster that was not restored from this repository. */
 export async function readOrigin(repository: Repository, clusterId: ClusterId): Promise<Origin | undefined> {
+  // An application's account may be limited to the objects below `clusters/`.
+  const refs = (await ignorePortError(() => listRecords(repository, clusterId), 'denied')) ?? [];
+  for (const ref of refs) {
+    const origin = await readRecord(repository, ref);
+    if (origin === undefined) continue;
+    // If the newest record is damaged, its key still says how the restore ended.
+    const kind = refs[0]?.kind;
+    const replaces = kind === 'copy' ? [] : origin.intent.replaces;
+    return { ...origin, intent: { ...origin.intent, replaces, isFinished: kind !== 'begun' } };
+  }
   const found = await readUnlessNewer(repository, originKey(clusterId), (bytes) =>
     decodeSigned(documentSchema, bytes),
   );
@@ -107,7 +185,7 @@ export async function listFormerIds(repository: Repository, clusterId: ClusterId
 }
 
 /**
- * Releases up to 0.5.0 recorded no origin, and neither does an account that may only read. The id of a
+ * Releases up to 0.5.0 recorded no origin, and neither did 0.6.0 with an account that may only read. The id of a
  * restored loglet is derived from the id of its point, so the oldest chain snapshots show the origin too, until
  * they or the point are pruned.
  */

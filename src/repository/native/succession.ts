@@ -1,17 +1,21 @@
 import type { Span } from '../../core/archive.ts';
-import { largest } from '../../core/compare.ts';
+import { grouped, largest } from '../../core/compare.ts';
 import { ignoreDrError, ignorePortError } from '../../core/errors.ts';
 import type { ClusterId, LogId, Position } from '../../core/ids.ts';
+import type { ClusterProgress } from '../../core/lineage.ts';
+import { isReplacing } from '../../core/lineage.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { clustersIn } from '../identity.ts';
 import type { Repository } from '../repository.ts';
 import { RestorePoints } from '../restorePoints.ts';
 import { unlessSigned } from '../signed/keyless.ts';
 import { LogArchive } from './data/logArchive.ts';
+import type { ArchiveLocation } from './moments/periods.ts';
 import { listPeriods } from './moments/periods.ts';
-import { type Origin, readOrigin } from './origins.ts';
+import type { RecordedOrigin } from './origins.ts';
+import { listRecords, type Origin, readOrigin } from './origins.ts';
 
-/** Which native clusters have replaced which, according to their origins (protocol §10). */
+/** Reads the restores of native clusters, and measures their backups (protocol §10). */
 
 type LogEnds = Origin['logs'];
 
@@ -23,43 +27,35 @@ export interface LaterEntries extends Span {
 
 const PARALLEL_REQUESTS = 8;
 
-/** Selects the origins of the clusters that have replaced their source. */
-export async function filterReplacements(
-  repository: Repository,
-  origins: readonly Origin[],
-): Promise<Origin[]> {
-  const results = await TaskPool.each(origins, PARALLEL_REQUESTS, (origin) =>
-    hasReplaced(repository, origin),
-  );
-  return origins.filter((_, index) => results[index]);
-}
-
-/** Reads the origins of all restored clusters, including mere copies. */
+/** Reads the origins of all restored clusters, including copies and unfinished restores. */
 export async function readOrigins(repository: Repository): Promise<Origin[]> {
-  const clusters = await unlessSigned(clustersIn(repository));
-  const found = await TaskPool.each(clusters, PARALLEL_REQUESTS, async (clusterId) => {
+  const recorded = (await unlessSigned(listRecords(repository))).map(({ clusterId }) => clusterId);
+  const clusters = new Set([...(await unlessSigned(clustersIn(repository))), ...recorded]);
+  const found = await TaskPool.each([...clusters], PARALLEL_REQUESTS, (clusterId) =>
     // Unrelated clusters may share the repository, with keys or permissions of their own.
-    const origin = await ignoreDrError(() =>
-      ignorePortError(() => readOrigin(repository, clusterId), 'denied'),
-    );
-    return origin ?? [];
-  });
-  return found.flat();
+    ignoreDrError(() => ignorePortError(() => readOrigin(repository, clusterId), 'denied')),
+  );
+  return found.filter((origin) => origin !== undefined);
 }
 
-/** A source that was backed up after the restore has kept running, so that restore made a copy of it. */
-export async function hasReplaced(repository: Repository, { source, sourceHad }: Origin): Promise<boolean> {
-  const now = await measureBackups(repository, source);
-  if (now.pointAt > sourceHad.pointAt) return false;
-  return sourceHad.logs === undefined || listGrowth(sourceHad.logs, now.logs).length === 0;
-}
-
-/** Lists the clusters that have replaced this one, directly or in turn. Each comes after its source. */
-export function listSuccessors(replacements: readonly Origin[], clusterId: string): Origin[] {
-  const found = new Set(replacements.filter(({ source }) => source === clusterId));
-  for (const earlier of found)
-    for (const origin of replacements) if (origin.source === earlier.clusterId) found.add(origin);
-  return [...found].filter((origin) => origin.clusterId !== clusterId);
+/**
+ * Finds a finished restore that has replaced this cluster. It costs one listing, and a read for each other
+ * replacement whose key is not in `unrelated`. The keys of those that concern other clusters are added to it.
+ */
+export async function findReplacement(
+  { repository, clusterId }: ArchiveLocation,
+  unrelated: Set<string> = new Set(),
+): Promise<RecordedOrigin | undefined> {
+  const records = grouped(await unlessSigned(listRecords(repository)), (ref) => ref.clusterId);
+  records.delete(clusterId);
+  for (const [newest] of records.values()) {
+    if (newest?.kind !== 'replacement' || unrelated.has(newest.key)) continue;
+    const origin = await ignorePortError(() => readOrigin(repository, newest.clusterId), 'denied');
+    const intent = origin?.intent;
+    if (origin && intent && isReplacing(intent, clusterId)) return { ...origin, intent };
+    unrelated.add(newest.key);
+  }
+  return undefined;
 }
 
 export async function listLaterEntries(
@@ -70,21 +66,29 @@ export async function listLaterEntries(
   return listGrowth(logs, now.logs).map((span) => ({ clusterId, ...span }));
 }
 
-/** Finds the time of a cluster's newest restore point or moment, and how far each of its logs is backed up. */
-export async function measureBackups(
-  repository: Repository,
-  clusterId: ClusterId,
-): Promise<{ readonly pointAt: number; readonly logs: LogEnds }> {
+export interface MeasuredBackups extends Required<ClusterProgress> {
+  /** How far each log is backed up. */
+  readonly logs: LogEnds;
+}
+
+export async function measureBackups(repository: Repository, clusterId: ClusterId): Promise<MeasuredBackups> {
   const points = await new RestorePoints(repository).list(clusterId);
   const ends = new Map<LogId, Position>();
   for (const { logId, to } of await new LogArchive({ repository, clusterId }).loglets())
     ends.set(logId, largest(to, ends.get(logId) ?? 0n));
+  const logs = [...ends].map(([logId, end]) => ({ logId, end }));
   const periods = await listPeriods({ repository, clusterId });
-  const pointAt = periods.reduce((newest, { lastAt }) => Math.max(newest, lastAt), points.at(-1)?.at ?? 0);
-  return { pointAt, logs: [...ends].map(([logId, end]) => ({ logId, end })) };
+  const lastAt = periods.reduce((newest, period) => Math.max(newest, period.lastAt), points.at(-1)?.at ?? 0);
+  // A prune deletes all objects of a log that was trimmed to its end, but the moments still count its entries.
+  const entries = periods.reduce((most, { rank }) => largest(most, rank[2]), sumEnds(logs));
+  return { clusterId, lastAt, entries, logs };
 }
 
-function listGrowth(before: LogEnds, now: LogEnds): Omit<LaterEntries, 'clusterId'>[] {
+export function sumEnds(logs: LogEnds): bigint {
+  return logs.reduce((sum, { end }) => sum + end, 0n);
+}
+
+export function listGrowth(before: LogEnds, now: LogEnds): Omit<LaterEntries, 'clusterId'>[] {
   const ends = new Map(before.map(({ logId, end }) => [logId, end]));
   return now
     .map(({ logId, end }) => ({ logId, from: ends.get(logId) ?? 0n, to: end }))

@@ -35,7 +35,6 @@ type Helps = (cluster: Cluster, state: ClusterState, proposal: Proposal) => bool
  *   admit        A successor, a rebuilt chain and new copies all need admitted servers.
  *   fence        A server that missed a recovery must not be used until it is in the cluster's generation.
  *                The rebuild of a lost register also fences it.
- *   restore --to This restores the logs that an interrupted restore of the whole cluster did not reach.
  *   repair       Repaired descriptors give a rebuild more evidence.
  *   rebuild      The register must be correct before a new loglet is based on it.
  *   log dismiss  Backed-up entries that the log has replaced must not be restored into it.
@@ -52,9 +51,12 @@ const ORDER: readonly (readonly [verb: string, helps: Helps, flag?: string])[] =
   ['restore-point list', always],
   ['doctor', (_, __, { finding }) => BLOCK_ALL.has(finding.code)],
   ['restore', (_, __, { finding }) => RESTORE_ALL.has(finding.code)],
+  [
+    'playbook run',
+    (_, __, { finding }) => finding.code === 'ENTRIES_ONLY_IN_REPOSITORY' && finding.next !== undefined,
+  ],
   ['admit', canAdmit],
   ['fence', (cluster, state) => !awaitsRebuild(state) && canFence(cluster, state)],
-  ['restore', always, '--to'],
   ['repair', (_, state) => damagedDescriptors(state).length > 0],
   ['rebuild-metastore', canRebuild],
   ['fence', canFence],
@@ -78,7 +80,11 @@ const ORDER: readonly (readonly [verb: string, helps: Helps, flag?: string])[] =
 const DISPLACED: ReadonlySet<Finding['code']> = new Set(['BACKUP_DIFFERS', 'POSITIONS_REUSED']);
 
 /** The restore of a whole cluster admits its servers itself. */
-const RESTORE_ALL: ReadonlySet<Finding['code']> = new Set(['CLUSTER_LOST', 'RESTORE_AVAILABLE']);
+const RESTORE_ALL: ReadonlySet<Finding['code']> = new Set([
+  'CLUSTER_LOST',
+  'RESTORE_AVAILABLE',
+  'RESTORE_UNFINISHED',
+]);
 
 const BLOCK_ALL: ReadonlySet<Finding['code']> = new Set(['WRONG_CLUSTER', 'METASTORE_ACCESS_FAILED']);
 

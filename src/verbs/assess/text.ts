@@ -124,6 +124,8 @@ export function nextAfterAssess(assessment: Assessment): string {
   if (isRestateRestoring(assessment)) return adviseOnRestateRestore(assessment);
   if (next === null && findings.some(({ code }) => code === 'CLUSTER_REPLACED'))
     return 'use the configuration of the promoted cluster.';
+  if (next === null && findings.some(({ code }) => code === 'RESTORED_ELSEWHERE'))
+    return 'find out which cluster your applications use, and then follow the advice above.';
   if (next === null && findings.some(({ code }) => code === 'SWITCHOVER_UNFINISHED'))
     return 'finish the switchover, with the configuration of the standby.';
   if (verdict === 'unreachable' && next?.command.verb === 'assess')

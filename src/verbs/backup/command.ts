@@ -1,5 +1,6 @@
 import type { Command, Output } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
@@ -13,6 +14,8 @@ import { backupData, type LogDataBackup } from '../../engines/native/backup/back
 import { prepareDataBackup } from '../../engines/native/backup/repairData.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
+import type { Declaration } from '../../engines/native/load/recordRestore.ts';
+import { declareProduction, prepareRestoredBackup } from '../../engines/native/load/recordRestore.ts';
 import { assertCurrent } from '../../engines/native/registers/currentRegister.ts';
 import { backupRecords, type RecordsBackup } from '../../engines/restate/backup/backupRecords.ts';
 import { logsIn, saveSet, takeSet } from '../../engines/restate/backup/registerSets.ts';
@@ -59,9 +62,12 @@ export const backupCommand: Command<App, 'backup'> = async (app, _, options) => 
   const connection = await app.connectAny({ create: true });
   if (options.flag('stopFollowing') && (isFollow || !options.flag('data')))
     throw usageError('--stop-following requires --data, and excludes --follow.');
+  if (isFollow) options.refuse(['asProduction'], 'cannot be combined with --follow');
   if (isFollow) return await follow(app, connection, options);
   if (connection.engine === 'restate') return await backupRegisters(app, connection, options);
+  await prepareRestoredBackup(requireRepository(connection));
   const chains = await orInterrupted(app, backupChains(app, connection, options));
+  const production = options.flag('asProduction') ? await declareProduction(connection.cluster) : undefined;
   // Entries are copied after the chains, because a restore finds them only through a chain that names their
   // segment.
   const logIds = chains.logs.map((log) => logId(log.logId));
@@ -75,13 +81,22 @@ export const backupCommand: Command<App, 'backup'> = async (app, _, options) => 
   const ok = chains.ok && (data ?? []).every(({ outcome }) => outcome === 'done');
   const isStopped = options.flag('stopFollowing');
   if (isStopped) await recordStop(requireRepository(connection).archive);
-  const result = { ...chains, ok, ...(data && { data }) };
+  const result = { ...chains, ok, ...omitUndefined({ data, production }) };
   app.out.result(
     result,
-    () => `${chainText(result)}${data ? dataText(app.out, data) : ''}${isStopped ? STOPPED : ''}`,
+    () =>
+      `${chainText(result)}${data ? dataText(app.out, data) : ''}${isStopped ? STOPPED : ''}${production ? productionText(production) : ''}`,
   );
   return ok ? EXIT.done : EXIT.attention;
 };
+
+function productionText({ copies, replaced }: Declaration): string {
+  return [
+    '\nThis cluster is production, so `restore --to latest` selects its backups.',
+    ...copies.map((id) => `Cluster ${id} had replaced it, and is now a copy.`),
+    ...replaced.map((id) => `It now replaces cluster ${id}, whose backups expire with its retention.`),
+  ].join('\n');
+}
 
 /** Backs up all registers of a Restate cluster as one set. */
 async function backupRegisters(

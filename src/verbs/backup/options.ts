@@ -11,6 +11,11 @@ export const backup = [
       ['--log <LOG>', 'back up only this log; may be repeated', 'repeat', 'native'],
       ['--data', 'also back up the committed entries; --follow archives them continuously'],
       ['--stop-following', 'with --data: record that the follower was stopped permanently'],
+      [
+        '--as-production',
+        'first record that this cluster is the one in use, and that restores which replaced it were rehearsals',
+        'native',
+      ],
       ['--follow', 'keep running, and save every version of every chain'],
       ['--check-every <SECONDS>', 'how often to poll the registers (default: 1)'],
       [

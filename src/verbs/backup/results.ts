@@ -7,6 +7,10 @@ import { recordsBackupSchema } from '../../engines/restate/backup/backupRecords.
 export const backupResultSchema = chainsBackupSchema.extend({
   /** With `--data`. */
   data: z.array(logDataBackupSchema).exactOptional(),
+  /** With `--as-production`: the clusters that became copies, and those that this one now replaces. */
+  production: z
+    .object({ copies: z.array(z.string()).readonly(), replaced: z.array(z.string()).readonly() })
+    .exactOptional(),
   /** Restate only: the backup of the registers, which holds the chains of all `logs`. */
   registers: registersBackupSchema.exactOptional(),
   /** Restate only, with `--data`. */

@@ -11,7 +11,6 @@ import {
   readStoredRetention,
 } from '../../engines/clusters/retention.ts';
 import type { BackupsPruneResult } from '../../engines/common/backupReports.ts';
-import { findSources } from '../../engines/native/backup/listBackups.ts';
 import {
   applyPrune,
   describePrune,
@@ -23,7 +22,6 @@ import { requireRepository } from '../../engines/native/connection.ts';
 import { findBranches, findCurrentBranch } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
-import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { applyPeriodPrune, planMomentsPrune } from '../../repository/native/moments/prune.ts';
 import type { ArchivePrune } from '../../repository/restate/records/prune.ts';
 import {
@@ -60,13 +58,18 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
     lockedDays === undefined ? Infinity : now - (lockedDays + 1) * DAY_MS,
   );
   const archive = options.flag('data') ? deps.archive : undefined;
+  const { policy } = await readStoredRetention(repository, deps.clusterId);
+  // Without `--older-than`, the moments expire by the follower's stored retention.
+  const momentsKeepMs = retention.asked?.keepMs ?? policy.keepPointsForMs ?? Infinity;
   const moments =
-    archive && skipped === undefined ? await planArchivePrune(archive, retention.asked, now) : [];
+    archive && skipped === undefined
+      ? await toArray(planMomentsPrune(archive, { now, keepMs: momentsKeepMs }))
+      : [];
   const ofArchive = moments.flatMap(({ batches, keys }) => [...batches, ...keys]);
   const plan = await planPruneBackups(deps, { keep, keepFrom, skipped, moments }, archive);
-  const origins = (await findSources(connection)).map(({ origin }) => origin);
   const mayExpire = archive !== undefined && (retention.asked?.keepMs ?? 0) > 0;
-  const sources = await planSourcesPrune(deps, origins, mayExpire ? keepFrom : undefined);
+  const archivedFrom = now - (policy.keepPointsForMs ?? Infinity);
+  const sources = await planSourcesPrune(deps, mayExpire ? { keepFrom, archivedFrom } : undefined);
   const ofSources = sumBy(sources, ({ deleted }) => deleted.length);
   const snapshots = sumBy(plan.logs, (log) => log.delete.length);
   const objects = sumBy(plan.logs, (log) => log.data?.length ?? 0);
@@ -85,7 +88,7 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
     ...(skipped === undefined ? [] : [`SKIPPED log ${logId}: ${skipped}`]),
     ...(dataSkipped === undefined ? [] : [`SKIPPED the entries of log ${logId}: ${dataSkipped}`]),
   ]);
-  if (isConfirmed) await applySourcesPrune(repository, origins, sources);
+  if (isConfirmed) await applySourcesPrune(deps, sources);
   for (const period of isConfirmed ? moments : []) await applyPeriodPrune(repository, period);
   const result = isConfirmed
     ? await applyPrune(deps, plan, archive)
@@ -123,14 +126,6 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   );
   return reasons.length === 0 ? EXIT.done : EXIT.attention;
 };
-
-/** Without `--older-than`, the moments expire by the follower's stored retention. */
-async function planArchivePrune(archive: LogArchive, asked: PruneOptions | undefined, now: number) {
-  const { policy } = await readStoredRetention(archive.repository, archive.clusterId);
-  return await toArray(
-    planMomentsPrune(archive, { now, keepMs: asked?.keepMs ?? policy.keepPointsForMs ?? Infinity }),
-  );
-}
 
 /**
  * `backups prune` on Restate: deletes the bases, records and register sets that no restore point and no

@@ -1,4 +1,5 @@
 import type { ClusterId } from '../../core/ids.ts';
+import { describeGap, listGaps } from '../../core/moment.ts';
 import { DAY_MS } from '../../core/quantities.ts';
 import { type ArchiveReport, describeGaps } from '../../core/restate/restore/archiveReport.ts';
 import { listOf, momentText, plural, truncateLines } from '../../core/text.ts';
@@ -111,6 +112,7 @@ export function archiveText(
   if (ranges.length === 0) ranges.push(`No time range is restorable.${advice}`);
   return [
     ...ranges,
+    ...truncateLines(listGaps(restorable).map(describeGap)),
     ...truncateLines(breaks),
     ...truncateLines(problems.map(({ key, state, problem }) => `${state.toUpperCase()} ${key}: ${problem}`)),
   ];

@@ -17,6 +17,7 @@ import { SetBackups } from '../../repository/restate/registerSets.ts';
 import { findSuccession } from '../../repository/restate/succession.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
 import type { App } from '../app.ts';
+import { selectHistory } from '../selectHistory.ts';
 import { reportUnusedFlags } from './flags.ts';
 import { listOverrides } from './overrides.ts';
 import { listNodes } from './restate.ts';
@@ -146,14 +147,14 @@ async function findStoredCluster(
   for (const config of [access, versioned]) {
     const repository = keyless(await app.openRepository({ ...config, isReadOnly: true }));
     const backups = new SetBackups({ repository, clock: app.clock, writtenBy: `vlog-dr ${app.version}` });
-    const all = await listClusters(backups, id);
+    const wanted = options.text('name');
+    const all = await listClusters(backups, id, wanted);
     if (all.length === 0) continue;
     // Earlier releases ignored `--name`, so a name that matches no cluster is not an error.
-    const wanted = options.text('name');
     const name = all.find((cluster) => cluster.name === wanted)?.name;
     if (name !== wanted)
       app.reporter.warn(`--name has no effect, because the repository holds no cluster named ${wanted}.`);
-    const cluster = choose(repository, all, { driver, id, name });
+    const cluster = await choose(app, repository, all, { driver, id, name });
     const current =
       cluster.driver === 'restate'
         ? (await findSuccession(backups, BigInt(cluster.id))).current
@@ -185,24 +186,37 @@ async function resolveRepository(app: Files, options: Options<'init'>): Promise<
   };
 }
 
-function choose(
+async function choose(
+  { prompter }: Cli,
   { url }: Repository,
   all: readonly StoredCluster[],
   wanted: Readonly<Record<'driver' | 'id' | 'name', string | undefined>>,
-): StoredCluster {
+): Promise<StoredCluster> {
   const matching = all.filter((cluster) =>
     (['driver', 'id', 'name'] as const).every((key) => (wanted[key] ?? cluster[key]) === cluster[key]),
   );
   const [only, ...others] = matching;
   if (only !== undefined && others.length === 0) return only;
-  throw usageError(
-    only === undefined
-      ? `No cluster in ${url} matches --driver, --new, --name and --cluster-id. ` +
-          `It holds ${all.map(describe).join('; ')}.`
-      : `${url} holds several clusters: ${matching.map(describe).join('; ')}. Select one with --cluster-id.`,
-  );
+  const list = (clusters: readonly StoredCluster[]): string =>
+    clusters.map((cluster) => `\n  --cluster-id ${cluster.id}: ${describe(cluster)}`).join('');
+  if (only === undefined)
+    throw new DrError('E_USAGE', {
+      message: `No cluster in ${url} matches --driver, --new, --name and --cluster-id. Nothing was done. It holds:${list(all)}`,
+    });
+  if (!prompter.interactive)
+    throw new DrError('E_USAGE', {
+      message: `${url} holds several clusters. Nothing was done.${list(matching)}`,
+      hint: 'Repeat the command with the --cluster-id option of the cluster that your applications were using.',
+    });
+  const choices = matching.map((cluster) => ({
+    clusterId: cluster.id,
+    name: cluster.name ?? cluster.id,
+    description: describe(cluster),
+  }));
+  const chosen = await selectHistory(prompter, choices, '--cluster-id');
+  return matching.find(({ id }) => id === chosen) ?? only;
 }
 
-function describe({ driver, id, name = 'unknown name', saved }: StoredCluster): string {
-  return `${id} (${name}, ${driver}${saved ? `, configuration of ${momentText(saved.savedAt)}` : ''})`;
+function describe({ driver, name = 'unknown name', saved, description }: StoredCluster): string {
+  return description ?? `${name}, ${driver}${saved ? `, configuration of ${momentText(saved.savedAt)}` : ''}`;
 }

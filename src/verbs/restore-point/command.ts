@@ -4,11 +4,14 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { isFailure, usageError } from '../../core/errors.ts';
-import { formatTime } from '../../core/moment.ts';
+import { clusterId } from '../../core/ids.ts';
+import { describeGap, formatTime } from '../../core/moment.ts';
 import { secondsSince } from '../../core/quantities.ts';
 import { durationText, listOf, momentText } from '../../core/text.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import type { Connection } from '../../engines/native/connection.ts';
+import type { DescribedCluster } from '../../engines/native/load/clusterHistories.ts';
+import { ClusterHistories } from '../../engines/native/load/clusterHistories.ts';
 import { listArchiveWindows } from '../../engines/native/load/cuts.ts';
 import { mapLimit, type VerifiedPoint, verifyPoint } from '../../engines/native/observe/observePoint.ts';
 import { checkPointDoubt } from '../../engines/native/observe/pointDoubt.ts';
@@ -21,7 +24,8 @@ import { verifyPointData } from '../../engines/restate/moments/select.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { reportDamage } from '../../repository/checks/knownDamage.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
-import { pickPoint, unknownPoint } from '../../repository/restorePoints.ts';
+import { pickPoint, type RestorePoints, unknownPoint } from '../../repository/restorePoints.ts';
+import { isFingerprint } from '../../repository/retentionPolicy.ts';
 import { retry } from '../../system/retry.ts';
 import type { App } from '../app.ts';
 import { createPoint } from './create.ts';
@@ -90,6 +94,7 @@ export const restorePointListCommand: Command<App> = async (app) => {
   }));
   const { url: repository } = held.repository;
   const archives = await listArchiveWindows(held.repository);
+  const described = await describeSeveral(held, [...points, ...archives]);
   app.out.result({ repository, points, ...(archives.length > 0 && { archives }) }, () => {
     if (points.length + archives.length === 0)
       return `${repository} holds no restore point. Create one with \`vlog-dr restore-point create\``;
@@ -102,14 +107,30 @@ export const restorePointListCommand: Command<App> = async (app) => {
     ]);
     return listOf(
       rows.length > 0 && app.out.table(['name', 'id', 'made', 'age', 'cluster'], rows),
-      ...archives.map(
-        ({ cluster, from, to }) =>
-          `Cluster ${cluster} has archived moments from ${formatTime(from)} to ${formatTime(to)}.`,
-      ),
+      ...archives.flatMap(({ cluster, from, to, gaps }) => [
+        `Cluster ${cluster} has archived moments from ${formatTime(from)} to ${formatTime(to)}.`,
+        ...gaps.map((gap) => `  ${describeGap(gap)}`),
+      ]),
+      ...(described.length > 0
+        ? ['', ...described.map(({ clusterId, description }) => `${clusterId}: ${description}`)]
+        : []),
     ).join('\n');
   });
   return EXIT.done;
 };
+
+/** Ids alone do not help an operator to distinguish several native clusters. */
+async function describeSeveral(
+  { repository }: RestorePoints,
+  backups: readonly { readonly cluster: string }[],
+): Promise<DescribedCluster[]> {
+  const ids = [...new Set(backups.map(({ cluster }) => cluster))].filter(
+    (cluster) => !isFingerprint(cluster),
+  );
+  if (ids.length < 2) return [];
+  const histories = await ClusterHistories.read(repository);
+  return await mapLimit(ids, (id) => histories.describe(clusterId(id)));
+}
 
 /** `restore-point show POINT`: prints a restore point after checking its digest. */
 export const restorePointShowCommand: Command<App> = async (app, [wanted = '']) => {

@@ -38,7 +38,17 @@ export const pointsListSchema = z.object({
   repository: z.string(),
   points: z.array(z.object({ ...named, cluster: z.string(), ageSeconds: z.number() })),
   /** The times of the first and the last archived moment of each native cluster. */
-  archives: z.array(z.object({ cluster: z.string(), from: z.number(), to: z.number() })).optional(),
+  archives: z
+    .array(
+      z.object({
+        cluster: z.string(),
+        from: z.number(),
+        to: z.number(),
+        /** The interruptions of more than a minute. */
+        gaps: z.array(z.object({ from: z.number(), to: z.number() })).readonly(),
+      }),
+    )
+    .optional(),
 });
 
 export const pointShownSchema = z.object({

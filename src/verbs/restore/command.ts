@@ -1,15 +1,20 @@
 import type { Command } from '../../cli/app.ts';
-import { parseLogId } from '../../cli/options.ts';
-import { replaceValue } from '../../cli/typed.ts';
+import { type Options, parseLogId } from '../../cli/options.ts';
+import { replaceValue, sameCommand } from '../../cli/typed.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { logId } from '../../core/ids.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
+import { AmbiguousHistory } from '../../engines/native/load/chooseHistory.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
+import { selectHistory } from '../selectHistory.ts';
 import { chooseJob } from './job.ts';
 import { observeAndPlan, restoreKind } from './native/log/apply.ts';
-import { observeAndPlanPoint, restorePointKind } from './native/point/apply.ts';
+import { planRestoreAs, restoreAsKind } from './native/past/apply.ts';
+import { observePast } from './native/past/observe.ts';
+import { restorePointKind } from './native/point/apply.ts';
+import { observeAndPlanPoint } from './native/point/observe.ts';
 
 /** The Restate jobs are loaded on demand, so that a native restore does not wait for the gRPC libraries. */
 export const restoreCommand: Command<App, 'restore'> = async (app, [name], options) => {
@@ -26,16 +31,29 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
       return await finishPlan(app, job.connection, { plan, kind: restoreKind }, options);
     }
     case 'native point': {
-      const points = openPoints(job.connection);
+      const { connection, wanted } = job;
+      const request = {
+        wanted,
+        typed: options.required('to'),
+        asCopy: options.flag('asCopy'),
+        abandon: options.flag('abandon'),
+        acceptLoss: new Set(options.list('acceptLoss')),
+      };
+      const { plan, from } = await withChosenHistory(app, options, (chosen) =>
+        observeAndPlanPoint(connection.cluster, openPoints(connection), { ...request, from: chosen }),
+      );
+      // A relative time now means a later one than when the restore began.
+      const shown = withHistory(withMoment(app, plan.isResumed ? plan.point.id : wanted), from);
+      return await finishPlan(shown, connection, { plan, kind: restorePointKind }, options);
+    }
+    case 'native past': {
       const acceptLoss = new Set(options.list('acceptLoss'));
-      const plan = await observeAndPlanPoint(job.connection.cluster, points, {
-        wanted: job.wanted,
-        acceptLoss,
-      });
+      const request = { ...job, from: options.text('from') };
+      const plan = planRestoreAs(await observePast(requireRepository(job.connection), request), acceptLoss);
       return await finishPlan(
         withMoment(app, job.wanted),
         job.connection,
-        { plan, kind: restorePointKind },
+        { plan, kind: restoreAsKind },
         options,
       );
     }
@@ -62,4 +80,24 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
 /** The suggested `--apply` command must restore the moment that the plan shows, even if a relative time was typed. */
 function withMoment(app: App, wanted: string): App {
   return { ...app, ...omitUndefined({ typed: app.typed && replaceValue(app.typed, '--to', wanted) }) };
+}
+
+function withHistory(app: App, from: string | undefined): App {
+  const command = from === undefined ? undefined : sameCommand(app.typed, '--from', from);
+  return app.typed && command ? { ...app, typed: { ...app.typed, command } } : app;
+}
+
+/** If several histories compete, asks the operator for one and plans again. `from` is the answer. */
+async function withChosenHistory<P>(
+  { prompter }: App,
+  options: Options<'restore'>,
+  makePlan: (from: string | undefined) => Promise<P>,
+): Promise<{ readonly plan: P; readonly from?: string }> {
+  try {
+    return { plan: await makePlan(options.text('from')) };
+  } catch (error) {
+    if (!(error instanceof AmbiguousHistory) || !prompter.interactive || options.has('from')) throw error;
+    const from = await selectHistory(prompter, error.histories, '--from');
+    return { plan: await makePlan(from), from };
+  }
 }

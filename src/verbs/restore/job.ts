@@ -1,9 +1,12 @@
 import type { Options } from '../../cli/options.ts';
+import { parseLogId } from '../../cli/options.ts';
 import { usageError } from '../../core/errors.ts';
+import type { LogId } from '../../core/ids.ts';
 import { parseTime } from '../../core/moment.ts';
 import { SECOND_MS, splitList } from '../../core/quantities.ts';
 import { RESUME_FLAG } from '../../core/restate/application/subscriptions.ts';
 import { ALL_OBJECTS } from '../../core/restate/objects/objectState.ts';
+import { describeRestoreAs } from '../../core/restorePoint.ts';
 import { requireRestate } from '../../engines/clusters/connection.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { resolveRelativeTime } from '../../engines/native/load/cuts.ts';
@@ -40,6 +43,13 @@ export type StateJob = { readonly connection: RestateConnection; readonly waitMs
 type RestoreJob =
   | { readonly kind: 'native log'; readonly connection: Connection; readonly name: string }
   | { readonly kind: 'native point'; readonly connection: Connection; readonly wanted: string }
+  | {
+      readonly kind: 'native past';
+      readonly connection: Connection;
+      readonly wanted: string;
+      readonly source: LogId;
+      readonly logId: LogId;
+    }
   | ({ readonly kind: 'volumes' } & RestateJob)
   | { readonly kind: 'subscriptions'; readonly connection: RestateConnection }
   | RepositoryJob
@@ -47,7 +57,9 @@ type RestoreJob =
 
 const SELECTING = ['service', 'key', 'keysFrom', 'scope', 'handler', 'deployment', 'damagedUntil'] as const;
 const APPLYING = ['skipChanged', 'showValues', 'wait'] as const;
-const OF_RESTATE = [
+const OF_RESTORING = [
+  'as',
+  'abandon',
   'acceptUnproven',
   'from',
   'asCopy',
@@ -73,24 +85,12 @@ export async function chooseJob(
   if (options.texts('acceptOverwrite').some((key) => key !== ALL_OBJECTS))
     options.refuse(['acceptOverwrite'], 'needs --service');
   const to = options.text('to');
-  if ((to === undefined) === (name === undefined))
+  if (to === undefined && name === undefined)
     throw usageError('Specify a log, or pass --to POINT to restore a whole cluster.');
-  const connection = await app.connectAny({ create: to !== undefined && !options.flag('asCopy') });
-  if (connection.engine === 'native') {
-    options.refuse(['acceptOverwrite'], 'needs --service');
-    if (options.has(...OF_RESTATE, 'nearestProven'))
-      throw usageError(
-        '--from, --nearest-proven, --accept-unproven, --accept-running, ' +
-          '--as-copy and its mappings apply only to Restate.',
-      );
-    if (name !== undefined) return { kind: 'native log', connection, name };
-    return {
-      kind: 'native point',
-      connection,
-      wanted: await resolveRelativeTime(connection.cluster, to ?? ''),
-    };
-  }
-  if (to === undefined)
+
+  const connection = await app.connectAny({ create: name === undefined && !options.flag('asCopy') });
+  if (connection.engine === 'native') return await chooseNativeJob(connection, name, options);
+  if (to === undefined || name !== undefined)
     throw usageError(
       'A Restate cluster is restored as a whole: `vlog-dr restore --to latest`. ' +
         '`vlog-dr restore-point list` shows the points.',
@@ -108,6 +108,33 @@ export async function chooseJob(
   return { ...job, kind: 'repository', current, copy };
 }
 
+async function chooseNativeJob(
+  connection: Connection,
+  name: string | undefined,
+  options: Options<'restore'>,
+): Promise<RestoreJob> {
+  options.refuse(['acceptOverwrite'], 'needs --service');
+  const to = options.text('to');
+  if (to === undefined) {
+    options.refuse(['as', 'asCopy', 'from', 'abandon'], 'needs --to');
+    return { kind: 'native log', connection, name: name ?? '' };
+  }
+  const wanted = await resolveRelativeTime(connection.cluster, to);
+  if (name === undefined) {
+    options.refuse(
+      ['as'],
+      'needs the log whose past is restored: `vlog-dr restore LOG --to TIME --as NEW_LOG`',
+    );
+    return { kind: 'native point', connection, wanted };
+  }
+  options.refuse(['asCopy', 'abandon'], 'applies only to the restore of a whole cluster');
+  const source = parseLogId(name);
+  const as = options.text('as');
+  if (as === undefined)
+    throw usageError(`A running log cannot go back in time. ${describeRestoreAs(source, wanted)}`);
+  return { kind: 'native past', connection, wanted, source, logId: parseLogId(as) };
+}
+
 async function chooseSubscriptionsJob(
   app: App,
   log: string | undefined,
@@ -118,7 +145,7 @@ async function chooseSubscriptionsJob(
     [
       ...SELECTING,
       ...APPLYING,
-      ...OF_RESTATE,
+      ...OF_RESTORING,
       'acceptOverwrite',
       'to',
       'nearestProven',
@@ -139,7 +166,7 @@ async function chooseStateJob(
   const runId = options.text('undo');
   const subject = runId === undefined ? '--service' : '--undo';
   if (log !== undefined) throw usageError(`${subject} cannot be combined with a log.`);
-  options.refuse([...OF_RESTATE, 'lost', 'acceptLoss'], `cannot be combined with ${subject}`);
+  options.refuse([...OF_RESTORING, 'lost', 'acceptLoss'], `cannot be combined with ${subject}`);
   if (runId !== undefined)
     options.refuse([...SELECTING, 'to', 'nearestProven'], 'cannot be combined with --undo');
   // A deployment cannot have done damage before it was registered, so its id supplies the moment.

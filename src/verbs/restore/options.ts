@@ -9,13 +9,15 @@ export const restore = [
     description:
       'With LOG, it makes the segments that no server can supply readable from their backup. With --to, ' +
       'it restores all logs to a restore point or an archived moment, onto empty servers, and gives the ' +
-      'cluster a new id. A Restate cluster can also be restored onto copies of its volumes. Its restore from the repository is ' +
+      'cluster a new id. The restored cluster replaces the one whose id or name it has, unless --as-copy is given. ' +
+      'With LOG, --to and --as, it restores the past of one log beside the running logs. A Restate cluster can also be restored onto copies of its volumes. Its restore from the repository is ' +
       'refused while the old cluster shows signs of life; --as-copy restores a staging copy beside it. ' +
       'With --service, it puts the past state of some objects back into the running Restate cluster, ' +
       'and leaves everything else as it is. Without --apply, it only prints the plan.',
     examples: [
       'vlog-dr restore orders --apply',
       'vlog-dr restore --to latest --apply',
+      'vlog-dr restore orders --to "10 minutes ago" --as orders-restored --apply',
       'vlog-dr restore --to 2026-03-01T14:05:00Z --nearest-proven --apply',
       'vlog-dr restore --to 2026-03-01T14:05:00Z --service cart --key alice --apply',
       'vlog-dr restore --config staging.yaml --to latest --as-copy --map-deployment http://orders:9080=http://orders.staging:9080',
@@ -35,14 +37,16 @@ export const restore = [
       ],
       [
         '--from <SOURCE>',
-        'Restate: `repository` or `volumes` (default: the repository if the nodes are empty)',
-        'restate',
+        'the id of the native cluster whose history is restored; ' +
+          'on Restate, `repository` or `volumes` (default: the repository if the nodes are empty)',
       ],
       [
         '--as-copy',
-        'Restate: restore a copy without deployments and subscriptions, and only read the repository',
-        'restate',
+        'restore a rehearsal or staging copy, which never replaces its source; ' +
+          'on Restate, without deployments and subscriptions',
       ],
+      ['--as <NEW_LOG>', 'with LOG and --to: restore the past of that log as this new log', 'native'],
+      ['--abandon', 'give up the unfinished restore of another moment', 'native'],
       [
         '--map-deployment <OLD=NEW>',
         'with --as-copy: keep the deployment with this id or address, at a new address',
@@ -57,7 +61,7 @@ export const restore = [
       ],
       [
         '--accept-running <FINGERPRINT>',
-        'Restate: restore although this related cluster may still be running',
+        'Restate: restore although this related cluster may still be running, or may be production',
         'repeat',
         'restate',
       ],

@@ -68,6 +68,7 @@ describe('servers that are running and cannot be examined', () => {
 it('does not report a MetaStore as lost when it rejects the credentials', async () => {
   const metaStore = Object.assign(Object.create(cluster.metaStore), {
     list: () => Promise.reject(failure('denied')),
+    getRestore: () => Promise.reject(failure('denied')),
     health: () => Promise.reject(failure('denied')),
   });
   expect(problems(await assess(operationsOn(cluster, { metaStore })))).toEqual(['METASTORE_ACCESS_FAILED']);

@@ -6,10 +6,9 @@ import { createNativePoint } from '../../../src/engines/native/backup/createPoin
 import { applyPrune, planPruneBackups } from '../../../src/engines/native/backup/prune.ts';
 import { prepareDataBackup } from '../../../src/engines/native/backup/repairData.ts';
 import type { BackedUpCluster, Cluster } from '../../../src/engines/native/cluster.ts';
-import { recordOrigin, requireNative } from '../../../src/engines/native/load/choosePoint.ts';
+import { resolveRelativeTime } from '../../../src/engines/native/load/cuts.ts';
 import { observeCluster } from '../../../src/engines/native/observe/clusterState.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
-import { observePoint } from '../../../src/engines/native/observe/observePoint.ts';
 import { assertCurrent } from '../../../src/engines/native/registers/currentRegister.ts';
 import { observeSeal } from '../../../src/engines/native/registers/seal.ts';
 import { applyPeriodPrune, planMomentsPrune } from '../../../src/repository/native/moments/prune.ts';
@@ -20,15 +19,12 @@ import { assess } from '../../../src/verbs/assess/native.ts';
 import { applyRebuild, planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { applyRepair, planRepair } from '../../../src/verbs/repair/native/apply.ts';
 import { applyRestore, observeAndPlan } from '../../../src/verbs/restore/native/log/apply.ts';
-import {
-  applyRestorePoint,
-  observeAndPlanPoint,
-  planRestorePoint,
-  restorePointKind,
-} from '../../../src/verbs/restore/native/point/apply.ts';
+import { restorePointKind } from '../../../src/verbs/restore/native/point/apply.ts';
+import { observeAndPlanPoint } from '../../../src/verbs/restore/native/point/observe.ts';
 import { applyRetire, observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
 import { applySeal, planSeal } from '../../../src/verbs/seal/native/apply.ts';
 import { memoryJournal } from '../../support/memoryJournal.ts';
+import type { SimProcess } from '../sim/simProcess.ts';
 import type { Site } from './site.ts';
 
 /** The operator's commands, composed as in `src/verbs`. A boolean result says whether the command succeeded. */
@@ -68,28 +64,29 @@ export async function prune(
 
 export async function restorePoint(cluster: BackedUpCluster, wanted: string): Promise<boolean> {
   const { repository } = cluster.archive;
-  const point = requireNative(await new RestorePoints(repository).find(wanted));
-  const plan = planRestorePoint(await observePoint(cluster, repository, point));
-  if (plan.decision === 'apply') {
-    await recordOrigin(cluster, repository, point);
-    await applyRestorePoint({ ...toRun(cluster), repository, point, plan });
-  }
+  const plan = await observeAndPlanPoint(cluster, new RestorePoints(repository), {
+    wanted,
+    acceptLoss: new Set(),
+  });
+  if (plan.decision === 'apply') await restorePointKind.apply(plan, toRun(cluster) as never);
   for (const problem of plan.problems) cluster.reporter.warn(problem);
   return plan.decision !== 'refuse';
 }
 
 /** Runs `restore --to`, and returns its plan. A plan that needs a consent is not applied. */
-export async function restoreTo(site: Site, wanted: string) {
-  const cluster = site.open();
+export async function restoreTo(site: Site, wanted: string, options = {}, process?: SimProcess) {
+  const cluster = site.open(process);
   const points = new RestorePoints(cluster.archive.repository);
-  const plan = await observeAndPlanPoint(cluster, points, { wanted, acceptLoss: new Set() });
+  const request = { wanted: await resolveRelativeTime(cluster, wanted), typed: wanted, ...options };
+  const plan = await observeAndPlanPoint(cluster, points, { ...request, acceptLoss: new Set() });
   if (plan.needs.length > 0) return plan;
   restorePointKind.refuseUnlessApplicable?.(plan);
+  const connectAs = async (id: ClusterId) => site.open(process, id);
   const adoptClusterId = async (id: ClusterId) => {
     site.clusterId = id;
-    return site.open();
   };
-  await restorePointKind.apply(plan, { ...toRun(cluster), adoptClusterId } as never);
+  if (plan.decision === 'apply')
+    await restorePointKind.apply(plan, { ...toRun(cluster), connectAs, adoptClusterId } as never);
   return plan;
 }
 

@@ -16,3 +16,9 @@ test.each([3, 6, 9])('archived moments restore what the clients were promised: s
 test.each([5, 12])('seed %i always produces the same history', async (seed) => {
   expect(await runBackupSeed(seed, { told: true })).toEqual(await runBackupSeed(seed, { told: true }));
 });
+
+test.each([1, 2, 3])('sites that share a repository get their own history back: seed %i', async (seed) => {
+  const { violations, verdicts } = await runBackupSeed(seed, { profile: 'sites' });
+  expect(violations).toEqual([]);
+  expect((verdicts['latest restored'] ?? 0) + (verdicts['time restored'] ?? 0)).toBeGreaterThan(1);
+});

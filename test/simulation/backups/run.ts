@@ -9,9 +9,11 @@ import { checkLatest, type History, restoreCluster, restoreInPlace } from './ora
 import { Replicas } from './replicas.ts';
 import { appendToAll, runRoutine, takeBackup, takePoint } from './routine.ts';
 import { Site } from './site.ts';
+import { runSites } from './sites/run.ts';
 import { BackupWorld } from './world.ts';
 
-export const BACKUP_PROFILE = 'backups';
+/** `backups` follows one cluster at a time. In `sites`, several clusters share the repository. */
+export const BACKUP_PROFILES = ['backups', 'sites'];
 const EVENT_LIMIT = 200_000;
 
 interface BackupRun extends RunReport {
@@ -20,18 +22,22 @@ interface BackupRun extends RunReport {
 }
 
 /** Runs one history of backups and disasters. Its `verdicts` count what happened in it. */
-export async function runBackupSeed(seed: number, { told = false } = {}): Promise<BackupRun> {
-  const world = new BackupWorld(seed, told);
+export async function runBackupSeed(
+  seed: number,
+  { told = false, profile = 'backups' } = {},
+): Promise<BackupRun> {
+  const hasSeveralSites = profile === 'sites';
+  const world = new BackupWorld(seed, told, { hasSeveralSites });
   const { scheduler, outcomes, violations, story } = world;
   try {
-    await scheduler.drive(() => live(world), EVENT_LIMIT);
+    await scheduler.drive(() => (hasSeveralSites ? runSites : live)(world), EVENT_LIMIT);
   } catch (error) {
     const invariant =
       error instanceof Stuck ? 'the run comes to an end' : 'no bug shows itself as an exception';
     world.require(invariant, false, (error instanceof Error && error.stack) || String(error));
   }
   return {
-    profile: BACKUP_PROFILE,
+    profile,
     seed,
     violations,
     verdicts: outcomes,

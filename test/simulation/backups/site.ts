@@ -1,3 +1,4 @@
+import { PortError } from '../../../src/core/errors.ts';
 import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { type ClusterId, clusterId, type LogId, type ServerId, serverId } from '../../../src/core/ids.ts';
 import { type BackedUpCluster, clientPorts } from '../../../src/engines/native/cluster.ts';
@@ -25,12 +26,15 @@ const UNWATCHED: ServerWatch = {
 export class Site {
   readonly world: BackupWorld;
   clusterId: ClusterId;
+  name = 'simulated';
+  /** The account of this site may only read the repository. */
+  isReadOnly = false;
   readonly servers = new Map<ServerId, MemoryLogServer>();
   readonly metaStore = new SimMetaStore('metastore', new MemoryMetaStore(), () => {});
   bucket: Bucket;
 
   /** A site that takes the ids of a lost one starts with disks that must be admitted. */
-  constructor(world: BackupWorld, bucket: Bucket, lost?: Site) {
+  constructor(world: BackupWorld, bucket: Bucket, lost?: Pick<Site, 'clusterId' | 'servers'>) {
     this.world = world;
     this.bucket = bucket;
     this.clusterId = lost?.clusterId ?? clusterId(world.process('init').random.uuid());
@@ -62,15 +66,17 @@ export class Site {
   }
 
   /** The calls of a process go through the network. Direct calls, without a process, cost much less. */
-  open(from?: SimProcess): BackedUpCluster {
-    const { clusterId, world, servers, metaStore, bucket } = this;
+  open(from?: SimProcess, clusterId = this.clusterId): BackedUpCluster {
+    const { world, servers, metaStore, bucket } = this;
     const { durability, objectBytes, story, network } = world;
     const { clock, random, name } = from ?? world.process('operator');
-    const repository = bucket.open(from);
+    const deny = () =>
+      Promise.reject(new PortError('denied', { subject: 'put', message: 'it is read-only' }));
+    const repository = { ...bucket.open(from), ...(this.isReadOnly && { put: deny, putIfAbsent: deny }) };
     const tell = (message: string) => story.tell(() => `${name}: ${message}`);
     return {
       clusterId,
-      name: 'simulated',
+      name: this.name,
       logServers: from ? new Map([...servers].map(([id, one]) => [id, this.#seenBy(from, one)])) : servers,
       locations: new Map([...servers].map(([id, { disk }]) => [id, disk.server.location])),
       metaStore: from ? metaStore.seenBy(from, network) : metaStore.registers,

@@ -26,7 +26,7 @@ export class BackupWorld {
   /** Whether the followers must record moments after a killed reconfiguration, without any further append. */
   readonly abandonsLogs: boolean;
   readonly periodMs: number;
-  readonly keepMs: number;
+  keepMs: number;
   /** The offsets that a follower's clock may have. */
   readonly skewsMs: readonly number[];
   /** How much too late a moment may be dated, because the repository's clock does not reveal a small offset. */
@@ -39,7 +39,7 @@ export class BackupWorld {
   readonly #seed: number;
   #processes = 0;
 
-  constructor(seed: number, told: boolean) {
+  constructor(seed: number, told: boolean, { hasSeveralSites = false } = {}) {
     this.#seed = seed;
     this.scheduler = new Scheduler(new Rng(seed, 'order'));
     this.story = new Story(this.scheduler, told);
@@ -58,6 +58,14 @@ export class BackupWorld {
     this.servers = this.rng.between(3, 5);
     this.durability = { kind: this.rng.pick(['all', 'majority'] as const) };
     this.objectBytes = this.rng.pick([30, 80, 1_000]);
+    if (!hasSeveralSites) return;
+    // These histories spend their time on more clusters, and leave the faults of one cluster to the others.
+    this.logIds = ['log1', 'log2'].map(logId);
+    this.servers = 3;
+    this.keepMs = HOUR_MS;
+    this.periodMs = 4_000;
+    this.skewsMs = [0];
+    this.clockErrorMs = 0;
   }
 
   process(name: string): SimProcess {

@@ -42,6 +42,9 @@ export class SimMetaStore {
         call(`compareAndSet ${chain.version}`, () => this.#set(from, logId, expected, chain), true),
       proveWritable: (logId) => call('proveWritable', () => registers.proveWritable(logId)),
       history: (...args) => registers.history(...args),
+      getRestore: () => call('getRestore', () => registers.getRestore()),
+      compareAndSetRestore: (...args) =>
+        call('setRestore', () => registers.compareAndSetRestore(...args), true),
       health: () => call('health', () => registers.health()),
       close: async () => {},
     };

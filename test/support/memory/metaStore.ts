@@ -11,6 +11,7 @@ import { holds, indexAfter } from '../../../src/log/metastore/sameCluster.ts';
 export class MemoryMetaStore implements MetaStore {
   readonly description = { kind: 'memory', endpoints: [] };
   #registers = new Map<LogId, Chain[]>();
+  #restore: string | undefined;
   /** For each damaged register, the number of values that it had when its latest value was damaged. */
   readonly #damaged = new Map<LogId, number>();
 
@@ -52,6 +53,16 @@ export class MemoryMetaStore implements MetaStore {
     yield* values.slice(await indexAfter(after, values.length, (at) => values[at]));
   }
 
+  async getRestore(): Promise<string | undefined> {
+    return this.#restore;
+  }
+
+  async compareAndSetRestore(expected: string | undefined, text: string): Promise<boolean> {
+    if (this.#restore !== expected) return false;
+    this.#restore = text;
+    return true;
+  }
+
   async health(): Promise<MetaStoreHealth> {
     return { health: 'ok', members: [{ id: 'memory', endpoint: 'memory', state: 'ok' }] };
   }
@@ -61,6 +72,7 @@ export class MemoryMetaStore implements MetaStore {
   /** All registers are gone, as after the loss of every disk. */
   lose(): void {
     this.#registers = new Map();
+    this.#restore = undefined;
   }
 
   /** Corrupts the register's current value, so that reading it fails from now on. */

@@ -198,6 +198,15 @@ export const NATIVE_SCENARIOS: ScenarioTable = {
       return ['restore', '--to', 'latest'];
     },
   }),
+  'restore-as': scenarios({
+    name: 'the past of one log is needed beside the running logs',
+    cluster: THREE,
+    cause: async (workplace) => {
+      await workplace.awaitAppends();
+      await workplace.must('restore-point', 'create');
+      return ['restore', '1', '--to', 'latest', '--as', 'earlier'];
+    },
+  }),
   dismiss: scenarios({
     name: 'a segment has ended before its backup',
     cluster: THREE,

@@ -71,7 +71,8 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
     'The [Object Lock](repository.md#object-lock) of an object that the newest backup needs cannot be extended. The follower retries every minute.',
   replaced:
     'A [standby](../restate/standby.md#if-the-old-cluster-returns) was promoted in place of this Restate cluster, ' +
-    'and the follower has stopped writing. Stop the old nodes and this follower.',
+    'and the follower has stopped writing. Stop the old nodes and this follower. ' +
+    "On a native cluster, a restore has [replaced](../native/rehearsals.md) the cluster, or has given it an id that the follower's configuration lacks.",
 };
 
 const OF_STANDBY: Readonly<Record<(typeof STANDBY_ALARMS)[number], string>> = {

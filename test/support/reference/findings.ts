@@ -6,7 +6,7 @@ import { code, page, table } from './markdown.ts';
 
 /** The meaning of each finding. Its severity, playbook and next command come from the catalogue. */
 const MEANINGS: Readonly<Record<FindingCode, string>> = {
-  RESTORE_UNFINISHED: '`restore --to` was interrupted.',
+  RESTORE_UNFINISHED: '`restore --to` is running, or was interrupted.',
   ENSEMBLE_SPLIT:
     'A member of the ensemble for ZooKeeper loglets runs standalone, or two members lead. ' +
     'Clients do not use the ensemble until its members have rejoined.',
@@ -15,7 +15,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   CLUSTER_REPLACED:
     'A standby was promoted in place of the configured cluster, whose nodes must stay stopped.',
   RESTORED_ELSEWHERE:
-    'The configured Restate cluster still runs, although a restore has created another one in its place.',
+    'The configured cluster still runs, although a restore has created another one in its place.',
   SWITCHOVER_UNFINISHED: 'A switchover has begun, and has not finished. Production may be paused or sealed.',
   PROMOTION_UNFINISHED: 'The promotion of a standby has begun, and has not finished.',
   PRODUCTION_SILENT:
@@ -26,7 +26,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   STANDBY: 'The nodes are a warm standby, so they have no leaders and no deployments.',
   CLUSTER_LOST: "The servers have lost the cluster's data, and the repository shows that it existed.",
   ENTRIES_ONLY_IN_REPOSITORY:
-    'The MetaStore and all disks are empty, and the repository holds entries that no restore point or archived moment covers.',
+    'All disks were lost, and either no restore point or archived moment covers some backed-up entries, or new logs were created since.',
   NODES_NOT_EMPTY:
     'Restate nodes hold data that must be moved aside before a restore, ' +
     'such as a cluster that they provisioned themselves.',

@@ -1,5 +1,6 @@
 // The site's application. `write TARGET` appends all the time, and records each acknowledgement.
 // `check TARGET` prints the acknowledged entries that a new client cannot read back.
+// `start TARGET` creates the log unless it exists, as a service does at each start, and appends once.
 // TARGET is a native cluster's configuration, or the ingress addresses of a Restate cluster.
 import { randomUUID } from 'node:crypto';
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -52,6 +53,15 @@ function connectRestate(addresses) {
 }
 
 const [action, target] = process.argv.slice(2);
+if (action === 'start') {
+  const cluster = await (await import('vlog-dr')).connect({ config: target });
+  await cluster.createLog('payments').catch((error) => {
+    appendFileSync('starts', `${error.code}\n`);
+    if (error.code !== 'E_EXISTS') throw error;
+  });
+  await cluster.log('payments').append('started');
+  process.exit(0);
+}
 const client = target.startsWith('http') ? connectRestate(target.split(',')) : await connectNative(target);
 if (action === 'check') {
   const acknowledged = readFileSync('acknowledged', 'utf8').split('\n').slice(0, -1).map(JSON.parse);

@@ -45,6 +45,21 @@ export class Application {
     await this.progress();
   }
 
+  /** Adds a service that is started again and again, and that tries to create the log each time. */
+  async startRestarting(): Promise<void> {
+    await startService(this.#host, 'restarting', [
+      `WorkingDirectory=${DIR}`,
+      `Environment=HOME=${DIR}`,
+      'EnvironmentFile=/etc/vlog-dr/backup.env',
+      `ExecStart=/bin/sh -c 'while :; do ${PACKAGED_NODE} main.mjs start ${this.#target}; done'`,
+    ]);
+  }
+
+  /** The errors with which that service was refused the log. */
+  get refusals(): string[] {
+    return [...new Set(readFileSync(this.#file('starts'), 'utf8').trim().split('\n'))];
+  }
+
   get acknowledged(): Acknowledged[] {
     const lines = readFileSync(this.#file('acknowledged'), 'utf8').split('\n');
     return lines.slice(0, -1).map((line) => JSON.parse(line));

@@ -3,7 +3,7 @@ import { emptyMetaStore } from './metaStoreScenarios.ts';
 import { type NativeSite, SERVERS } from './nativeSite.ts';
 import type { Scenario } from './scenario.ts';
 import { DISKS_ARE_GONE } from './serverScenarios.ts';
-import { NEW_CONFIGURATION, TWO_TOTAL_LOSSES } from './totalLoss.ts';
+import { LOSS_WITH_A_PAST, NEW_CONFIGURATION, TWO_TOTAL_LOSSES } from './totalLoss.ts';
 
 export const REPOSITORY_SCENARIOS: Scenario<NativeSite>[] = [
   {
@@ -50,5 +50,6 @@ export const REPOSITORY_SCENARIOS: Scenario<NativeSite>[] = [
     },
   },
   TWO_TOTAL_LOSSES,
+  LOSS_WITH_A_PAST,
   NEW_CONFIGURATION,
 ];

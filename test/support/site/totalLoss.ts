@@ -1,4 +1,5 @@
 import { expect } from 'vitest';
+import { startService } from './application.ts';
 import { type NativeSite, SERVERS } from './nativeSite.ts';
 import { type Operator, oneLine } from './operator.ts';
 import type { Scenario } from './scenario.ts';
@@ -73,5 +74,41 @@ export const NEW_CONFIGURATION: Scenario<NativeSite> = {
     await destroyCluster(site);
     await recover(site, operator, archived);
     await site.startFollower();
+  },
+};
+
+/** Restores an earlier time beside production, under production's name, and archives test entries there. */
+const REHEARSAL = `. ./.profile; cd /etc/vlog-dr; export VLOG_DR_CONFIG=rehearsal.yaml VLOG_DR_STATE_DIR=/tmp/rehearsal/state
+  vlog-dr init --new --name orders --out rehearsal.yaml --metastore http://127.0.0.1:7300 --server r1=http://127.0.0.1:7301
+  sed -n '/^repository:/,$p' vlog-dr.yaml >> rehearsal.yaml
+  id=$(awk '$1 == "id:" { print $2; exit }' rehearsal.yaml)
+  vlog-dr serve metastore --dir /tmp/rehearsal/m --port 7300 >/tmp/m.log 2>&1 & m=$!
+  vlog-dr serve logserver --data-dir /tmp/rehearsal/r1 --server-id r1 --cluster-id $id --port 7301 --peers rehearsal.yaml --format >/tmp/r1.log 2>&1 & r=$!
+  until grep -q 7300 /tmp/m.log && grep -q 7301 /tmp/r1.log; do sleep 0.2; done
+  vlog-dr restore --to latest --as-copy --apply --yes
+  seq 500 | vlog-dr log append payments
+  vlog-dr backup
+  vlog-dr restore-point create
+  kill $m $r; rm rehearsal.yaml`;
+
+/** The application's and the follower's units keep restarting, and a rehearsal has the newest backups in the bucket. */
+export const LOSS_WITH_A_PAST: Scenario<NativeSite> = {
+  name: 'all-disks-lost-after-a-rehearsal',
+  playbooks: ['all-disks-lost'],
+  async play(site, operator) {
+    await site.application.hurry();
+    const archived = await site.untilArchived();
+    await destroyCluster(site);
+    await site.admin.run(REHEARSAL);
+    await site.application.startRestarting();
+    await startService(site.admin, 'restart-follower', [
+      `ExecStart=/bin/sh -c 'while sleep 6; do systemctl try-restart vlog-dr-backup; done'`,
+    ]);
+    await recover(site, operator, archived);
+    await site.admin.run('systemctl disable --now restart-follower restarting');
+    operator.transcript += `# The restarting service was refused with ${site.application.refusals.join(', ')}.\n\n`;
+    // `try-restart` does not start a follower that has exited permanently.
+    await site.untilArchived();
+    await operator.recover();
   },
 };

@@ -150,7 +150,14 @@ it('points out that an unreachable MetaStore might just be stopped', async () =>
   const { ops } = await grown(1);
   const silent = () => Promise.reject(new PortError('unavailable', { subject: 'list', message: 'refused' }));
   const { description } = ops.metaStore;
-  const metaStore: MetaStore = { ...ops.metaStore, description, list: silent, get: silent, health: silent };
+  const metaStore: MetaStore = {
+    ...ops.metaStore,
+    description,
+    list: silent,
+    get: silent,
+    getRestore: silent,
+    health: silent,
+  };
   const text = printedAssessment(await assess({ ...ops, metaStore }));
   expect(text).toMatch(/METASTORE_UNREACHABLE: [^.]+\.\s+If\s+it\s+is\s+only\s+stopped/);
   expect(text).toMatch(/^MetaStore {3}CRITICAL {2}memory, generation 1, does not answer$/m);

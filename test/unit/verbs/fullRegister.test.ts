@@ -37,8 +37,8 @@ async function setUp() {
 
 function operationsOf(store: MetaStore): Omit<MetaStore, 'description'> {
   const bound = withMethods(store, {});
-  const { get, list, marks, compareAndSet, proveWritable, history, health, close } = bound;
-  return { get, list, marks, compareAndSet, proveWritable, history, health, close };
+  const { get, list, marks, compareAndSet, proveWritable, history, getRestore, health, close } = bound;
+  return { get, list, marks, compareAndSet, proveWritable, history, getRestore, health, close };
 }
 
 test('assess warns once a register uses half of the size limit, and reports a full register as critical', async () => {

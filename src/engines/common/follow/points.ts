@@ -144,7 +144,10 @@ export function prunablePoints(
   { keep, keepMs, now }: Pick<Limits, 'keep' | 'keepMs'> & { readonly now: number },
 ): PointRef[] {
   const unnamed = refs.filter(({ name }) => name === undefined);
-  return unnamed.slice(0, Math.max(0, unnamed.length - keep)).filter(({ at }) => at < now - keepMs);
+  // A restore to the start of the retention selects the newest point before it.
+  const lastBefore = keepMs > 0 ? refs.findLast(({ at }) => at <= now - keepMs) : undefined;
+  const surplus = unnamed.slice(0, Math.max(0, unnamed.length - keep));
+  return surplus.filter((ref) => ref.at < now - keepMs && ref !== lastBefore);
 }
 
 /** A limit is `Infinity` if it is unknown, so that nothing is deleted. */

@@ -3,9 +3,12 @@ import { causeOf, isFailure } from '../../../core/errors.ts';
 import { listLoglets } from '../../../core/evidence.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/text.ts';
+import { readRestoreState } from '../../../log/restoreState.ts';
 import type { Moment } from '../../../repository/native/moments/moment.ts';
+import { readOrigin } from '../../../repository/native/origins.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { DataBackup } from '../cluster.ts';
+import { prepareRestoredBackup } from '../load/recordRestore.ts';
 import { observe } from '../observe/observe.ts';
 import { mapLimit } from '../observe/observePoint.ts';
 import { assertCurrent } from '../registers/currentRegister.ts';
@@ -55,6 +58,8 @@ export class LogWatch {
 
   async #readRegisters(): Promise<string | undefined> {
     const marks = await this.#deps.cluster.metaStore.marks();
+    if (marks.size === 0 || [...marks.keys()].some((logId) => !this.logs.has(logId)))
+      await this.#awaitRestore();
     const moved = [...marks].filter(([logId, mark]) => mark === '' || mark !== this.#marks.get(logId));
     await mapLimit(moved, async ([logId, mark]) => {
       this.#marks.delete(logId);
@@ -65,6 +70,19 @@ export class LogWatch {
     const lost = [...known].filter((logId) => !marks.has(logId) || !this.#marks.has(logId));
     for (const logId of lost) this.#marks.delete(logId);
     return lost.length === 0 ? undefined : `The MetaStore has no current chain of ${logsText(lost)}.`;
+  }
+
+  /**
+   * Throws while a restore is unfinished, because a moment would lack the logs that it has not opened yet. A
+   * restore that finishes after the marks were read adds logs, so the moment fails its confirmation.
+   */
+  async #awaitRestore(): Promise<void> {
+    const { cluster, archive } = this.#deps;
+    await prepareRestoredBackup({ ...cluster, archive }).catch((error: unknown) => {
+      // The restored logs may begin above 0, which must not look like a trim that outran the archive.
+      if (this.logs.size === 0) this.#expected = undefined;
+      throw error;
+    });
   }
 
   /** Returns false if the register is empty, or does not continue the chain that was read before. */
@@ -86,6 +104,11 @@ export class LogWatch {
     const { cluster, archive } = this.#deps;
     const expected = new Set(this.#previous?.logs.keys());
     for await (const logId of loggedIds(archive)) expected.add(logId);
+    // The MetaStore has no record of a restore by an earlier release, so its end shows only in the registers.
+    const origin = (await readRestoreState(cluster))
+      ? undefined
+      : await readOrigin(archive.repository, cluster.clusterId);
+    for (const { logId } of origin?.logs ?? []) expected.add(logId);
     const seen = await observe(cluster, { useRepository: false });
     await assertCurrent(cluster, { seen });
     for (const { activatedAt, descriptor } of listLoglets(seen))

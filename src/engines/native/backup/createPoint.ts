@@ -13,6 +13,7 @@ import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import type { CreatedPoint, NewPoint, RestorePoints } from '../../../repository/restorePoints.ts';
 import { type Cluster, type DataBackup, requireRegister } from '../cluster.ts';
+import { prepareRestoredBackup } from '../load/recordRestore.ts';
 import { findLogGaps } from '../observe/gaps.ts';
 import { observe } from '../observe/observe.ts';
 import { mapLimit } from '../observe/observePoint.ts';
@@ -51,6 +52,7 @@ const MOST_MOMENTS = 5;
  */
 export async function createNativePoint(deps: PointSource, name?: string): Promise<Created> {
   const { cluster } = deps;
+  await prepareRestoredBackup({ ...cluster, archive: deps.archive });
   const seen = await observe(cluster, { useRepository: false });
   await assertCurrent(cluster, { seen });
   assertAllRegisters(seen);

@@ -5,12 +5,14 @@ import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { allBatchesPrefix } from '../../../repository/native/moments/format.ts';
 import { findArchivedMoment, newestFirst, openMoment } from '../../../repository/native/moments/moments.ts';
 import { listPeriods } from '../../../repository/native/moments/periods.ts';
-import { type Origin, writeOrigin } from '../../../repository/native/origins.ts';
-import { hasReplaced } from '../../../repository/native/succession.ts';
-import { filterUnlocked, type Repository } from '../../../repository/repository.ts';
+import { listOrigins, writeOrigin } from '../../../repository/native/origins.ts';
+import { filterUnlocked } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
+import { unlessSigned } from '../../../repository/signed/keyless.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import type { BackedUpCluster } from '../cluster.ts';
+import { ClusterHistories } from '../load/clusterHistories.ts';
+import { findNewestCut } from '../load/cuts.ts';
 import { mapLimit, verifyLog, verifyPoint } from '../observe/observePoint.ts';
 
 /** What a prune deletes of a cluster from which the current one descends. */
@@ -22,34 +24,66 @@ export interface SourcePrune {
   readonly keptBecause?: string;
 }
 
+/** The times that must stay restorable. */
+export interface SourceRetention {
+  readonly keepFrom: number;
+  /** The start of the follower's retention, if that is later. The cluster's own moments reach no further back. */
+  readonly archivedFrom?: number;
+}
+
+type Pruning = Pick<BackedUpCluster, 'archive' | 'reporter' | 'name'>;
+
+/** Returns `undefined` for a cluster that was not restored, which saves a listing of the whole repository. */
+async function readHistories({
+  archive: { repository, clusterId },
+  name,
+}: Pruning): Promise<ClusterHistories | undefined> {
+  const origins = await unlessSigned(listOrigins(repository, clusterId));
+  return origins.length === 0 ? undefined : await ClusterHistories.read(repository, { clusterId, name });
+}
+
 /**
- * Plans to delete the restore points and entries of the clusters that were replaced before `keepFrom`. Their
- * chain snapshots and configurations stay. `origins` starts with that of the current cluster.
+ * Plans to delete the restore points and entries of the clusters that this one has replaced, once they have
+ * expired. Their chain snapshots and configurations stay.
  */
 export async function planSourcesPrune(
-  { archive, reporter }: Pick<BackedUpCluster, 'archive' | 'reporter'>,
-  origins: readonly Origin[],
-  keepFrom: number | undefined,
+  cluster: Pruning,
+  retention: SourceRetention | undefined,
 ): Promise<SourcePrune[]> {
-  const { repository } = archive;
-  const points = new RestorePoints(repository);
+  const { archive, reporter } = cluster;
+  const { repository, clusterId } = archive;
+  const histories = await readHistories(cluster);
+  if (histories === undefined) return [];
+  const { lineage } = histories;
+  const replaced = lineage.listPredecessors(clusterId);
+  // If a replaced cluster is production after all, it also needs the clusters before it.
+  const [contender] = await histories.filterContenders(replaced);
+  const sources = (await listOrigins(repository, clusterId)).map(({ source }) => source);
   const plans: SourcePrune[] = [];
-  let isCopy = false;
-  for (const origin of origins) {
-    isCopy ||= !(await hasReplaced(repository, origin));
-    plans.push(
-      isCopy
-        ? keep(origin.source, 'This cluster is only a copy of it, so use its own configuration to prune it.')
-        : await planSource(points, origin, keepFrom),
-    );
+  for (const id of new Set([...replaced, ...sources])) {
+    if (!replaced.includes(id))
+      plans.push(keep(id, 'This cluster is only a copy of it, so use its own configuration to prune it.'));
+    else if (lineage.listReplacements(clusterId).length > 0)
+      plans.push(
+        keep(id, 'This cluster has been replaced too, so only its successor prunes earlier clusters.'),
+      );
+    else if (contender !== undefined) plans.push(keep(id, describeContinued(contender)));
+    else plans.push(await planSource(histories, clusterId, id, retention));
   }
   if (plans.every(({ deleted }) => deleted.length === 0)) return plans;
   // A cut that was recorded during an unfinished restore lacks logs that only the source's backups hold.
-  const restored = origins.flatMap(({ logs }) => logs.map(({ logId }) => logId));
+  const restored = lineage.findRestore(clusterId)?.logs.map(({ logId }) => logId) ?? [];
   if ((await hasIntactPoint({ archive, reporter }, restored)) || (await hasIntactMoment(archive, restored)))
     return plans;
   return plans.map((plan) =>
     keep(plan.clusterId, 'This cluster has no intact restore point or moment with all restored logs yet.'),
+  );
+}
+
+function describeContinued(clusterId: ClusterId): string {
+  return (
+    `Cluster ${clusterId} was still in use after it was replaced. ` +
+    'If this cluster is production, run `vlog-dr backup --as-production`.'
   );
 }
 
@@ -78,9 +112,10 @@ async function hasIntactMoment(archive: LogArchive, logIds: readonly LogId[]): P
 }
 
 async function planSource(
-  points: RestorePoints,
-  { source, restoredAt }: Origin,
-  keepFrom: number | undefined,
+  { points, lineage }: ClusterHistories,
+  current: ClusterId,
+  source: ClusterId,
+  retention: SourceRetention | undefined,
 ): Promise<SourcePrune> {
   const { repository } = points;
   const refs = await points.list(source);
@@ -96,9 +131,14 @@ async function planSource(
     ...data.filter(isObject),
   ];
   if (deleted.length === 0) return { clusterId: source, deleted };
-  if (keepFrom === undefined) return keep(source, 'They expire only with --data and --older-than.');
-  if (Math.max(restoredAt, refs.at(-1)?.at ?? 0, newestFirst(periods)[0]?.lastAt ?? 0) >= keepFrom)
+  if (retention === undefined) return keep(source, 'They expire only with --data and --older-than.');
+  const { keepFrom, archivedFrom = keepFrom } = retention;
+  const replacedAt = lineage.listReplacements(source).map(({ restoredAt }) => restoredAt);
+  if (Math.max(...replacedAt, refs.at(-1)?.at ?? 0, newestFirst(periods)[0]?.lastAt ?? 0) >= keepFrom)
     return keep(source, 'It was replaced too recently.');
+  const hasCuts = (await findNewestCut(points, current)) !== undefined;
+  if (hasCuts && (await findNewestCut(points, current, Math.max(keepFrom, archivedFrom))) === undefined)
+    return keep(source, 'The retention includes times before the first moment of this cluster.');
   if (refs.some(({ name }) => name !== undefined)) return keep(source, 'It has a named restore point.');
   if ((await filterUnlocked(repository, deleted, (key) => key)).length < deleted.length)
     return keep(source, 'Some of its objects are still locked.');
@@ -110,12 +150,19 @@ function keep(clusterId: ClusterId, keptBecause: string): SourcePrune {
 }
 
 /** Call this before any other deletion, which may destroy the evidence from which an origin was derived. */
-export async function applySourcesPrune(
-  repository: Repository,
-  origins: readonly Origin[],
-  plans: readonly SourcePrune[],
-): Promise<void> {
-  // An account that only prunes may lack the permission to write.
-  for (const origin of origins) await ignorePortError(() => writeOrigin(repository, origin), 'denied');
+export async function applySourcesPrune(cluster: Pruning, plans: readonly SourcePrune[]): Promise<void> {
+  const { repository, clusterId } = cluster.archive;
+  const histories = await readHistories(cluster);
+  for (const id of [clusterId, ...plans.map((plan) => plan.clusterId)]) {
+    const origin = histories?.lineage.findRestore(id);
+    if (origin === undefined || origin.intent !== undefined || !origin.isFinished) continue;
+    const intent = {
+      name: (await histories?.findName(id)) ?? cluster.name,
+      replaces: origin.replaces,
+      isFinished: true,
+    };
+    // An account that only prunes may lack the permission to write.
+    await ignorePortError(() => writeOrigin(repository, { ...origin, intent }), 'denied');
+  }
   for (const { deleted } of plans.toReversed()) for (const key of deleted) await repository.delete(key);
 }

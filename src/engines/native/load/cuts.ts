@@ -1,9 +1,17 @@
-import { ascending } from '../../../core/compare.ts';
+import { ascending, omitUndefined } from '../../../core/compare.ts';
 import { refusal } from '../../../core/errors.ts';
 import { compareGenerations } from '../../../core/generation.ts';
 import type { ClusterId } from '../../../core/ids.ts';
-import { formatTime, isTimeWord, parseMoment, resolveMoment } from '../../../core/moment.ts';
+import {
+  formatTime,
+  isTimeWord,
+  listGaps,
+  parseMoment,
+  parseTime,
+  resolveMoment,
+} from '../../../core/moment.ts';
 import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
+import { joinRanges } from '../../../repository/native/moments/check.ts';
 import {
   type ArchivedMoment,
   findArchivedMoment,
@@ -11,7 +19,7 @@ import {
   newestFirst,
   openMoment,
 } from '../../../repository/native/moments/moments.ts';
-import { listPeriods } from '../../../repository/native/moments/periods.ts';
+import { listPeriods, readPeriod } from '../../../repository/native/moments/periods.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import { type PointItem, RestorePoints } from '../../../repository/restorePoints.ts';
@@ -124,6 +132,8 @@ export interface ArchiveWindow {
   readonly cluster: string;
   readonly from: number;
   readonly to: number;
+  /** The interruptions that are long enough to raise an alarm. */
+  readonly gaps: readonly { readonly from: number; readonly to: number }[];
 }
 
 /** Reads only keys. It leaves out a cluster whose follower has never seen a log. */
@@ -134,7 +144,8 @@ export async function listArchiveWindows(repository: Repository): Promise<Archiv
     const [newest] = periods;
     if (newest === undefined || newest.rank[0] === 0n) continue;
     const from = periods.reduce((first, { firstAt }) => Math.min(first, firstAt), Infinity);
-    windows.push({ cluster: clusterId, from, to: newest.lastAt });
+    const ranges = joinRanges(periods.map(({ firstAt, lastAt }) => ({ from: firstAt, until: lastAt })));
+    windows.push({ cluster: clusterId, from, to: newest.lastAt, gaps: listGaps(ranges) });
   }
   return windows.sort((a, b) => a.to - b.to);
 }
@@ -146,4 +157,33 @@ export async function resolveRelativeTime({ clock, archive }: Cluster, text: str
   const refs = archive && isTimeWord(text) ? await new RestorePoints(archive.repository).list() : [];
   if (refs.some(({ name }) => name === text)) return text;
   return moment.agoMs === 0 ? 'latest' : formatTime(resolveMoment(moment, clock.now()));
+}
+
+/** Returns the time that `wanted` names, if any, and the time of the next cut of the point's cluster. */
+export async function observeTiming(
+  points: RestorePoints,
+  point: NativePoint,
+  wanted: string,
+): Promise<{ readonly requestedAt?: number; readonly nextAt?: number }> {
+  const requestedAt = parseTime(wanted);
+  if (requestedAt === undefined) return {};
+  return {
+    requestedAt,
+    ...omitUndefined({ nextAt: await findNextCutTime(points, point.cluster.id, requestedAt) }),
+  };
+}
+
+async function findNextCutTime(
+  points: RestorePoints,
+  clusterId: ClusterId,
+  at: number,
+): Promise<number | undefined> {
+  const location = { repository: points.repository, clusterId };
+  const times = (await points.list(clusterId)).map((ref) => ref.at);
+  for (const period of await listPeriods(location)) {
+    const isAround = period.firstAt <= at && at < period.lastAt;
+    const moments = isAround ? (await readPeriod(location, period)).changes : [{ at: period.firstAt }];
+    times.push(...moments.map((moment) => moment.at));
+  }
+  return times.filter((time) => time > at).sort((a, b) => a - b)[0];
 }

@@ -3,8 +3,10 @@ import type { ServerAnswer } from '../../../core/evidence.ts';
 import { FIRST_GENERATION } from '../../../core/generation.ts';
 import type { ClusterId, ServerId, StoreId } from '../../../core/ids.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
+import { isUnfinished } from '../../../core/restoreState.ts';
 import { askAll, askStatus, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import type { LogServer } from '../../../log/logServer.ts';
+import { readRestoreState } from '../../../log/restoreState.ts';
 import { listPeriods } from '../../../repository/native/moments/periods.ts';
 import { readOrigin } from '../../../repository/native/origins.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
@@ -36,13 +38,15 @@ export async function observeEmptyServers(cluster: Cluster, repository: Reposito
     if (reply.value.clusterId === clusterId || (await hasFormerId(cluster, reply.value)))
       stores.push(reply.value);
   }
-  if (stores.some(({ pledged }) => pledged > 0)) return IN_USE;
+  const isRestoring = isUnfinished(await readRestoreState(cluster));
+  if (!isRestoring && stores.some(({ pledged }) => pledged > 0)) return IN_USE;
   for (const { serverId, clusterId: id, generation } of stores) {
     const server = generation && logServers.get(serverId);
     if (server && !isUntrimmed(await readInventory(id, () => server.inventory()))) return IN_USE;
   }
   const unreachable = [...logServers.keys()].filter((id) => stores.every(({ serverId }) => serverId !== id));
   const unadmitted = stores.filter((one) => one.clusterId !== clusterId || one.generation === undefined);
+  if (isRestoring) return { isLost: false, joining: unadmitted, unreachable };
   // A restored cluster may have been used and lost again before its first backup.
   const isLost =
     (await hasBackups(repository, clusterId)) ||

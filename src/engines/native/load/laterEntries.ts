@@ -4,6 +4,7 @@ import { ascending, largest } from '../../../core/compare.ts';
 import { usageError } from '../../../core/errors.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import type { Holding } from '../../../core/reconstruct/holdings.ts';
+import { describeRestoreAs } from '../../../core/restorePoint.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
 import { readOrigin } from '../../../repository/native/origins.ts';
@@ -59,14 +60,16 @@ export async function openLaterEntries(
 ): Promise<{ held: Holding; lines: AsyncGenerator<string> }> {
   const origin = archive && (await readOrigin(archive.repository, clusterId));
   if (archive === undefined || origin === undefined)
-    throw usageError('--loglet is required, unless the cluster was restored with `restore --to`.');
+    throw usageError(
+      `--loglet is required, unless the cluster was restored with \`restore --to\`. ${describeRestoreAs(logId)}`,
+    );
   const source = await viewWithBatches({ repository: archive.repository, clusterId: origin.source }, logId);
   const end = origin.logs.find((log) => log.logId === logId)?.end;
   const ranges = await listEntriesAfter(source, logId, end ?? 0n);
   const [first] = ranges;
   if (first === undefined)
     throw usageError(
-      `The repository has no entries of log ${logId} after the restored moment. To export a loglet, pass --loglet.`,
+      `The repository has no entries of log ${logId} after the restored moment. To export a loglet, pass --loglet. ${describeRestoreAs(logId)}`,
     );
   const whole = { from: end ?? first.from, to: ranges.map(({ to }) => to).reduce(largest) };
   written.missing.push(...without(whole, ranges));

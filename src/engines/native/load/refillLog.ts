@@ -5,9 +5,15 @@ import { largest, smallest, sumBy } from '../../../core/compare.ts';
 import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId, Position, ServerId } from '../../../core/ids.ts';
-import { isRestoredFrom, MOST_TRIES, restoredLoglet } from '../../../core/restorePoint.ts';
+import {
+  describeFullDisks,
+  isRestoredFrom,
+  MOST_TRIES,
+  nameRenamed,
+  restoredLoglet,
+} from '../../../core/restorePoint.ts';
 import { plural } from '../../../core/text.ts';
-import { agreed, askAll, describeReplies, valuesIn } from '../../../log/askAll.ts';
+import { agreed, askAll, askStatus, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import type { LogContext } from '../../../log/client/context.ts';
 import { firstChain, firstDescriptor, provisionFirst } from '../../../log/client/createLog.ts';
 import { replaceChain } from '../../../log/client/reconfigure/install.ts';
@@ -20,14 +26,18 @@ import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
 import { retry } from '../../../system/retry.ts';
-import { type Cluster, logContext } from '../cluster.ts';
+import { type Cluster, logContext, newLogIn } from '../cluster.ts';
 
 interface Refill {
   readonly cluster: Cluster;
   /** The entries of the lost cluster. */
   readonly archive: LogArchive;
+  /** The id of the point, and the name from which the id of the first loglet is derived. */
   readonly pointId: string;
+  readonly owner: string;
   readonly log: NativePoint['logs'][number];
+  /** The name that the log gets. */
+  readonly logId: LogId;
   readonly progress: (bytes: number) => void;
 }
 
@@ -44,6 +54,16 @@ function mayPass(error: unknown): boolean {
 /** The number of logs that are restored concurrently. Each downloads one object while it writes another. */
 const AT_A_TIME = 4;
 
+export interface RefillRequest {
+  readonly cluster: Cluster;
+  readonly repository: Repository;
+  readonly point: NativePoint;
+  /** `copy` writes the entries, but does not let the logs exist yet. `open` also copies any entries that are missing. */
+  readonly goal?: 'copy' | 'open';
+  /** Another name for the point's only log. */
+  readonly as?: LogId;
+}
+
 export type RefillLog = (logId: LogId) => Promise<unknown>;
 
 /**
@@ -51,36 +71,35 @@ export type RefillLog = (logId: LogId) => Promise<unknown>;
  * step.
  */
 export async function refillLogs<Item>(
-  {
-    cluster,
-    repository,
-    point,
-  }: { readonly cluster: Cluster; readonly repository: Repository; readonly point: NativePoint },
+  { cluster, repository, point, goal = 'open', as }: RefillRequest,
   items: readonly Item[],
   run: (item: Item, refill: RefillLog) => Promise<unknown>,
 ): Promise<void> {
   const archive = new LogArchive({ repository, clusterId: point.cluster.id });
-  const stage = cluster.reporter.stage(`restoring ${plural(items.length, 'log')}`);
+  const stage = cluster.reporter.stage(
+    `${goal === 'copy' ? 'copying' : 'restoring'} ${plural(items.length, 'log')}`,
+  );
   let [done, bytes] = [0, 0];
   const progress = (more: number): void => {
     bytes += more;
     stage.update(`${done} done, ${bytes} bytes written`);
   };
-  const refill: RefillLog = async (logId) => {
-    const log = point.logs.find((one) => one.logId === logId);
+  const refill: RefillLog = async (source) => {
+    const log = point.logs.find((one) => one.logId === source);
     if (log === undefined) return undefined;
-    const request = { cluster, archive, pointId: point.id, log, progress };
-    return await retry(cluster.clock, RETRYING, () => refillLog(request), mayPass);
+    const owner = as === undefined ? source : nameRenamed(source, as);
+    const request = { cluster, archive, pointId: point.id, owner, log, logId: as ?? source, progress };
+    return await retry(cluster.clock, RETRYING, () => refillLog(request, goal), mayPass);
   };
   await TaskPool.each(items, AT_A_TIME, async (item) => {
     await run(item, refill);
     done += 1;
   });
-  stage.done(`${plural(done, 'log')}, ${bytes} bytes`);
+  stage.done(bytes === 0 ? plural(done, 'log') : `${plural(done, 'log')}, ${bytes} bytes`);
 }
 
 /**
- * Recreates a log in an empty cluster as it was at a restore point (protocol §10):
+ * Recreates a log as it was at a restore point (protocol §10):
  *
  *   1. Create a first loglet and seal it while it is empty, so that no client can append to it.
  *   2. Write the entries to every store of its nodeset. A resumed run finds the loglet by its name and
@@ -89,35 +108,44 @@ export async function refillLogs<Item>(
  *   4. Continue the log in a second loglet. If the run is killed first, the next client that appends does
  *      this.
  */
-async function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
-  const { cluster, log, pointId } = refill;
-  const ctx = logContext(cluster, log.logId);
-  const there = await cluster.metaStore.get(log.logId);
-  if (there !== undefined) return await continueLog(ctx, assertRestoredFrom(there, pointId), log.end);
-  const descriptor = await begin(refill, ctx);
-  const { copies, replies } = await openLoglet(toSegment(descriptor), cluster.logServers).seal(
-    descriptor.generation,
-  );
-  if (copies.length < descriptor.nodeset.length) throw notEverywhere(log.logId, describeReplies(replies));
-  await fill(refill, descriptor, copies);
-  const first = firstChain(descriptor);
-  const lost = log.gaps;
-  const to = { ...first, segments: first.segments.map((segment) => ({ ...segment, ...(lost && { lost }) })) };
-  const effect = 'Its entries are on the servers; the log does not exist yet.';
-  const { current } = await replaceChain(ctx, { from: undefined, to, effect });
-  return await continueLog(ctx, assertRestoredFrom(current, pointId), log.end);
+async function refillLog(refill: Refill, goal: 'copy' | 'open'): Promise<void> {
+  const { cluster, log, logId } = refill;
+  const ctx = logContext(cluster, logId);
+  let chain = await cluster.metaStore.get(logId);
+  if (chain === undefined) {
+    const descriptor = await begin(refill, ctx);
+    const { copies, replies } = await openLoglet(toSegment(descriptor), cluster.logServers).seal(
+      descriptor.generation,
+    );
+    if (copies.length < descriptor.nodeset.length)
+      throw await notEverywhere(refill, describeReplies(replies));
+    await fill(refill, descriptor, copies);
+    if (goal === 'copy') return;
+    const first = firstChain(descriptor);
+    const lost = log.gaps;
+    const to = {
+      ...first,
+      segments: first.segments.map((segment) => ({ ...segment, ...(lost && { lost }) })),
+    };
+    const effect = 'Its entries are on the servers; the log does not exist yet.';
+    chain = (await replaceChain(ctx, { from: undefined, to, effect })).current;
+  }
+  assertRestoredFrom(chain, refill);
+  if (goal === 'open') await continueLog(ctx, chain, log.end);
 }
 
 /**
  * Provisions the first loglet. It reuses the loglet of an earlier run, unless one of that loglet's stores is
  * gone, or the loglet is unfinished and was started with other gaps.
  */
-async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promise<Descriptor> {
+async function begin(refill: Refill, ctx: LogContext): Promise<Descriptor> {
+  const { cluster, pointId, owner, log } = refill;
   const { clusterId, logServers } = cluster;
   const live = await probeServers(ctx, clusterId);
+  const { retired = [] } = owner === log.logId ? {} : await newLogIn(cluster);
   const stores = new Set(live.candidates.map(({ storeId }) => storeId));
   for (let tries = 0; tries < MOST_TRIES; tries += 1) {
-    const logletId = restoredLoglet(pointId, log.logId, tries);
+    const logletId = restoredLoglet(pointId, owner, tries);
     const replies = await askStates(logServers, [...logServers.keys()], logletId);
     const states = valuesIn(replies);
     const held = states[0]?.descriptor;
@@ -127,12 +155,12 @@ async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promis
     if (hasOtherGaps && states.every(({ localTail }) => localTail < log.end)) continue;
     if (held !== undefined && !held.nodeset.every(({ storeId }) => stores.has(storeId))) continue;
     const restored = { point: pointId, end: log.end };
-    const request = { clusterId, start: log.from, logletId, restored };
+    const request = { clusterId, retired, start: log.from, logletId, restored };
     const descriptor = held ?? firstDescriptor(ctx, live, request);
     await provisionFirst(ctx, descriptor, log.gaps);
     return descriptor;
   }
-  throw notEverywhere(log.logId, live.complaints);
+  throw await notEverywhere(refill, live.complaints);
 }
 
 /** Each object is fetched once, and written to all stores that lack it. */
@@ -146,12 +174,12 @@ async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Cop
       server.repair(descriptor.generation, descriptor.logletId, entries),
     );
     stopIfFenced(descriptor.generation, replies);
-    if (agreed(replies).size < lagging.length) throw notEverywhere(log.logId, describeReplies(replies));
+    if (agreed(replies).size < lagging.length) throw await notEverywhere(refill, describeReplies(replies));
     for (const reply of replies) if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
     refill.progress(sumBy(entries, ({ payload }) => payload.length));
   }
   const short = [...tails].filter(([, tail]) => tail !== log.end).map(([id]: [ServerId, Position]) => id);
-  if (short.length > 0) throw notEverywhere(log.logId, `${short.join(', ')} did not store all of them`);
+  if (short.length > 0) throw await notEverywhere(refill, `${short.join(', ')} did not store all of them`);
 }
 
 /** The size limit of one request to a server. */
@@ -201,14 +229,10 @@ function* toPieces(entries: readonly Entry[]): Generator<readonly Entry[]> {
  * No client can have appended to the first loglet, so it ends after the restored entries, whichever client
  * reconfigures the log.
  */
-async function continueLog(
-  ctx: LogContext,
-  chain: Chain,
-  end: Position,
-): Promise<{ readonly end: Position }> {
+async function continueLog(ctx: LogContext, chain: Chain, end: Position): Promise<void> {
   const [first] = chain.segments;
   const after = first && (await reconfigure(ctx, { suspect: first.logletId })).chain;
-  if (after?.segments[0]?.end === end) return { end };
+  if (after?.segments[0]?.end === end) return;
   throw new DrError('E_CONTRADICTION', {
     message:
       `Log ${ctx.logId} was restored up to ${end}, ` +
@@ -216,20 +240,24 @@ async function continueLog(
   });
 }
 
-function assertRestoredFrom(chain: Chain, pointId: string): Chain {
-  const { logId, segments } = chain;
-  if (segments[0] !== undefined && isRestoredFrom(pointId, logId, segments[0].logletId)) return chain;
+function assertRestoredFrom({ logId, segments: [first] }: Chain, { pointId, owner }: Refill): void {
+  if (first !== undefined && isRestoredFrom(pointId, owner, first.logletId)) return;
   throw new DrError('E_EXISTS', {
     message: `Log ${logId} already exists, and was not restored from this restore point. It was not changed.`,
     hint: 'Restore into an empty cluster.',
   });
 }
 
-function notEverywhere(logId: LogId, why: string): DrError {
+async function notEverywhere({ cluster, logId }: Refill, why: string): Promise<DrError> {
+  const failed = `The entries of log ${logId} could not be written to all of its servers`;
+  const effect =
+    'The log does not exist yet. The entries written so far are kept, and the next attempt reuses them.';
+  const full = valuesIn(await askStatus(cluster.logServers)).filter(({ room }) => room === 'none');
+  if (full.length > 0)
+    return new DrError('E_SERVER_FULL', { message: `${failed}. ${describeFullDisks(full)}`, effect });
   return new DrError('E_UNREACHABLE', {
-    message:
-      `The entries of log ${logId} could not be written to all of its servers: ${why}. ` +
-      'The log does not exist yet. The entries written so far are kept, and the next attempt reuses them.',
+    message: `${failed}: ${why}.`,
+    effect,
     hint: 'Start the servers listed above, and resume the run.',
   });
 }

@@ -4,6 +4,7 @@ import { isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import { plural } from '../../../core/text.ts';
+import type { LiveServers } from '../../../log/client/reconfigure/provision.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { objectKey } from '../../../repository/native/data/format.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
@@ -43,6 +44,7 @@ export interface PointState {
   readonly activeOn: ReadonlyMap<LogletId, ReadonlySet<ServerId>>;
   readonly servers: readonly ServerId[];
   readonly complaints: string;
+  readonly candidates: LiveServers['candidates'];
 }
 
 /** The number of logs that are observed concurrently. */
@@ -56,6 +58,7 @@ export async function observePoint(
   cluster: Cluster,
   repository: Repository,
   point: NativePoint,
+  { isRestoring = false } = {},
 ): Promise<PointState> {
   const archive = new LogArchive({ repository, clusterId: point.cluster.id });
   const stage = cluster.reporter.stage('inspecting the repository');
@@ -72,9 +75,10 @@ export async function observePoint(
     knownLogs,
     isSigned: repository.signed !== undefined,
     registers: new Map(registers.flatMap(([id, chain]) => (chain === undefined ? [] : [[id, chain]]))),
-    ...(await heldOn(cluster, point)),
+    ...(await heldOn(cluster, point, isRestoring)),
     servers: live.candidates.map(({ serverId }) => serverId),
     complaints: live.complaints,
+    candidates: live.candidates,
   };
 }
 
@@ -118,11 +122,12 @@ export async function heldLog(archive: LogArchive, log: NativePoint['logs'][numb
 
 /**
  * If servers hold a log that has no register, the register was lost. A restore must not create a second log
- * with that name.
+ * with that name. During a restore, the loglets of an abandoned one do not count.
  */
 async function heldOn(
   { logServers }: Cluster,
   point: NativePoint,
+  isRestoring: boolean,
 ): Promise<Pick<PointState, 'strangers' | 'activeOn'>> {
   const wanted = new Set(point.logs.map(({ logId }) => logId));
   const activeOn = new Map<LogletId, Set<ServerId>>();
@@ -135,7 +140,9 @@ async function heldOn(
           if (item.item !== 'loglet') continue;
           const { descriptor, activatedAt, sealed } = item.state;
           const { logId, logletId } = descriptor;
-          if (wanted.has(logId) && !isRestoredFrom(point.id, logId, logletId)) logs.add(logId);
+          const isOfRestore =
+            isRestoredFrom(point.id, logId, logletId) || (isRestoring && descriptor.restored);
+          if (wanted.has(logId) && !isOfRestore) logs.add(logId);
           if (activatedAt === undefined || sealed) continue;
           activeOn.set(logletId, (activeOn.get(logletId) ?? new Set()).add(serverId));
         }

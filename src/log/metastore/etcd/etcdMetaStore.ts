@@ -122,6 +122,18 @@ export class EtcdMetaStore implements MetaStore {
     }
   }
 
+  getRestore(): Promise<string | undefined> {
+    return translated('get the restore', () => this.#registers.readRestore());
+  }
+
+  async compareAndSetRestore(expected: string | undefined, text: string): Promise<boolean> {
+    try {
+      return await this.#registers.changeRestore(expected, text);
+    } catch (error) {
+      throw translate('set the restore', error, error instanceof EtcdError && error.effect !== 'notDone');
+    }
+  }
+
   health(): Promise<MetaStoreHealth> {
     return checkHealth(this.#gateway, this.description.endpoints, () => this.list(), this.#members);
   }

@@ -39,6 +39,7 @@ function keysUnder(prefix: string) {
   return {
     cluster: `${prefix}/cluster`,
     probe: `${prefix}/probe`,
+    restore: `${prefix}/restore`,
     logs: `${prefix}/logs/`,
     register: (logId: LogId) => `${prefix}/logs/${logId}`,
     identity: (logId: LogId) => `${prefix}/identities/${logId}`,
@@ -166,6 +167,16 @@ export class EtcdRegisters extends RegisterCodec<KeyRevision> {
     const count = (before.written?.count ?? 0n) + 1n;
     if (text.length >= LARGE_CHARS) this.#large = { written: { place, count, text }, chain };
     return true;
+  }
+
+  async readRestore(): Promise<string | undefined> {
+    return (await this.#batches.read([this.keys.restore]))[0]?.value;
+  }
+
+  async changeRestore(expected: string | undefined, text: string): Promise<boolean> {
+    const { restore } = this.keys;
+    const change = { compare: [unchanged(restore, expected)], puts: [[restore, text] as const] };
+    return (await this.#batches.change(change)) !== false;
   }
 
   /** Proves that a value of `sizeBytes` could be written to this register, without changing it. */

@@ -15,6 +15,7 @@ import { RegisterCodec } from '../registerCodec.ts';
  */
 export const PATHS = {
   cluster: '/cluster',
+  restore: '/restore',
   logs: '/logs',
   register: (logId: LogId): string => `/logs/${logId}`,
   receipt: (logId: LogId, { name }: Receipt): string => `/logs/${logId}/${name}`,

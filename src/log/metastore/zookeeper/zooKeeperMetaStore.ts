@@ -143,6 +143,21 @@ export class ZooKeeperMetaStore implements MetaStore {
     if (current !== undefined && first <= past.length) yield current;
   }
 
+  async getRestore(): Promise<string | undefined> {
+    await this.#session.sync();
+    return (await this.#session.get(PATHS.restore))?.data.toString();
+  }
+
+  async compareAndSetRestore(expected: string | undefined, text: string): Promise<boolean> {
+    await Promise.all([this.#splitGuard.assertOneCluster(), this.#session.sync()]);
+    const current = await this.#session.get(PATHS.restore);
+    if (current?.data.toString() !== expected) return false;
+    const data = Buffer.from(text);
+    if (current !== undefined) return (await this.#session.set(PATHS.restore, data, current.stat.version)).ok;
+    await this.#session.ensurePath(PATHS.logs);
+    return (await this.#session.create(PATHS.restore, data)).ok;
+  }
+
   health(): Promise<MetaStoreHealth> {
     return checkHealth(this.#session, () => this.list());
   }

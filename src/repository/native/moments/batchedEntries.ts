@@ -33,15 +33,15 @@ export async function viewWithBatches(location: ArchiveLocation, logId?: LogId):
 }
 
 /**
- * Finding a moment reads the batches of its period, and opening it reads them again. This view keeps each batch
- * from its first read to its second, so it should serve only one search.
+ * Finding a moment reads the batches of its period, and opening it reads them again. This view keeps every batch
+ * that it has read, so it should serve only one restore.
  */
 export function withSharedBatches(repository: Repository): Repository {
   const saved = new Map<string, Uint8Array>();
   return withMethods(repository, {
     get: async (key) => {
       const bytes = saved.get(key) ?? (await repository.get(key));
-      if (!saved.delete(key) && bytes !== undefined && key.endsWith('.batch')) saved.set(key, bytes);
+      if (bytes !== undefined && key.endsWith('.batch')) saved.set(key, bytes);
       return bytes;
     },
   });

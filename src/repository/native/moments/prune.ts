@@ -75,10 +75,16 @@ export async function* planMomentsPrune(
   const [newest] = newestFirst(periods);
   const expiry =
     Math.min(retention.now, newest?.isStopped ? Infinity : (newest?.lastAt ?? 0)) - retention.keepMs;
+  // A restore to the start of the retention selects the newest moment before it, however old that is.
+  const earlier = newestFirst(periods).filter(({ lastAt }) => lastAt < expiry);
+  const isNeeded =
+    (newest?.lastAt ?? 0) >= expiry &&
+    !periods.some(({ firstAt, lastAt }) => firstAt <= expiry && expiry <= lastAt);
+  const lastBefore = isNeeded ? earlier[0] : undefined;
   for (const period of periods.toSorted((a, b) => a.lastAt - b.lastAt)) {
     const { id, isOpen, lastAt, keys, sources } = period;
     const marker = keys.filter((key) => key === markerKey(clusterId, id));
-    const isExpired = lastAt < expiry || lastAt === 0;
+    const isExpired = (lastAt < expiry && period !== lastBefore) || lastAt === 0;
     // Later moments may need the entries of an open period, so it can expire only together with all of them.
     if (isOpen ? (newest?.lastAt ?? Infinity) >= expiry : !isExpired && marker.length === 0) continue;
     if (marker.length > 0 && !(await isSettled(repository, period, retention))) continue;

@@ -1,6 +1,7 @@
 import { sumBy } from '../../../core/compare.ts';
 import { asFailure, type Failure } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
+import { MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
 import type { Clock, Random } from '../../../system/ports.ts';
 import { createObject } from '../../documents.ts';
 import type { LogArchive } from '../data/logArchive.ts';
@@ -156,8 +157,12 @@ export class BatchWriter {
     const { periodMs, periodBytes } = this.#limits;
     const isOld = this.clock.steady.now() - this.#open.openedAt >= periodMs;
     const scale = Math.min(MOST_SCALE, Math.ceil(this.#open.spans.length / LOGLETS_PER_SCALE));
+    // The keys show only the first and the last moment of a period, so they would hide a gap within it.
+    const [before, next] = [this.#open.lastMoment, this.#unwritten?.moment];
+    const followsGap = before !== undefined && next !== undefined && next.at - before.at > MAX_LAG_MS;
     return (
       isOld ||
+      followsGap ||
       this.#open.heldBytes >= periodBytes * Math.max(1, scale) ||
       this.clock.hasJumped ||
       this.#mustEnd

@@ -1,12 +1,14 @@
 import { digestOf } from '../../../core/canonical.ts';
 import { chainDigest, endOfSegment, identityOf, type SnapshotPolicy } from '../../../core/chain.ts';
+import { largest, omitUndefined } from '../../../core/compare.ts';
 import { listGiven, missingFlags } from '../../../core/consent.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import { outdated } from '../../../core/findings/native/outdated.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../core/generation.ts';
-import type { LogId, RecoveryId } from '../../../core/ids.ts';
+import type { LogId, Position, RecoveryId } from '../../../core/ids.ts';
 import { findMissingLogs, listLogsWithEvidence, type MissingLogs } from '../../../core/missingLogs.ts';
 import { recordedLocations } from '../../../core/pastLocations.ts';
+import { backedUpOf } from '../../../core/reconstruct/beyondEnd.ts';
 import { isDeadOnArrival, liveMembers } from '../../../core/reconstruct/candidates.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import { listSides } from '../../../core/reconstruct/holdings.ts';
@@ -212,6 +214,11 @@ function stoodBefore({ generation, stood }: PlanInput): Generation | undefined {
   return greatestGeneration(stood === undefined ? [atLeast] : [atLeast, stood]);
 }
 
+function findRestorableEnd(observation: Observation, { logId, loss }: Reconstruction): Position | undefined {
+  const end = backedUpOf(observation, logId).reduce((most, { to }) => largest(most, to), 0n);
+  return [...loss.lost, ...loss.possiblyLost].some(({ from }) => from < end) ? end : undefined;
+}
+
 function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstruction): LogPlan {
   const { observation, consent } = input;
   const before = registerOf(observation, rebuilt.logId);
@@ -235,6 +242,7 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
     endProof: rebuilt.end?.proof.kind ?? 'none',
     trimPoint: rebuilt.trimPoint,
     loss: rebuilt.loss,
+    ...omitUndefined({ restorableTo: findRestorableEnd(observation, rebuilt) }),
     problems: rebuilt.problems.map((problem) => ({ ...problem, wouldSettle: problem.wouldSettle ?? [] })),
     wouldSettle: distinctSets(rebuilt.problems.flatMap((problem) => problem.wouldSettle ?? [])),
     changes: ruled?.changes ?? [],

@@ -3,7 +3,7 @@ import { chainPicture, type Picture } from '../../../cli/picture/picture.ts';
 import { pictureText } from '../../../cli/picture/text.ts';
 import { sameCommand } from '../../../cli/typed.ts';
 import { within, without } from '../../../core/archive.ts';
-import { consentArgs } from '../../../core/commandLine.ts';
+import { consentArgs, nextCommand } from '../../../core/commandLine.ts';
 import { grouped } from '../../../core/compare.ts';
 import { toArguments } from '../../../core/consent.ts';
 import { describeGeneration } from '../../../core/generation.ts';
@@ -260,6 +260,8 @@ function lossText(log: LogPlan): string[] {
     unknown.length > 0 && `  POSSIBLY LOST: ${intervals(unknown)}`,
     silent.length > 0 && `  LOST unless unreachable servers return: ${intervals(silent)}`,
     gone.length > 0 && `  LOST: ${intervals(gone)}`,
+    log.restorableTo !== undefined &&
+      `  The repository has entries up to ${log.restorableTo}. After the rebuild, \`${nextCommand('restore', log.logId)}\` brings back those that it holds.`,
   );
 }
 

@@ -67,7 +67,7 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'archive: moments expire with their batches',
-    'const isExpired = lastAt < expiry || lastAt === 0;',
+    'const isExpired = (lastAt < expiry && period !== lastBefore) || lastAt === 0;',
     'const isExpired = period !== newest;',
   ),
   mutation(

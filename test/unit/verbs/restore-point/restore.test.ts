@@ -70,7 +70,8 @@ async function cluster(): Promise<TestCluster> {
 async function restored(point: NativePoint, world: TestCluster, change: Change = same) {
   const { cluster, archive } = seen(world, change);
   const { repository } = archive;
-  const plan = planRestorePoint(await observePoint(cluster, repository, point));
+  const replaces = [{ clusterId: point.cluster.id, lastAt: point.at }];
+  const plan = planRestorePoint({ ...(await observePoint(cluster, repository, point)), replaces });
   const { journal } = memoryJournal({ runId: 'run', clock: world.clock });
   if (plan.decision === 'apply') await applyRestorePoint({ cluster, repository, point, plan, journal });
   return plan;

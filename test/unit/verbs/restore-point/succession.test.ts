@@ -12,13 +12,14 @@ import { verify } from '../../../../src/engines/native/verify/verify.ts';
 import { createObject } from '../../../../src/repository/documents.ts';
 import { allDataPrefix, objectOfKey } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
-import { listOrigins } from '../../../../src/repository/native/origins.ts';
+import { listRecords } from '../../../../src/repository/native/origins.ts';
 import { encodeDocument, withDigest } from '../../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
-import { observeAndPlanPoint, restorePointKind } from '../../../../src/verbs/restore/native/point/apply.ts';
+import { restorePointKind } from '../../../../src/verbs/restore/native/point/apply.ts';
+import { observeAndPlanPoint } from '../../../../src/verbs/restore/native/point/observe.ts';
 import { LOG, payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 import { newJournal } from '../../../support/repairs.ts';
@@ -67,9 +68,8 @@ const find = (world: TestCluster, wanted = 'latest') =>
   findPointToRestore(open(world).points, wanted, idOf(9));
 
 async function prune(world: TestCluster, keepFrom = Infinity) {
-  const origins = await listOrigins(world.repository, world.clusterId);
-  const plans = await planSourcesPrune(open(world).cluster, origins, keepFrom);
-  await applySourcesPrune(world.repository, origins, plans);
+  const plans = await planSourcesPrune(open(world).cluster, { keepFrom });
+  await applySourcesPrune(open(world).cluster, plans);
   return plans;
 }
 
@@ -113,15 +113,22 @@ test('latest is refused if a successor has later entries but no point, and an id
 test('finds a successor that an earlier release restored without recording it', async () => {
   const { second } = await twoClusters();
   await backUp(second, 'second');
-  await second.repository.delete(`clusters/${idOf(2)}/origin.json`);
+  for (const key of await listOriginKeys(second)) await second.repository.delete(key);
   await expect(find(second)).rejects.toMatchObject({ code: 'E_NOT_RESTORABLE' });
 });
 
-async function rewriteOrigin({ repository, clusterId }: TestCluster, rewrite) {
-  const key = `clusters/${clusterId}/origin.json`;
-  const document = JSON.parse(new TextDecoder().decode(await repository.get(key)));
-  await repository.delete(key);
-  await createObject(repository, key, encodeDocument(rewrite(document)));
+async function listOriginKeys({ repository, clusterId }: TestCluster): Promise<string[]> {
+  const records = await listRecords(repository, clusterId);
+  return [`clusters/${clusterId}/origin.json`, ...records.map(({ key }) => key)];
+}
+
+async function rewriteOrigin(world: TestCluster, rewrite) {
+  const { repository } = world;
+  for (const key of await listOriginKeys(world)) {
+    const document = JSON.parse(new TextDecoder().decode(await repository.get(key)));
+    await repository.delete(key);
+    await createObject(repository, key, encodeDocument(rewrite(document)));
+  }
 }
 
 test.each([
@@ -130,8 +137,8 @@ test.each([
 ])('an origin from a newer release stops a restore and a prune: %j', async ({ schemaVersion, added }) => {
   const { second } = await twoClusters();
   await takePoint(second, 'second');
-  await rewriteOrigin(second, ({ kind, origin }) =>
-    withDigest({ schemaVersion, kind, origin: { ...origin, ...added } }),
+  await rewriteOrigin(second, ({ digest: _, origin, ...document }) =>
+    withDigest({ ...document, schemaVersion, origin: { ...origin, ...added } }),
   );
   await expect(find(second)).rejects.toThrow(UnknownVersion);
   await expect(prune(second)).rejects.toThrow(UnknownVersion);

@@ -1,137 +1,25 @@
 import { expect, test, vi } from 'vitest';
-import { NO_EVIDENCE } from '../../../../src/core/evidence.ts';
 import { FIRST_GENERATION } from '../../../../src/core/generation.ts';
-import { type ClusterId, clusterId, logId, serverId } from '../../../../src/core/ids.ts';
+import { clusterId, logId, serverId } from '../../../../src/core/ids.ts';
 import { formatTime } from '../../../../src/core/moment.ts';
-import { Archiver } from '../../../../src/engines/native/archive/archiver.ts';
 import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
-import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/native/backup/pruneReplaced.ts';
-import { clientPorts } from '../../../../src/engines/native/cluster.ts';
 import { resolveRelativeTime } from '../../../../src/engines/native/load/cuts.ts';
 import { openLaterEntries } from '../../../../src/engines/native/load/laterEntries.ts';
-import { assertOneCluster } from '../../../../src/engines/native/observe/liveness.ts';
-import { encodePlanFile } from '../../../../src/plans/file.ts';
-import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
-import { listOrigins } from '../../../../src/repository/native/origins.ts';
-import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
-import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
-import { withMethods } from '../../../../src/system/ports.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRestore, observeAndPlan } from '../../../../src/verbs/restore/native/log/apply.ts';
-import { observeAndPlanPoint, restorePointKind } from '../../../../src/verbs/restore/native/point/apply.ts';
-import { decodePlanFile } from '../../../../src/verbs/savedPlans.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { Killed, Life } from '../../../support/faults.ts';
-import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
-import { applied, operationsOn, planned } from '../../../support/recovery.ts';
+import { applied, planned } from '../../../support/recovery.ts';
 import { admit, newJournal, wipe } from '../../../support/repairs.ts';
+import { RestoredSite } from '../../../support/restoredSite.ts';
 
 const SECOND = logId('2');
 const OTHER = clusterId('00000000-0000-4000-8000-0000000000c9');
 
-/** A cluster and its configuration. The servers format every new disk with the first cluster's id. */
-class Site {
-  configured = CLUSTER_ID;
-  readonly world: TestCluster;
-  #metaStore: MemoryMetaStore;
-  #archiver: Archiver | undefined;
-
-  constructor(world: TestCluster) {
-    this.world = world;
-    this.#metaStore = world.metaStore;
-  }
-
-  static async start(servers = 3): Promise<Site> {
-    return new Site(await TestCluster.start({ servers, snapshots: 'best-effort' }));
-  }
-
-  open(wrap = (port) => port) {
-    const { clock, random, servers } = this.world;
-    const location = { repository: wrap(this.world.repository), clusterId: this.configured };
-    const writtenBy = 'a test';
-    const archive = new LogArchive(location);
-    const cluster = operationsOn(this.world, {
-      archive,
-      clusterId: this.configured,
-      snapshots: new Snapshots({ ...location, clock, random, writtenBy }),
-      metaStore: wrap(this.#metaStore),
-      logServers: new Map([...servers].map(([id, server]) => [id, wrap(server)])),
-    });
-    return { cluster, archive, writtenBy, points: new RestorePoints(location.repository) };
-  }
-
-  log(id = LOG) {
-    return this.world.client({ ...clientPorts(this.open().cluster), logId: id });
-  }
-
-  /** Appends entries that reach only the archive's batches. Returns a time shortly after their moment. */
-  async archive(...entries: string[]): Promise<string> {
-    const { clock } = this.world;
-    this.#archiver ??= new Archiver(this.open());
-    await this.#archiver.runRound();
-    await this.log().append(payloads(...entries));
-    await clock.sleep(1_000);
-    // The first round after a reconfiguration only learns of it.
-    await this.#archiver.runRound();
-    expect((await this.#archiver.runRound({ isLast: true })).obstacle).toBeUndefined();
-    await clock.sleep(10_000);
-    return formatTime(clock.now() - 5_000);
-  }
-
-  async compact(): Promise<void> {
-    await this.#archiver.writer.close();
-  }
-
-  async pruneReplaced(keepFrom = Infinity, wrap?) {
-    const origins = await listOrigins(this.world.repository, this.configured);
-    const plans = await planSourcesPrune(this.open().cluster, origins, keepFrom);
-    await applySourcesPrune(this.open(wrap).archive.repository, origins, plans);
-    return plans;
-  }
-
-  async listArchiveKeys(id: ClusterId): Promise<string[]> {
-    const keys = await toArray(this.world.repository.list(''));
-    return keys.filter((key) => key.includes(id) && /\.(open|batch|index|entries)$/.test(key));
-  }
-
-  lose(servers: Iterable<string> = this.world.servers.keys()): void {
-    this.#archiver?.abandon();
-    this.#archiver = undefined;
-    this.#metaStore = new MemoryMetaStore();
-    for (const id of servers) wipe(this.world, id);
-  }
-
-  async plan(wanted = 'latest') {
-    const { cluster, points } = this.open();
-    const plan = await observeAndPlanPoint(cluster, points, { wanted, acceptLoss: new Set() });
-    return decodePlanFile('plan.json', encodePlanFile({ plan, evidence: NO_EVIDENCE })).plan;
-  }
-
-  async apply(plan, wrap?): Promise<void> {
-    const { cluster } = this.open(wrap);
-    const adoptClusterId = async (id: ClusterId) => {
-      this.configured = id;
-      return this.open(wrap).cluster;
-    };
-    restorePointKind.refuseUnlessApplicable(plan);
-    await assertOneCluster(this.open().cluster);
-    await restorePointKind.apply(plan, { cluster, adoptClusterId, journal: newJournal(cluster).journal });
-  }
-
-  async restore(wanted?: string): Promise<string> {
-    await this.apply(await this.plan(wanted));
-    return (await texts(this.log())).join('');
-  }
-
-  async advice(): Promise<string> {
-    return String((await assess(this.open().cluster)).next?.command);
-  }
-}
-
 test('each of several total losses is restored by the advised command, under an id of its own', async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   const ids = new Set([site.configured]);
   for (const [entry, expected] of [
     ['a', 'a'],
@@ -156,7 +44,7 @@ test('each of several total losses is restored by the advised command, under an 
 });
 
 test('a time selects the last moment before it, and the later entries are counted and exported', async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   const time = await site.archive('a');
   await site.archive('b');
   await site.log().reconfigure();
@@ -187,7 +75,7 @@ test('a time selects the last moment before it, and the later entries are counte
 });
 
 test('a time before a restore selects a moment of the earlier cluster', async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   const time = await site.archive('a');
   await site.archive('b');
   site.lose();
@@ -206,7 +94,7 @@ test.each([
 ])(
   'latest compares a restore point with a moment by their entries, if its clock is off by %i ms',
   async (skew, after, expected) => {
-    const site = await Site.start();
+    const site = await RestoredSite.start();
     await site.archive('a');
     await site.log().append(payloads('b'));
     const deps = site.open();
@@ -220,7 +108,7 @@ test.each([
 );
 
 test('a plan downloads each batch once', async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   await site.archive('a');
   site.lose();
   const get = vi.spyOn(site.world.repository, 'get');
@@ -232,7 +120,7 @@ test('a plan downloads each batch once', async () => {
 });
 
 test('the plan reports a damaged batch that hides a later moment', async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   await site.archive('a');
   const { repository } = site.world;
   const earlier = await toArray(repository.list(''));
@@ -248,7 +136,7 @@ test('the plan reports a damaged batch that hides a later moment', async () => {
 
 test('a killed restore is completed by the command that assess advises, or by its own plan', async () => {
   for (let calls = 1; ; calls += 7) {
-    const site = await Site.start();
+    const site = await RestoredSite.start();
     await site.log(SECOND).create({ clusterId: CLUSTER_ID });
     await site.archive('a', 'b');
     site.lose();
@@ -270,7 +158,7 @@ test('a killed restore is completed by the command that assess advises, or by it
 });
 
 test('restores onto servers that were already admitted at a later generation of the lost cluster', async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   site.lose([]);
   const { cluster } = site.open();
   const request = { into: cluster.metaStore, consent: { oldMetaStoreDestroyed: true } };
@@ -286,7 +174,7 @@ test('restores onto servers that were already admitted at a later generation of 
 });
 
 test('a disk that is formatted with the former id after the restore can be admitted', async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   await site.archive('a');
   site.lose();
   await site.restore();
@@ -297,7 +185,7 @@ test('a disk that is formatted with the former id after the restore can be admit
 });
 
 test('a server that has kept its data never takes a new id', async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   await site.archive('a');
   site.lose(['s1', 's2']);
   const survivor = site.world.server('s3');
@@ -316,14 +204,16 @@ test('a server that has kept its data never takes a new id', async () => {
 });
 
 test('assess proposes no older moment if a successor has backed up later entries', async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   await site.archive('a');
   site.lose();
   await site.restore();
   await site.log().append(payloads('b'));
   await backupData(site.open(), [LOG]);
   site.lose();
-  const fresh = new Site(await TestCluster.empty({ clusterId: OTHER, repository: site.world.repository }));
+  const fresh = new RestoredSite(
+    await TestCluster.empty({ clusterId: OTHER, repository: site.world.repository }),
+  );
   fresh.configured = OTHER;
   for (const one of [site, fresh]) {
     expect(await one.advice()).not.toContain('restore --to');
@@ -333,7 +223,7 @@ test('assess proposes no older moment if a successor has backed up later entries
 });
 
 test('the restore of one log uses entries that are only in batches', async () => {
-  const site = await Site.start(6);
+  const site = await RestoredSite.start(6);
   await site.archive('a', 'b');
   for (const member of await site.world.members()) member.kill();
   const deps = site.open();
@@ -344,7 +234,7 @@ test('the restore of one log uses entries that are only in batches', async () =>
 });
 
 test('a follower that outlives all disks creates no empty point, and latest skips one of an earlier release', async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   await site.log().append(payloads('a'));
   const { point } = await createNativePoint(site.open());
   site.lose();
@@ -354,7 +244,7 @@ test('a follower that outlives all disks creates no empty point, and latest skip
 });
 
 test('archived entries of a later loglet show that the end of a lost segment is final', async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   await site.archive('a');
   await site.log().reconfigure({ servers: ['s1', 's2'].map(serverId) });
   await site.archive('b');
@@ -370,7 +260,7 @@ test('archived entries of a later loglet show that the end of a lost segment is 
 
 /** The lost cluster leaves a compacted period and an open one. */
 async function replaceArchivedCluster() {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   const time = await site.archive('a');
   await site.compact();
   await site.archive('b');
@@ -419,21 +309,17 @@ test("a killed prune of a replaced cluster's archive is completed by the next on
 });
 
 test("a replaced cluster's archive is kept while the successor's moment lacks a restored log", async () => {
-  const site = await Site.start();
+  const site = await RestoredSite.start();
   await site.log(SECOND).create({ clusterId: CLUSTER_ID });
   await site.log(SECOND).append(payloads('x'));
   await site.archive('a');
   site.lose();
-  const failSecondLog = (port) =>
-    'provision' in port
-      ? withMethods(port, {
-          provision: (...args) =>
-            args[1].logId === SECOND ? Promise.reject(new Killed()) : port.provision(...args),
-        })
-      : port;
-  await expect(site.apply(await site.plan(), failSecondLog)).rejects.toThrow(Killed);
-  await site.world.clock.sleep(1_000);
-  await site.archive('b');
+  await site.killRestore('latest', 'compareAndSet', { after: 1 });
+  // A restore point by 0.6.0 did not wait for the restore.
+  await site.forgetIntent();
+  const [opened] = await site.open().cluster.metaStore.list();
+  await site.log(opened).append(payloads('b'));
+  await backupData(site.open(), [opened]);
   expect(await site.pruneReplaced()).toMatchObject([{ deleted: [] }]);
   await createNativePoint(site.open());
   expect(await site.pruneReplaced()).toMatchObject([{ deleted: [] }]);

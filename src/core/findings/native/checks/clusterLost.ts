@@ -5,11 +5,13 @@ import type { LogId, ServerId } from '../../../ids.ts';
 import { isRestoredFrom } from '../../../restorePoint.ts';
 import { inflect, listed, listOf, logsText } from '../../../text.ts';
 import type { Finding, FindingCode } from '../../finding.ts';
-import type { ClusterState } from '../clusterState.ts';
+import type { ClusterState, LogState } from '../clusterState.ts';
 
 interface TotalLoss {
   /** The servers that could not be examined. */
   readonly unheard: readonly ServerId[];
+  /** The histories that compete for `latest`, if there are several. */
+  readonly choices?: readonly { readonly description: string }[];
   /** Describes the newest restore point or archived moment. */
   readonly newest: string | undefined;
   /** The logs with backed-up entries that the point lacks. */
@@ -21,7 +23,11 @@ interface TotalLoss {
  * consistent across logs, but entries that were backed up after it can be restored only log by log, so both
  * may be reported.
  */
-export function reportTotalLoss({ unheard, newest, later }: TotalLoss): Finding[] {
+export function reportTotalLoss({ unheard, newest, later, choices = [] }: TotalLoss): Finding[] {
+  const question =
+    choices.length === 0
+      ? ''
+      : ` The restore will ask which of these is production. ${choices.map(({ description }, index) => `(${index + 1}) ${description}`).join(' ')}`;
   const mayReturn =
     unheard.length === 0 ? '' : ` ${listed(unheard)} did not answer, and may still hold entries.`;
   const lost = `The MetaStore is empty, and no reachable server holds an entry.${mayReturn}`;
@@ -34,7 +40,7 @@ export function reportTotalLoss({ unheard, newest, later }: TotalLoss): Finding[
       code: 'CLUSTER_LOST',
       message:
         `${lost} The repository has ${newest}. If the old disks are gone, restore it onto these servers. ` +
-        'They need not be admitted or formatted again. Later entries are not restored.',
+        `They need not be admitted or formatted again. Later entries are not restored.${question}`,
       next: nextCommand('restore', '--to', 'latest'),
     },
     later.length > 0 && {
@@ -69,6 +75,73 @@ export function listUnheardIfLost({
   return unheard.length > 0 && !hasOnlyNewDisks ? undefined : unheard;
 }
 
+/** A total loss after which automation has created logs on the new disks. */
+export interface LossWithNewLogs {
+  /** The backed-up logs of which no server holds a loglet. */
+  readonly lost: readonly LogId[];
+  /** The logs on the new disks. Some may have the name of a lost one. */
+  readonly created: readonly LogId[];
+}
+
+/**
+ * Judges by what the servers hold of the backed-up logs. `backedUp` are the logs of the newest moment or restore
+ * point, or those with backed-up entries if there is none.
+ */
+export function findLossWithNewLogs(
+  { observation, unreadable, servers, logs }: ClusterState,
+  backedUp?: ReadonlySet<LogId>,
+): LossWithNewLogs | undefined {
+  if (!observation.registerReadable || unreadable.size > 0) return undefined;
+  if ([...servers.values()].some(({ state }) => state === 'unreachable' || state === 'foreign'))
+    return undefined;
+  const disks = new Set(
+    observation.servers.flatMap(({ answer }) => (answer.kind === 'silent' ? [] : answer.status.storeId)),
+  );
+  const isGone = ({ snapshot }: LogState): boolean =>
+    snapshot?.segments.every(({ nodeset, copies = [] }) =>
+      [...nodeset, ...copies].every(({ storeId }) => !disks.has(storeId)),
+    ) ?? false;
+  const isOnNewDisks = ({ register }: LogState): boolean =>
+    register?.segments.every(({ nodeset }) => nodeset.every(({ storeId }) => disks.has(storeId))) ?? false;
+  const lost = logs.filter(isGone);
+  const created = logs.filter(({ register }) => register !== undefined);
+  const isExplained = logs.every((log) => isGone(log) || (isOnNewDisks(log) && !backedUp?.has(log.logId)));
+  if (!isExplained || created.length === 0 || !created.every(isOnNewDisks)) return undefined;
+  if (!lost.some(({ logId }) => backedUp?.has(logId) ?? true)) return undefined;
+  return { lost: lost.map(({ logId }) => logId), created: created.map(({ logId }) => logId) };
+}
+
+/** `newest` describes the newest restore point or archived moment. */
+export function reportLossWithNewLogs(
+  { lost, created }: LossWithNewLogs,
+  newest: string | undefined,
+): Finding {
+  const loss =
+    `No server holds an entry of the backed-up ${logsText(lost)}: all disks were replaced, and ` +
+    `${logsText(created)} ${inflect(created.length, 'was', 'were')} created afterwards.`;
+  const startOver =
+    `stop what creates logs, save the new entries with \`vlog-dr log read ${created[0]}\`${created.length > 1 ? ' and likewise for the other new logs' : ''}, ` +
+    'start the MetaStore and the LogServers on empty directories, and run `vlog-dr guide`';
+  if (created.some((logId) => lost.includes(logId)))
+    return {
+      code: 'CLUSTER_LOST',
+      message: `${loss} The repository has ${newest ?? 'the backed-up entries'}, but a new log has taken the name of an old one. To restore, ${startOver}.`,
+      next: null,
+      playbook: null,
+    };
+  const consistent =
+    newest === undefined
+      ? ''
+      : ` To restore ${newest} instead, which is consistent across all logs, ${startOver}.`;
+  return {
+    code: 'ENTRIES_ONLY_IN_REPOSITORY',
+    message:
+      `${loss} If the old disks are gone, \`vlog-dr playbook run restore-in-place\` brings back every backed-up entry, ` +
+      `and keeps the new ${inflect(created.length, 'log')}.${consistent}`,
+    next: nextCommand('playbook run', 'restore-in-place'),
+  };
+}
+
 /**
  * Recommends the restore to a cluster without logs, if the repository has a point of an earlier one with its
  * name.
@@ -92,6 +165,15 @@ export function reportPredecessor(backup: {
   return { code: 'RESTORE_AVAILABLE', message, next: nextCommand('restore', '--to', wanted) };
 }
 
+/** If only a new start leads back to the backups, the remedies for single logs would lead away from them. */
+export function dropLogFindings(
+  findings: readonly Finding[],
+  ofLoss: readonly Finding[],
+): readonly Finding[] {
+  const needsNewStart = ofLoss.some(({ code, next }) => code === 'CLUSTER_LOST' && next === null);
+  return needsNewStart ? findings.filter(({ logId }) => logId === undefined) : findings;
+}
+
 /** Recommends `restore` for the lost positions of these logs, before the operator gives them up. */
 export function adviseRestore(findings: readonly Finding[], restorable: ReadonlySet<LogId>): Finding[] {
   return findings.map((finding) => {
@@ -107,7 +189,10 @@ export function adviseRestore(findings: readonly Finding[], restorable: Readonly
  */
 export function listRestoredPoints({ observation, servers }: ClusterState): Set<string> {
   if ([...servers.values()].some(({ state }) => state === 'unreachable')) return new Set();
-  return new Set(listLoglets(observation).flatMap((one) => one.descriptor.restored?.point ?? []));
+  const points = listLoglets(observation).map(({ descriptor: { restored, logId, logletId } }) =>
+    restored && isRestoredFrom(restored.point, logId, logletId) ? restored.point : undefined,
+  );
+  return new Set(points.filter((point) => point !== undefined));
 }
 
 /** Findings on a log that the restore has begun. Resuming the restore clears them. */

@@ -7,6 +7,7 @@ import { barred, runChecks } from '../../../../core/findings/native/findings.ts'
 import type { LogId } from '../../../../core/ids.ts';
 import { joined } from '../../../../core/reconstruct/segments.ts';
 import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
+import { describeRestoreAs } from '../../../../core/restorePoint.ts';
 import { intervals, listOf, plural } from '../../../../core/text.ts';
 import { type DataBackup, requireArchive, requireRegister } from '../../../../engines/native/cluster.ts';
 import {
@@ -146,7 +147,9 @@ function restoreText(plan: RestorePlan, { isVerbose }: Output): string {
   return [
     titleOf(plan, `restore log ${plan.logId} from ${plan.repository.url}`),
     ...(isShort ? summarizeSegments(plan.segments) : plan.segments.flatMap(segmentText)),
-    plan.segments.length === 0 ? 'Every position can be read.' : VERDICTS[plan.verdict],
+    plan.segments.length === 0
+      ? `Every position from the trim point on can be read. ${describeRestoreAs(plan.logId)}`
+      : VERDICTS[plan.verdict],
     ...endingText(plan),
   ].join('\n');
 }

@@ -1,101 +1,195 @@
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
+import type { ClusterId } from '../../../../core/ids.ts';
 import { clusterId } from '../../../../core/ids.ts';
+import type { ClusterProgress } from '../../../../core/lineage.ts';
 import { encodeLogStep } from '../../../../core/logSteps.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { listed, listOf, plural } from '../../../../core/text.ts';
+import { isRestoredFrom } from '../../../../core/restorePoint.ts';
+import { listed, listOf, logsText, plural } from '../../../../core/text.ts';
 import { type Cluster, requireArchive } from '../../../../engines/native/cluster.ts';
-import { findPointToRestore, recordOrigin } from '../../../../engines/native/load/choosePoint.ts';
+import { listChoices, listReplaced } from '../../../../engines/native/load/chooseHistory.ts';
+import { ClusterHistories } from '../../../../engines/native/load/clusterHistories.ts';
 import { findExactCut, type OpenCut, openCut } from '../../../../engines/native/load/cuts.ts';
+import { dropLeftovers } from '../../../../engines/native/load/earlierRestore.ts';
 import { admitStores, observeEmptyServers } from '../../../../engines/native/load/emptyServers.ts';
-import { countLaterEntries } from '../../../../engines/native/load/laterEntries.ts';
-import { findUnreadablePositions, withoutPositions } from '../../../../engines/native/load/pointDamage.ts';
+import { proveMayRestore } from '../../../../engines/native/load/placeRestored.ts';
+import { withoutPositions } from '../../../../engines/native/load/pointDamage.ts';
+import type { PlannedRestore, Restoring } from '../../../../engines/native/load/recordRestore.ts';
+import { beginRestore, enterStage, finishRestore } from '../../../../engines/native/load/recordRestore.ts';
+import type { RefillRequest } from '../../../../engines/native/load/refillLog.ts';
 import { type RefillLog, refillLogs } from '../../../../engines/native/load/refillLog.ts';
-import { observePoint } from '../../../../engines/native/observe/observePoint.ts';
+import { readAllRegisters } from '../../../../engines/native/observe/observePoint.ts';
+import { readRestoreState } from '../../../../log/restoreState.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
-import { applier, type Procedure, planner, runSteps } from '../../../../plans/steps.ts';
+import { applier, checkStep, type Procedure, planner, runSteps } from '../../../../plans/steps.ts';
 import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import type { NativePoint } from '../../../../repository/restorePoint.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import type { Step, Steps } from '../../../../runs/step.ts';
 import type { Applying, NativePlanKind } from '../../../planTarget.ts';
+import { timingText } from '../timing.ts';
+import type { PlannedPoint } from './plan.ts';
 import { draftRestorePoint, type RestorePointPlan } from './plan.ts';
-import { cutTitle, laterText, leftBehindText, lossText, restorePointText } from './text.ts';
+import { cutTitle, laterText, leftBehindText, lossText, restorePointText, roleText } from './text.ts';
 
 interface PointApply extends Applying<RestorePointPlan> {
   readonly repository: Repository;
   readonly point: NativePoint;
-  /** Connects to the cluster under the id that the plan gives it. The default is `cluster`. */
-  readonly openTarget?: () => Promise<Cluster>;
+  /** The cluster under the id that the plan gives it. The default is `cluster`. */
+  readonly target?: Cluster;
+  /** Writes that id into the configuration. */
+  readonly adoptClusterId?: (clusterId: ClusterId) => Promise<unknown>;
 }
 
-async function connectTarget({ cluster, openTarget }: PointApply): Promise<Cluster> {
-  return (await openTarget?.()) ?? cluster;
+function toRestoring({ cluster, target = cluster, plan, point }: PointApply): Restoring {
+  const planned: PlannedRestore = {
+    schemaVersion: 1,
+    clusterId: target.clusterId,
+    ...(plan.newClusterId && { formerId: plan.cluster.id }),
+    source: point.cluster.id,
+    point: { id: point.id, at: point.at },
+    requested: plan.requested ?? point.id,
+    replaces: plan.replaces ?? [],
+    servers: plan.servers,
+  };
+  return { cluster: target, planned, logs: point.logs };
 }
 
 /**
- * The origin is recorded first, then the configuration is changed, and the stores last. After a crash at any
- * point, the configured cluster therefore recognizes every store, by its current id or by a former one.
+ * The restore is recorded first, then the configuration is changed, and the stores last. A client that can use the
+ * stores therefore always sees the record. After a crash at any point, the configured cluster recognizes every
+ * store, by its current id or by a former one.
  */
-function preparationSteps({ newClusterId, admit }: Draft<RestorePointPlan>): Steps<PointApply> {
+function preparationSteps({
+  newClusterId,
+  admit,
+  abandons,
+  logs,
+  replaces,
+}: Draft<RestorePointPlan>): Steps<PointApply> {
   return [
+    logs[0] && checkStep(checkAccess, 'Check that the servers and the MetaStore accept changes.'),
+    {
+      name: 'record the restore',
+      describe:
+        `Record that the cluster is being restored as a ${replaces?.length === 0 ? 'copy' : 'replacement'}. ` +
+        'Until it has finished, clients get E_RESTORING, and followers wait.',
+      run: async (input: PointApply) => {
+        await assertStillFree(input);
+        await beginRestore(toRestoring(input), abandons?.id);
+      },
+    },
     newClusterId && {
       name: 'give the cluster a new id',
       describe:
         `Write the new cluster id ${newClusterId} into the configuration file, ` +
         'so that servers and clients of the lost cluster cannot mix with the restored one.',
-      run: async (input: PointApply) => {
-        const { cluster, plan, point } = input;
-        const { repository } = requireArchive(cluster);
-        if (cluster.clusterId !== newClusterId) await assertStillEmpty(cluster, plan);
-        await recordOrigin({ ...cluster, clusterId: newClusterId }, repository, point, plan.cluster.id);
-        await connectTarget(input);
-      },
+      run: async ({ adoptClusterId }: PointApply) => void (await adoptClusterId?.(newClusterId)),
     },
     admit && {
       name: 'admit the servers',
       describe: `Admit the empty stores of ${listed(admit.map(({ server }) => server))}.`,
-      run: async (input: PointApply) => admitStores(await connectTarget(input), admit),
+      run: async (input: PointApply) => {
+        const restoring = toRestoring(input);
+        // If the operator had to set the new id by hand, the MetaStore's prefix may have changed only now.
+        if ((await readRestoreState(restoring.cluster)) === undefined)
+          await beginRestore(restoring, abandons?.id);
+        await admitStores(restoring.cluster, admit);
+      },
+    },
+    abandons && {
+      name: 'abandon the earlier restore',
+      describe: `Delete the entries that the restore of ${formatTime(abandons.at)} has written.`,
+      run: dropAbandoned,
     },
   ];
 }
 
-async function assertStillEmpty(cluster: Cluster, { admit = [] }: RestorePointPlan): Promise<void> {
-  const { joining } = await observeEmptyServers(cluster, requireArchive(cluster).repository);
-  if (admit.every((planned) => joining.some(({ storeId }) => storeId === planned.storeId))) return;
-  throw refusal('E_PLAN_OUT_OF_DATE', {
-    message: 'Since the plan was made, the cluster has gained data, or one of its empty stores has gone.',
-  });
+/** No register can name a loglet of an abandoned restore, because that restore can no longer reach `opening`. */
+async function dropAbandoned(input: PointApply): Promise<void> {
+  const restoring = toRestoring(input);
+  const { cluster } = restoring;
+  await enterStage(restoring, 'copying');
+  const registered = new Set(await cluster.metaStore.list());
+  await dropLeftovers(
+    cluster,
+    ({ restored, logId }) => restored?.point !== input.point.id && !registered.has(logId),
+  );
 }
 
-/** Restores several logs at once, each in a step of its own. */
+async function checkAccess(input: PointApply): Promise<void> {
+  for (const { logId } of input.plan.logs.slice(0, 1))
+    await proveMayRestore(toRestoring(input).cluster, logId);
+}
+
+/** The record of a restore stops the creation of logs, so an outdated plan must not get as far as writing it. */
+async function assertStillFree(input: PointApply): Promise<void> {
+  const { cluster, plan } = input;
+  const { newClusterId, admit = [], point } = plan;
+  if (newClusterId !== undefined && cluster.clusterId !== newClusterId) {
+    const { joining } = await observeEmptyServers(cluster, requireArchive(cluster).repository);
+    if (!admit.every((planned) => joining.some(({ storeId }) => storeId === planned.storeId)))
+      throw refusal('E_PLAN_OUT_OF_DATE', {
+        message: 'Since the plan was made, the cluster has gained data, or one of its empty stores has gone.',
+      });
+  }
+  const registers = await readAllRegisters(toRestoring(input).cluster);
+  const taken = plan.logs.filter(({ logId }) => {
+    const first = registers.get(logId)?.segments[0];
+    return first !== undefined && !isRestoredFrom(point.id, logId, first.logletId);
+  });
+  if (taken.length > 0)
+    throw refusal('E_PLAN_OUT_OF_DATE', {
+      message: `Since the plan was made, the cluster has gained ${logsText(taken.map(({ logId }) => logId))}.`,
+    });
+}
+
+/** Copies several logs at once, each in a step of its own. No log exists until all of them are complete. */
 function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointApply, void> {
   const { logs } = plan;
-  const open = logs.filter(({ state }) => state !== 'there');
-  const steps = open.map(
-    ({ logId, from, end, bytes, state }): Step<PointApply & { readonly refill: RefillLog }> => ({
+  const missing = logs.filter(({ state }) => state === 'to restore');
+  const copySteps = missing.map(
+    ({ logId, from, end, bytes }): Step<PointApply & { readonly refill: RefillLog }> => ({
       name: encodeLogStep({ logId, action: 'restore' }),
-      describe:
-        state === 'to restore'
-          ? `Write the entries ${from} to ${end} of log ${logId} (${bytes} bytes) to new servers, ` +
-            `then accept appends starting at ${end}.`
-          : `Let log ${logId} accept appends. Its entries are already restored.`,
+      describe: `Write the entries ${from} to ${end} of log ${logId} (${bytes} bytes) to new servers.`,
       run: ({ refill }) => refill(logId),
     }),
   );
   const lost = new Map(logs.map(({ logId, unreadable }) => [logId, unreadable]));
-  const run = async (input: PointApply): Promise<void> => {
+  const toRefill = (input: PointApply, goal: 'copy' | 'open'): RefillRequest => {
     const readable = input.point.logs.map((log) => withoutPositions(log, lost.get(log.logId) ?? []));
-    const point = { ...input.point, logs: readable };
-    const cluster = await connectTarget(input);
-    await refillLogs({ ...input, cluster, point }, steps, (step, refill) =>
+    return { ...input, cluster: toRestoring(input).cluster, point: { ...input.point, logs: readable }, goal };
+  };
+  const copy = async (input: PointApply): Promise<void> => {
+    await enterStage(toRestoring(input), 'copying');
+    await refillLogs(toRefill(input, 'copy'), copySteps, (step, refill) =>
       runSteps([step], { ...input, refill }),
     );
   };
-  return { steps: [...preparationSteps(plan), { inner: steps, run }], result: () => undefined };
+  const open: Step<PointApply> = {
+    name: 'open the logs',
+    describe: 'Let each log accept appends from its end on.',
+    run: async (input) => {
+      // A run that was killed while it abandoned another restore may have left entries of that one.
+      if (plan.isResumed || plan.abandons) await dropAbandoned(input);
+      await enterStage(toRestoring(input), 'opening');
+      const closed = logs.filter(({ state }) => state !== 'there');
+      await refillLogs(toRefill(input, 'open'), closed, ({ logId }, refill) => refill(logId));
+    },
+  };
+  const finish: Step<PointApply> = {
+    name: 'finish the restore',
+    describe: 'Record that the restore has finished.',
+    run: (input) => finishRestore(toRestoring(input)),
+  };
+  return {
+    steps: [...preparationSteps(plan), { inner: copySteps, run: copy }, open, finish],
+    result: () => undefined,
+  };
 }
 
 export const applyRestorePoint = applier(restoreSteps);
@@ -103,6 +197,7 @@ export const applyRestorePoint = applier(restoreSteps);
 export const restorePointKind: NativePlanKind<RestorePointPlan> = {
   recap: (plan) => [
     `Loss: every log returns to its state of ${formatTime(plan.point.at)}, and loses its later entries.`,
+    ...listOf(timingText(plan), roleText(plan)),
     ...lossText(plan),
     ...leftBehindText(plan),
   ],
@@ -110,25 +205,23 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
   text: restorePointText,
   exitCode: ({ decision, needs }) => (decision === 'refuse' || needs.length > 0 ? EXIT.attention : EXIT.done),
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
-  apply: async (plan, { cluster, journal, adoptClusterId }) => {
+  apply: async (saved, { cluster, journal, connectAs, adoptClusterId }) => {
     const { repository } = requireArchive(cluster);
-    const { newClusterId } = plan;
-    const cut = await openPlannedCut(withSharedBatches(repository), plan);
-    if (newClusterId === undefined) await recordOrigin(cluster, repository, cut.point);
-    let adopted: Promise<Cluster> | undefined;
-    const openTarget = () => {
-      adopted ??= newClusterId === undefined ? Promise.resolve(cluster) : adoptClusterId(newClusterId);
-      return adopted;
-    };
-    await applyRestorePoint({ ...cut, cluster, plan, journal, openTarget });
+    const { newClusterId } = saved;
+    const cut = await openPlannedCut(withSharedBatches(repository), saved.point);
+    const plan = { ...saved, replaces: saved.replaces ?? (await listReplacedByDefault(repository, saved)) };
+    const target = newClusterId === undefined ? cluster : await connectAs(newClusterId);
+    await applyRestorePoint({ ...cut, cluster, target, plan, journal, adoptClusterId });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
     const losses = lossText(plan);
     return {
       results: { restored },
       text: listOf(
-        `${losses.length === 0 ? 'OK' : 'WARN'}: ${plan.cluster.name} has the ${plural(restored.length, 'log')} of ${cutTitle(plan)}, ` +
+        `${losses.length === 0 ? 'OK' : 'WARN'}: ${plan.cluster.name} has the ${plural(restored.length, 'log')} of ${cutTitle(plan.point)}, ` +
           'restored up to that point. Appends are accepted again.',
+        timingText(plan),
         ...losses,
+        plan.replaces.length === 0 && roleText(plan),
         laterText(plan),
         newClusterId &&
           `The cluster's id is now ${newClusterId}. Clients need the changed configuration, and a restart.`,
@@ -139,34 +232,28 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
   },
 };
 
-async function openPlannedCut(repository: Repository, plan: RestorePointPlan): Promise<OpenCut> {
-  const { point } = plan;
+/** A plan of 0.6.0 or earlier does not say what its restore replaces. */
+async function listReplacedByDefault(
+  repository: Repository,
+  plan: RestorePointPlan,
+): Promise<ClusterProgress[]> {
+  const destination = {
+    clusterId: plan.cluster.id,
+    name: plan.cluster.name,
+    isLost: plan.newClusterId !== undefined,
+  };
+  const histories = await ClusterHistories.read(repository, destination);
+  const choices = await listChoices(histories, destination);
+  return await listReplaced(histories, destination, choices, clusterId(plan.point.cluster.id));
+}
+
+export async function openPlannedCut(repository: Repository, point: PlannedPoint): Promise<OpenCut> {
   const cut = await findExactCut(new RestorePoints(repository), clusterId(point.cluster.id), point);
   if (cut !== undefined) return await openCut(repository, cut);
   throw refusal('E_UNKNOWN_POINT', {
-    message: `${repository.url} no longer has an intact record of ${cutTitle(plan)}.`,
+    message: `${repository.url} no longer has an intact record of ${cutTitle(point)}.`,
     hint: 'Run `vlog-dr restore-point list` to see what can be restored.',
   });
 }
 
 export const planRestorePoint = planner(draftRestorePoint, restoreSteps);
-
-/** Selects the point or the moment, reads it, and plans its restore. Changes nothing. */
-export async function observeAndPlanPoint(
-  cluster: Cluster,
-  points: RestorePoints,
-  { wanted, acceptLoss }: { readonly wanted: string; readonly acceptLoss: ReadonlySet<string> },
-): Promise<RestorePointPlan> {
-  const empty = await observeEmptyServers(cluster, points.repository);
-  const details = { name: cluster.name, isLost: empty.isLost };
-  const shared = new RestorePoints(withSharedBatches(points.repository));
-  const { repository, ...chosen } = await findPointToRestore(shared, wanted, cluster.clusterId, details);
-  const state = await observePoint(cluster, repository, chosen.point);
-  // The read finds the missing objects again, as positions that the operator can give up.
-  const logs = state.logs.map((log) => ({ ...log, problems: [] }));
-  const observed = { ...state, ...chosen, logs, empty, later: await countLaterEntries(repository, state) };
-  const unread = planRestorePoint(observed);
-  if (unread.decision !== 'apply') return unread;
-  const unreadable = await findUnreadablePositions(repository, observed, cluster.reporter);
-  return planRestorePoint({ ...observed, unreadable, acceptLoss });
-}

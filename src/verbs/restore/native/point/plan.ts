@@ -12,19 +12,26 @@ import {
   spanSchema,
   storeIdSchema,
 } from '../../../../core/codec/common.ts';
+import { nextCommand } from '../../../../core/commandLine.ts';
+import { omitUndefined } from '../../../../core/compare.ts';
 import { planConsents } from '../../../../core/consent.ts';
 import { type ClusterId, type LogId, clusterId as toClusterId } from '../../../../core/ids.ts';
+import { progressSchema } from '../../../../core/lineage.ts';
+import { formatTime } from '../../../../core/moment.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../../core/quorum.ts';
 import { findPointDoubt, findPointObstacles, isRestoredFrom } from '../../../../core/restorePoint.ts';
 import { listed, listOf, ranges } from '../../../../core/text.ts';
 import type { OpenCut } from '../../../../engines/native/load/cuts.ts';
+import type { EarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
 import type { EmptyServers } from '../../../../engines/native/load/emptyServers.ts';
 import type { HeldLog, PointState } from '../../../../engines/native/observe/observePoint.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
+import type { NativePoint } from '../../../../repository/restorePoint.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
+import { timingShape } from '../timing.ts';
 
-const plannedLogSchema = z.strictObject({
+export const plannedLogSchema = z.strictObject({
   logId: logIdSchema,
   from: positionSchema,
   end: positionSchema,
@@ -46,20 +53,36 @@ const plannedLogSchema = z.strictObject({
   laterTo: positionSchema.exactOptional(),
 });
 
+export const plannedPointSchema = z.strictObject({
+  id: pointIdSchema,
+  name: pointNameSchema.exactOptional(),
+  at: z.number().int().min(0),
+  cluster: z.strictObject({ id: z.string(), name: z.string() }),
+  /** It is a moment of the continuous archive, and not a restore point. */
+  archived: z.literal(true).exactOptional(),
+});
+export type PlannedPoint = Frozen<z.infer<typeof plannedPointSchema>>;
+
+export function toPlannedPoint({ id, name, at, cluster }: NativePoint, isArchived = false): PlannedPoint {
+  return { id, at, cluster, ...omitUndefined({ name }), ...(isArchived && { archived: true }) };
+}
+
 /** `restore --to POINT`: restores all logs of a lost cluster, as of one moment, into an empty cluster. */
 export const restorePointPlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('restore-point'),
   command: z.literal('restore'),
   repository: z.string(),
-  point: z.strictObject({
-    id: pointIdSchema,
-    name: pointNameSchema.exactOptional(),
-    at: z.number().int().min(0),
-    cluster: z.strictObject({ id: z.string(), name: z.string() }),
-    /** It is a moment of the continuous archive, and not a restore point. */
-    archived: z.literal(true).exactOptional(),
-  }),
+  point: plannedPointSchema,
+  ...timingShape,
+  /** The value of `--to`, as the restore was first given it. */
+  requested: z.string().exactOptional(),
+  /** The clusters that the restored one replaces. Empty for a copy, and absent in plans of 0.6.0 and earlier. */
+  replaces: z.array(progressSchema).exactOptional(),
+  /** An earlier run has begun this restore. */
+  isResumed: z.literal(true).exactOptional(),
+  /** The unfinished restore of another moment, which is given up. */
+  abandons: z.strictObject({ id: z.string(), at: z.number() }).exactOptional(),
   /** The id that replaces the configured one, which belongs to the lost cluster. */
   newClusterId: clusterIdSchema.exactOptional(),
   /** The empty stores that join the restored cluster. */
@@ -82,9 +105,15 @@ export const restorePointResultSchema = plannedResult(restorePointPlanSchema.sha
 
 interface PointInput
   extends PointState,
-    Pick<RestorePointPlan, 'leftBehind' | 'later'>,
+    Pick<RestorePointPlan, 'leftBehind' | 'later' | 'requested' | 'requestedAt' | 'nextAt' | 'replaces'>,
     Partial<Pick<OpenCut, 'isArchived' | 'damage'>> {
   readonly empty?: EmptyServers;
+  readonly unfinished?: EarlierRestore | undefined;
+  readonly mayAbandon?: boolean | undefined;
+  /** The reasons why the logs cannot be placed on the servers. */
+  readonly misplaced?: readonly string[];
+  /** Remarks that do not prevent the restore. */
+  readonly notes?: readonly string[];
   readonly unreadable?: ReadonlyMap<LogId, readonly Span[]>;
   readonly acceptLoss?: ReadonlySet<string>;
 }
@@ -97,18 +126,28 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
   const clusterId = newClusterId ?? cluster.clusterId;
   const servers = [...new Set([...observed.servers, ...joining.map(({ serverId }) => serverId)])].sort();
   const logs = observed.logs.map((held) => plannedLog(observed, held));
+  const { unfinished, requested, requestedAt, nextAt, replaces, notes = [] } = observed;
+  const isResumed = unfinished?.point.id === point.id;
+  const other = isResumed ? undefined : unfinished;
+  const unabandoned = other ? findAbandonObstacles(other, { ...observed, servers }) : [];
+  const obstacles =
+    unabandoned.length > 0
+      ? unabandoned
+      : findPointObstacles({ ...observed, cluster: { clusterId }, servers });
+  const needsServers = obstacles.length === 0 && logs.some(({ state }) => state === 'to restore');
   const problems = [
-    ...findPointObstacles({ ...observed, cluster: { clusterId }, servers }),
+    ...obstacles,
+    ...(needsServers ? (observed.misplaced ?? []) : []),
     ...findOutdatedServers(joining, clusterId),
   ];
-  const open = logs.filter(({ state }) => state !== 'there');
+  const hasWork = isResumed || logs.some(({ state }) => state !== 'there');
   const damaged = [...(observed.unreadable ?? [])];
   const { needs, given } = planConsents(
     damaged.map(([logId]) => ({ kind: 'accept-loss', subject: logId }) as const),
     ({ subject }) => ['all', subject].some((name) => observed.acceptLoss?.has(name)),
   );
   const isRefused = problems.length > 0 || given.length < needs.length;
-  const decision = isRefused ? 'refuse' : open.length > 0 ? 'apply' : 'nothing to do';
+  const decision = isRefused ? 'refuse' : hasWork ? 'apply' : 'nothing to do';
   const held = new Set(point.logs.map(({ logId }) => logId));
   return {
     schemaVersion: 1,
@@ -120,13 +159,15 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
       ...problems,
       ...damaged.map(([logId, spans]) => describeDamage(logId, spans)),
       ...damage.map((key) => `A later moment may have been recorded, but the archive is damaged at ${key}.`),
+      ...(problems.length > 0 ? [] : notes),
     ],
     needs,
     given,
     assumptions:
       decision === 'apply'
         ? listOf(
-            ...ASSUMPTIONS,
+            replaces?.length !== 0 && REPLACED_IS_UNUSED,
+            NO_NEWER_DATA,
             ...unsignedAssumption(observed),
             findPointDoubt(point),
             isLost &&
@@ -135,13 +176,10 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
           )
         : [],
     repository,
-    point: {
-      id: point.id,
-      at: point.at,
-      cluster: point.cluster,
-      ...(point.name !== undefined && { name: point.name }),
-      ...(observed.isArchived && { archived: true }),
-    },
+    point: toPlannedPoint(point, observed.isArchived),
+    ...omitUndefined({ requested, requestedAt, nextAt, replaces }),
+    ...(isResumed && { isResumed }),
+    ...(other && unabandoned.length === 0 && { abandons: other.point }),
     ...(newClusterId && { newClusterId }),
     ...(joining.length > 0 && {
       admit: joining.map(({ serverId, storeId }) => ({ server: serverId, storeId })),
@@ -152,6 +190,28 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
     createdLater: observed.knownLogs.filter((logId) => !held.has(logId)),
     ...(leftBehind.length > 0 && { leftBehind }),
   };
+}
+
+/** A restore never finishes that of another moment. The operator must say which of the two is meant. */
+function findAbandonObstacles(
+  { point, stage, servers: holders }: EarlierRestore,
+  { mayAbandon, servers }: Pick<PointInput, 'mayAbandon' | 'servers'>,
+): string[] {
+  const unfinished =
+    `The restore of another moment, ${formatTime(point.at)}, is unfinished. ` +
+    `To finish that one, run \`${nextCommand('restore', '--to', point.id, '--apply')}\`.`;
+  const startOver =
+    'stop the MetaStore and the LogServers, start them on empty directories, and run this command again';
+  if (stage === 'opening')
+    return [
+      `${unfinished} It has begun to open its logs, and clients may have appended to them. To give it up all the same, ${startOver}.`,
+    ];
+  if (!mayAbandon) return [`${unfinished} To give it up and restore this moment instead, add --abandon.`];
+  const away = [...new Set(holders)].filter((id) => !servers.includes(id));
+  if (away.length === 0) return [];
+  return [
+    `${unfinished} To give it up, start ${listed(away)}, which may hold some of its entries. If that is impossible, ${startOver}.`,
+  ];
 }
 
 /**
@@ -173,18 +233,18 @@ function findOutdatedServers(joining: EmptyServers['joining'], target: ClusterId
     );
 }
 
-function describeDamage(logId: LogId, spans: readonly Span[]): string {
+export function describeDamage(logId: LogId, spans: readonly Span[]): string {
   return (
     `Positions ${ranges(spans)} of log ${logId} are no longer in the repository, or are damaged. ` +
     'Later entries, also in other logs, may depend on them. An earlier moment or restore point may be intact.'
   );
 }
 
-const ASSUMPTIONS = [
+const REPLACED_IS_UNUSED =
   'The lost cluster is gone or no longer in use. ' +
-    'The restored cluster is a separate cluster, and the two are unaware of each other.',
-  'Data that applications keep outside the logs (snapshots, databases) is not newer than the restored moment.',
-];
+  'The restored cluster is a separate cluster, and does not get its later entries.';
+const NO_NEWER_DATA =
+  'Data that applications keep outside the logs (snapshots, databases) is not newer than the restored moment.';
 
 function plannedLog(observed: PointInput, held: HeldLog): RestorePointPlan['logs'][number] {
   const { log, objects, bytes, heldTo } = held;

@@ -2,9 +2,20 @@ import type { Output } from '../../../../cli/app.ts';
 import { decodeLogStep } from '../../../../core/logSteps.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { describeLogGaps } from '../../../../core/restorePoint.ts';
-import { listOf, logsText, momentText, plural, ranges, truncateLines } from '../../../../core/text.ts';
+import {
+  inflect,
+  listed,
+  listOf,
+  logsText,
+  momentText,
+  plural,
+  ranges,
+  truncateLines,
+} from '../../../../core/text.ts';
+import type { PlanAction } from '../../../../plans/plan.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
-import type { RestorePointPlan } from './plan.ts';
+import { timingText } from '../timing.ts';
+import type { PlannedPoint, RestorePointPlan } from './plan.ts';
 
 /** Formats the plan of a whole-cluster restore for the operator to review. */
 export function restorePointText(plan: RestorePointPlan, { table }: Output): string {
@@ -20,19 +31,21 @@ export function restorePointText(plan: RestorePointPlan, { table }: Output): str
       : 'already restored',
   ]);
   // The table already describes the step of each log.
-  const preparation = plan.actions.filter(({ step }) => decodeLogStep(step) === undefined);
-  const actions = listOf(
-    ...preparation,
-    plan.actions.length > 0 && {
-      step: 'restore',
-      says: 'Write each log to the servers, and let it accept appends from its end on.',
-    },
-  );
+  const isOfLog = ({ step }: PlanAction): boolean => decodeLogStep(step) !== undefined;
+  const first = plan.actions.find(isOfLog);
+  const actions = plan.actions
+    .filter((action) => action === first || !isOfLog(action))
+    .map((action) =>
+      action === first ? { step: 'restore', says: 'Write the entries of each log to the servers.' } : action,
+    );
   return listOf(
-    titleOf(plan, `restore ${point.cluster.name} to ${cutTitle(plan)}`),
+    titleOf(plan, `restore ${point.cluster.name} to ${cutTitle(point)}`),
     point.archived
       ? 'This moment contains every entry that was acknowledged before it.'
       : `The restore point was created on ${momentText(point.at)}.`,
+    timingText(plan),
+    plan.isResumed && 'An earlier run has begun this restore. This plan finishes it.',
+    plan.decision !== 'refuse' && roleText(plan),
     table(['log', 'from', 'end', 'bytes', 'later entries in the repository'], rows),
     'GONE: every entry at or after the end of its log. It is unknown how many never reached the repository.',
     createdLater.length > 0 && `GONE: logs created after the point: ${createdLater.join(', ')}`,
@@ -43,7 +56,21 @@ export function restorePointText(plan: RestorePointPlan, { table }: Output): str
   ).join('\n');
 }
 
-export function cutTitle({ point }: RestorePointPlan): string {
+/** Says whether the restored cluster takes the place of another one. */
+export function roleText({ replaces, cluster, point }: RestorePointPlan): string | undefined {
+  if (replaces === undefined) return undefined;
+  if (replaces.length === 0)
+    return `COPY: ${cluster.name} replaces no cluster. Its backups never change what ${point.cluster.name} restores or keeps.`;
+  const clusters = replaces.map(({ clusterId, lastAt }) =>
+    lastAt === 0 ? clusterId : `${clusterId} (last moment ${momentText(lastAt)})`,
+  );
+  return (
+    `REPLACES: ${inflect(clusters.length, 'cluster')} ${listed(clusters)}. Later restores will use the backups of the restored cluster. ` +
+    'For a rehearsal, pass --as-copy.'
+  );
+}
+
+export function cutTitle(point: PlannedPoint): string {
   return point.archived ? `the archived moment ${formatTime(point.at)}` : pointTitle(point);
 }
 
@@ -59,7 +86,7 @@ export function laterText({ later = [] }: RestorePointPlan): string | undefined 
   );
 }
 
-export function lossText({ logs }: RestorePointPlan): readonly string[] {
+export function lossText({ logs }: Pick<RestorePointPlan, 'logs'>): readonly string[] {
   return truncateLines(
     logs.flatMap(({ logId, unreadable }) =>
       unreadable === undefined

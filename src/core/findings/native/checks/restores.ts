@@ -1,0 +1,101 @@
+import { nextCommand } from '../../../commandLine.ts';
+import { grouped } from '../../../compare.ts';
+import { listLoglets } from '../../../evidence.ts';
+import { serverId } from '../../../ids.ts';
+import type { Restore } from '../../../lineage.ts';
+import type { LogletState } from '../../../logletState.ts';
+import { formatTime } from '../../../moment.ts';
+import { isRestoredFrom } from '../../../restorePoint.ts';
+import type { RestoreState } from '../../../restoreState.ts';
+import { describeRestoring } from '../../../restoreState.ts';
+import { momentText } from '../../../text.ts';
+import type { Finding, FindingCode } from '../../finding.ts';
+import { worstFirst } from '../../finding.ts';
+import type { ClusterState, LogState } from '../clusterState.ts';
+
+/** The findings that a restore in progress causes, and that its remaining steps end. */
+const OF_RESTORE: ReadonlySet<FindingCode> = new Set([
+  'SERVER_UNADMITTED',
+  'METASTORE_LOST',
+  'METASTORE_STARTED_EMPTY',
+  'LOGS_MAY_BE_MISSING',
+  'RESTORE_UNFINISHED',
+]);
+
+/** While a cluster is being restored, its logs are not judged, and its servers only for what can stop the restore. */
+export function withRunningRestore(
+  state: ClusterState,
+  findings: readonly Finding[],
+  restore: RestoreState,
+): { readonly state: ClusterState; readonly findings: readonly Finding[] } {
+  const next = nextCommand('restore', '--to', restore.point.id);
+  const other =
+    restore.stage === 'copying'
+      ? ` To restore another moment instead, run \`${nextCommand('restore', '--to', 'TIME', '--abandon', ...(restore.replaces.length === 0 ? ['--as-copy'] : []))}\`.`
+      : '';
+  const unfinished: Finding = {
+    code: 'RESTORE_UNFINISHED',
+    message:
+      `${describeRestoring(restore)} Clients get E_RESTORING, and followers wait. ` +
+      `If that run has stopped, finish the restore with \`${next}\`.${other}`,
+    next,
+  };
+  const isMoving = ({ code, serverIds = [] }: Finding): boolean =>
+    code === 'WRONG_CLUSTER' &&
+    serverIds.every((id) => {
+      const answer = state.servers.get(serverId(id))?.server.answer;
+      return answer?.kind === 'other cluster' && answer.status.clusterId === restore.formerId;
+    });
+  const others = findings.filter(
+    (one) => one.logId === undefined && !OF_RESTORE.has(one.code) && !isMoving(one),
+  );
+  const logs = state.logs.filter(({ register }) => register !== undefined);
+  return { state: { ...state, logs }, findings: [unfinished, ...others] };
+}
+
+export function describeReplacement({
+  clusterId,
+  restoredAt,
+  point,
+}: Pick<Restore, 'clusterId' | 'restoredAt' | 'point'>): string {
+  return (
+    `A restore has replaced this cluster: cluster ${clusterId} was restored at ${momentText(restoredAt)} to the ` +
+    `moment ${formatTime(point.at)}, and does not get the entries that are appended here. If it is production now, ` +
+    'move the remaining clients to it, and stop this cluster. If it was only a rehearsal, run `vlog-dr backup --as-production` with this configuration.'
+  );
+}
+
+export function reportReplacement(restore: Parameters<typeof describeReplacement>[0]): Finding {
+  return { code: 'RESTORED_ELSEWHERE', message: describeReplacement(restore), next: null };
+}
+
+/**
+ * Reports each log that `restore --as` has not opened yet, instead of its lost register. Its only loglet is a
+ * restored one whose id was derived from another name.
+ */
+export function withUnopenedLogs(
+  state: ClusterState,
+  findings: readonly Finding[],
+): { readonly state: ClusterState; readonly findings: readonly Finding[] } {
+  const { observation } = state;
+  const isRenamed = ({ descriptor: { restored, logId, logletId } }: LogletState): boolean =>
+    restored !== undefined && !isRestoredFrom(restored.point, logId, logletId);
+  const loglets = grouped(listLoglets(observation), ({ descriptor }) => descriptor.logId);
+  const isUnopened = ({ logId, register, snapshot }: LogState): boolean =>
+    register === undefined && snapshot === undefined && loglets.get(logId)?.every(isRenamed) === true;
+  const unopened = new Set(
+    observation.registerReadable ? state.logs.filter(isUnopened).map(({ logId }) => logId) : [],
+  );
+  if (unopened.size === 0) return { state, findings };
+  const unfinished = [...unopened].map(
+    (logId): Finding => ({
+      code: 'RESTORE_UNFINISHED',
+      severity: 'warning',
+      next: null,
+      message: `A restore with --as is writing the new log ${logId}. No other log is affected. If that run has stopped, repeat its command.`,
+    }),
+  );
+  const others = findings.filter(({ logId }) => logId === undefined || !unopened.has(logId));
+  const logs = state.logs.filter(({ logId }) => !unopened.has(logId));
+  return { state: { ...state, logs }, findings: [...others, ...unfinished].sort(worstFirst) };
+}

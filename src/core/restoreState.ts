@@ -1,0 +1,37 @@
+import { z } from 'zod';
+import type { Frozen } from './codec/common.ts';
+import { clusterIdSchema, serverIdSchema } from './codec/common.ts';
+import { progressSchema } from './lineage.ts';
+import { formatTime } from './moment.ts';
+import { momentText } from './text.ts';
+
+/**
+ * The record that `restore --to` keeps in the MetaStore of the cluster that it fills (protocol §10). Clients read
+ * it too, so it accepts the fields that a later release may add.
+ */
+export const restoreStateSchema = z.object({
+  schemaVersion: z.literal(1),
+  clusterId: clusterIdSchema,
+  /** The id that the configuration had before the restore. */
+  formerId: clusterIdSchema.exactOptional(),
+  source: clusterIdSchema,
+  point: z.object({ id: z.string(), at: z.number() }),
+  /** The value of `--to` as it was typed, so that a relative time selects the same moment when it is repeated. */
+  requested: z.string(),
+  /** Empty for a copy. */
+  replaces: z.array(progressSchema),
+  /** The servers that may hold entries of this restore. */
+  servers: z.array(serverIdSchema),
+  startedAt: z.number(),
+  /** No log exists during `copying`, so only then can the restore be abandoned. */
+  stage: z.enum(['copying', 'opening', 'finished']),
+});
+export type RestoreState = Frozen<z.infer<typeof restoreStateSchema>>;
+
+export function isUnfinished(state: RestoreState | undefined): boolean {
+  return state !== undefined && state.stage !== 'finished';
+}
+
+export function describeRestoring({ point, startedAt }: RestoreState): string {
+  return `The cluster is being restored to ${formatTime(point.at)}, by a run that began at ${momentText(startedAt)}.`;
+}

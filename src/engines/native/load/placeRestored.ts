@@ -1,0 +1,46 @@
+import { attempt, isPortError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
+import type { LogId } from '../../../core/ids.ts';
+import { logletId } from '../../../core/ids.ts';
+import { describeFullDisks } from '../../../core/restorePoint.ts';
+import { metaStoreFailed } from '../../../log/client/chainView.ts';
+import { placeFirst } from '../../../log/client/createLog.ts';
+import type { LiveServers } from '../../../log/client/reconfigure/provision.ts';
+import { inBrackets } from '../../../log/client/reconfigure/provision.ts';
+import type { LogServer } from '../../../log/logServer.ts';
+import type { Cluster } from '../cluster.ts';
+
+/** Lists the reasons why the configured policy cannot place a restored log on these servers. Pure. */
+export function findPlacementProblems(
+  { policy }: Pick<Cluster, 'policy'>,
+  logId: LogId,
+  live: Pick<LiveServers, 'candidates' | 'complaints'>,
+): string[] {
+  const choice = placeFirst({ logId, policy }, live.candidates);
+  if (choice.choice === 'none')
+    return [
+      `The logs cannot be placed: ${choice.problems.join(' ')}${inBrackets(live.complaints)} ` +
+        'Start more servers, or lower `minNodesetSize`, `minZones` or `durability` in the configuration.',
+    ];
+  const full = live.candidates.filter(
+    ({ serverId, room }) => room === 'none' && choice.nodeset.some((member) => member.serverId === serverId),
+  );
+  return full.length === 0 ? [] : [`${describeFullDisks(full)} Enlarge it, or free space on it.`];
+}
+
+/** Throws unless these credentials may change the MetaStore and the servers. Changes nothing. */
+export async function proveMayRestore(
+  { metaStore, logServers, random }: Cluster,
+  logId: LogId,
+): Promise<void> {
+  const error = await attempt(() => metaStore.proveWritable(logId));
+  if (isPortError(error)) throw metaStoreFailed(error, NOTHING_CHANGED);
+  // Ending a pause that never began needs the same role as a restore.
+  const probe = (server: LogServer) => server.resume(random.ulid(), [logletId(random.ulid())]);
+  for (const server of logServers.values()) {
+    const answer = await attempt(() => probe(server));
+    if (isPortError(answer, 'denied'))
+      throw refusal('E_DENIED', {
+        message: `${server.serverId} does not let these credentials restore logs: ${answer.detail}.`,
+      });
+  }
+}

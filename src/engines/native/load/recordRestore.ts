@@ -1,0 +1,188 @@
+import { omitUndefined } from '../../../core/compare.ts';
+import { asFailure, type DrError, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
+import type { ClusterId } from '../../../core/ids.ts';
+import type { ClusterProgress } from '../../../core/lineage.ts';
+import { isReplacing } from '../../../core/lineage.ts';
+import { formatTime } from '../../../core/moment.ts';
+import type { RestoreState } from '../../../core/restoreState.ts';
+import { isUnfinished, restoreStateSchema } from '../../../core/restoreState.ts';
+import { assertNotRestoring, readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
+import { listRecords, readOrigin, toOriginLog, writeOrigin } from '../../../repository/native/origins.ts';
+import { measureBackups } from '../../../repository/native/succession.ts';
+import type { NativePoint } from '../../../repository/restorePoint.ts';
+import { RestorePoints } from '../../../repository/restorePoints.ts';
+import type { Cluster } from '../cluster.ts';
+import { requireArchive } from '../cluster.ts';
+import type { ClassifiedOrigin } from './clusterHistories.ts';
+import { ClusterHistories } from './clusterHistories.ts';
+import { findExactCut, openCut } from './cuts.ts';
+
+/**
+ * Records the progress of a restore (protocol §10). The cluster's clients and followers read the record in the
+ * MetaStore. Other clusters and later restores read the one in the repository, which outlasts the cluster.
+ */
+
+export type PlannedRestore = Omit<RestoreState, 'startedAt' | 'stage'>;
+
+/** The cluster under its new id, and the restore that fills it. */
+export interface Restoring {
+  readonly cluster: Cluster;
+  readonly planned: PlannedRestore;
+  readonly logs: NativePoint['logs'];
+}
+
+/** `abandons` is the point of an unfinished restore that the operator has given up. */
+export async function beginRestore(restoring: Restoring, abandons: string | undefined): Promise<void> {
+  const { cluster, planned } = restoring;
+  const startedAt = cluster.clock.now();
+  const begin = (current: RestoreState | undefined): RestoreState => {
+    const servers = [...new Set([...(current?.servers ?? []), ...planned.servers])];
+    if (current?.point.id === planned.point.id)
+      return isUnfinished(current) ? { ...current, servers, replaces: planned.replaces } : current;
+    const isAbandoned = current?.stage === 'copying' && current.point.id === abandons;
+    if (current !== undefined && isUnfinished(current) && !isAbandoned) throw superseded(current);
+    return {
+      ...omitUndefined({ formerId: current?.formerId }),
+      ...planned,
+      servers,
+      startedAt,
+      stage: 'copying',
+    };
+  };
+  await recordOrigin(cluster, begin(await readRestoreState(cluster)), restoring.logs);
+  await updateRestoreState(cluster, begin);
+}
+
+/** Throws if the restore was abandoned. From `opening` on, it no longer can be. */
+export async function enterStage(
+  { cluster, planned }: Restoring,
+  stage: RestoreState['stage'],
+): Promise<void> {
+  const stages = restoreStateSchema.shape.stage.options;
+  await updateRestoreState(cluster, (current) => {
+    if (current?.point.id !== planned.point.id) throw superseded(current);
+    return stages.indexOf(stage) > stages.indexOf(current.stage) ? { ...current, stage } : current;
+  });
+}
+
+/** The repository comes first, because followers begin to record moments once the MetaStore says `finished`. */
+export async function finishRestore(restoring: Restoring): Promise<void> {
+  const { cluster, planned, logs } = restoring;
+  const state = (await readRestoreState(cluster)) ?? { ...planned, startedAt: cluster.clock.now() };
+  await recordOrigin(cluster, { ...state, stage: 'finished' }, logs);
+  await enterStage(restoring, 'finished');
+}
+
+function superseded(current: RestoreState | undefined): DrError {
+  return refusal('E_PLAN_OUT_OF_DATE', {
+    message:
+      current === undefined
+        ? 'The MetaStore no longer knows of this restore, so it was emptied or replaced.'
+        : `Another restore of this cluster, to ${formatTime(current.point.at)}, has begun since the plan was made.`,
+    hint: 'Run `vlog-dr assess` to see the state of the cluster.',
+  });
+}
+
+/** A restore also works with read-only access, unless its logs require their chain snapshots. */
+async function recordOrigin(cluster: Cluster, state: RestoreState, logs: NativePoint['logs']): Promise<void> {
+  const failure = await writeState(cluster, state, logs).catch(asFailure);
+  if (failure === undefined) return;
+  const isRefused = !isPortError(failure) || !failure.isTransient;
+  if (!isRefused || cluster.policy.snapshots.mode === 'required') throw failure;
+  cluster.reporter.warn(
+    `The repository will not know of this cluster until its first backup: ${failure.message}`,
+  );
+}
+
+async function writeState(
+  cluster: Cluster,
+  state: RestoreState,
+  logs: NativePoint['logs'],
+): Promise<undefined> {
+  const { repository } = requireArchive(cluster);
+  const { clusterId, source, formerId, point, replaces, startedAt } = state;
+  const before = await readOrigin(repository, clusterId);
+  // A correction by the operator must stay, and so must the origin of a cluster that receives further logs.
+  if (before?.intent?.isFinished) return;
+  const { lastAt: pointAt, logs: ends } = await measureBackups(repository, source);
+  const origin =
+    before?.point.id === point.id && before.logs.length > 0
+      ? before
+      : {
+          clusterId,
+          source,
+          ...omitUndefined({ formerId: formerId ?? before?.formerId }),
+          point,
+          restoredAt: startedAt,
+          logs: logs.map(toOriginLog),
+          sourceHad: { pointAt, logs: ends },
+        };
+  await writeOrigin(repository, {
+    ...origin,
+    intent: { name: cluster.name, replaces, isFinished: !isUnfinished(state) },
+  });
+}
+
+/**
+ * Call this before a backup. It throws `E_RESTORING` while a backup would lack logs. After a restore with
+ * read-only access, it adds the record that the restore could not write.
+ */
+export async function prepareRestoredBackup(cluster: Cluster): Promise<void> {
+  await assertNotRestoring(cluster);
+  const state = await readRestoreState(cluster);
+  if (state === undefined || isUnfinished(state)) return;
+  const { repository } = requireArchive(cluster);
+  const publish = async (): Promise<void> => {
+    const [newest] = await listRecords(repository, cluster.clusterId);
+    if (newest !== undefined && newest.kind !== 'begun') return;
+    const cut = await findExactCut(new RestorePoints(repository), state.source, state.point);
+    await writeState(cluster, state, cut ? (await openCut(repository, cut)).point.logs : []);
+  };
+  // The backup itself matters more, and reports an account that cannot write at all.
+  await ignorePortError(publish, 'denied');
+}
+
+/** The result of `declareProduction`. */
+export interface Declaration {
+  /** The clusters that had replaced this one, and are copies now. */
+  readonly copies: readonly ClusterId[];
+  /** The clusters that competed with this one, and are replaced by it now. */
+  readonly replaced: readonly ClusterId[];
+}
+
+/** Records that this cluster is the one in use, so that no other history competes with it. Idempotent. */
+export async function declareProduction(cluster: Cluster): Promise<Declaration> {
+  const { clusterId } = cluster;
+  const { repository } = requireArchive(cluster);
+  if ((await cluster.metaStore.list()).length === 0)
+    throw refusal('E_METASTORE_LOST', {
+      message: 'This cluster has no logs, so it cannot be the one in use.',
+      hint: `If it was lost, restore its own history with \`vlog-dr restore --to latest --from ${clusterId}\`.`,
+    });
+  const rewrite = async (
+    histories: ClusterHistories,
+    restore: ClassifiedOrigin,
+    replaces: readonly ClusterProgress[],
+  ) => {
+    const name = (await histories.findName(restore.clusterId)) ?? cluster.name;
+    await writeOrigin(repository, { ...restore, intent: { name, replaces, isFinished: true } });
+  };
+
+  const before = await ClusterHistories.read(repository, cluster);
+  const mistaken = before.lineage
+    .listSuccessors(clusterId)
+    .flatMap((id) => before.lineage.findRestore(id) ?? []);
+  const copies = mistaken.filter((restore) => isReplacing(restore, clusterId));
+  for (const restore of copies) await rewrite(before, restore, []);
+
+  const after = await ClusterHistories.read(repository, cluster);
+  const { lineage } = after;
+  const own = lineage.findRestore(clusterId);
+  const family = lineage.listFamily(lineage.findOriginal(clusterId) ?? clusterId);
+  const replaced = await after.filterContenders(family.filter((id) => id !== clusterId));
+  if (own !== undefined && (replaced.length > 0 || !own.isFinished)) {
+    const all = [...own.replaces, ...(await after.listProgress(replaced))];
+    await rewrite(after, own, [...new Map(all.map((one) => [one.clusterId, one])).values()]);
+  }
+  return { copies: copies.map((restore) => restore.clusterId), replaced };
+}

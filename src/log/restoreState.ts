@@ -1,0 +1,68 @@
+import { decodeJson } from '../core/codec/chain.ts';
+import { toJson } from '../core/codec/common.ts';
+import { attempt, ignorePortError, isPortError, PortError, refusal } from '../core/errors.ts';
+import type { ClusterId } from '../core/ids.ts';
+import type { RestoreState } from '../core/restoreState.ts';
+import { describeRestoring, isUnfinished, restoreStateSchema } from '../core/restoreState.ts';
+import type { MetaStore } from './metaStore.ts';
+
+export interface ClusterMetaStore {
+  readonly metaStore: MetaStore;
+  readonly clusterId: ClusterId;
+}
+
+/**
+ * Returns the state of the restore that has filled this cluster, or is filling it. The record of another cluster
+ * is left over from a restore that never changed this configuration.
+ */
+export async function readRestoreState({
+  metaStore,
+  clusterId,
+}: ClusterMetaStore): Promise<RestoreState | undefined> {
+  return decode(await ignorePortError(() => metaStore.getRestore(), 'notFound'), clusterId);
+}
+
+/** A damaged record counts as absent. It would otherwise stop the creation of logs for ever. */
+function decode(text: string | undefined, clusterId: ClusterId): RestoreState | undefined {
+  const decoded = text === undefined ? undefined : decodeJson(restoreStateSchema, text);
+  return decoded?.ok && decoded.value.clusterId === clusterId ? decoded.value : undefined;
+}
+
+const TRIES = 8;
+
+/**
+ * Replaces the state atomically. `change` may throw, and is called again if another run wrote first. A MetaStore
+ * server of 0.6.0 or earlier cannot store the state, and then nothing is written.
+ */
+export async function updateRestoreState(
+  { metaStore, clusterId }: ClusterMetaStore,
+  change: (current: RestoreState | undefined) => RestoreState,
+): Promise<void> {
+  for (let tries = 0; tries < TRIES; tries += 1) {
+    const current = await attempt(() => metaStore.getRestore(), 'notFound');
+    if (isPortError(current)) return;
+    const next = toJson(change(decode(current, clusterId)));
+    if (next === current) return;
+    if ((await attempt(() => metaStore.compareAndSetRestore(current, next), 'outcomeUnknown')) === true)
+      return;
+  }
+  throw new PortError('unavailable', {
+    subject: 'MetaStore',
+    message: 'it does not store the state of the restore',
+  });
+}
+
+/** Whether the MetaStore can hold the state of a restore. */
+export async function storesRestoreState(metaStore: MetaStore): Promise<boolean> {
+  return !isPortError(await attempt(() => metaStore.getRestore(), 'notFound'));
+}
+
+/** Throws `E_RESTORING` until a restore of this cluster has finished. */
+export async function assertNotRestoring(cluster: ClusterMetaStore): Promise<void> {
+  const state = await readRestoreState(cluster);
+  if (state === undefined || !isUnfinished(state)) return;
+  throw refusal('E_RESTORING', {
+    message: describeRestoring(state),
+    context: { point: state.point.id, at: state.point.at },
+  });
+}

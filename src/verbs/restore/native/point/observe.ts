@@ -1,0 +1,130 @@
+import { refusal } from '../../../../core/errors.ts';
+import type { ClusterProgress } from '../../../../core/lineage.ts';
+import { formatTime } from '../../../../core/moment.ts';
+import { listOf } from '../../../../core/text.ts';
+import type { Cluster } from '../../../../engines/native/cluster.ts';
+import { requireArchive } from '../../../../engines/native/cluster.ts';
+import type { Destination } from '../../../../engines/native/load/chooseHistory.ts';
+import type { ChosenPoint } from '../../../../engines/native/load/choosePoint.ts';
+import { findPointToRestore } from '../../../../engines/native/load/choosePoint.ts';
+import { ClusterHistories } from '../../../../engines/native/load/clusterHistories.ts';
+import { findExactCut, observeTiming, openCut } from '../../../../engines/native/load/cuts.ts';
+import type { EarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
+import { observeEarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
+import { observeEmptyServers } from '../../../../engines/native/load/emptyServers.ts';
+import { countLaterEntries } from '../../../../engines/native/load/laterEntries.ts';
+import { findPlacementProblems } from '../../../../engines/native/load/placeRestored.ts';
+import { findUnreadablePositions } from '../../../../engines/native/load/pointDamage.ts';
+import { observePoint } from '../../../../engines/native/observe/observePoint.ts';
+import { storesRestoreState } from '../../../../log/restoreState.ts';
+import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
+import { RestorePoints } from '../../../../repository/restorePoints.ts';
+import { planRestorePoint } from './apply.ts';
+import type { RestorePointPlan } from './plan.ts';
+
+export interface PointRequest extends Pick<Destination, 'asCopy' | 'from'> {
+  /** The value of `--to`. A relative time was made absolute. */
+  readonly wanted: string;
+  /** The same value as it was typed. */
+  readonly typed?: string;
+  readonly abandon?: boolean;
+  readonly acceptLoss: ReadonlySet<string>;
+}
+
+/** Selects the point or the moment, reads it, and plans its restore. Changes nothing. */
+export async function observeAndPlanPoint(
+  cluster: Cluster,
+  points: RestorePoints,
+  request: PointRequest,
+): Promise<RestorePointPlan> {
+  const { wanted, typed = wanted, acceptLoss } = request;
+  const empty = await observeEmptyServers(cluster, points.repository);
+  const earlier = empty.isLost ? undefined : await observeEarlierRestore(cluster, points.repository);
+  const unfinished = earlier?.stage === 'finished' ? undefined : earlier;
+  const shared = new RestorePoints(withSharedBatches(points.repository));
+  const { name, clusterId } = cluster;
+  const { asCopy, from } = request;
+  const destination = { name, isLost: empty.isLost, formerId: unfinished?.formerId, asCopy, from };
+  const repeated = earlier && isRepeated(earlier, request) ? await reopen(shared, earlier) : undefined;
+  const { repository, ...chosen } =
+    repeated ?? (await findPointToRestore(shared, wanted, clusterId, destination));
+
+  const isEarlier = earlier?.point.id === chosen.point.id;
+  const state = await observePoint(cluster, repository, chosen.point, {
+    isRestoring: unfinished !== undefined,
+  });
+  const candidates = [...state.candidates, ...empty.joining];
+  const firstLog = chosen.point.logs[0]?.logId;
+  const observed = {
+    ...state,
+    ...chosen,
+    ...(await observeTiming(shared, chosen.point, repeated && typed !== wanted ? 'latest' : wanted)),
+    // The read finds the missing objects again, as positions that the operator can give up.
+    logs: state.logs.map((log) => ({ ...log, problems: [] })),
+    empty,
+    unfinished,
+    mayAbandon: request.abandon,
+    requested: (isEarlier && earlier.requested) || typed,
+    replaces: isEarlier && !request.abandon ? await findReplaced(cluster, earlier, asCopy) : chosen.replaces,
+    misplaced: firstLog ? findPlacementProblems(cluster, firstLog, { ...state, candidates }) : [],
+    notes: listOf(
+      ...chosen.notes,
+      isEarlier && asCopy && unfinished === undefined && earlier.replaces?.length !== 0 && TOO_LATE_FOR_COPY,
+      !(await storesRestoreState(cluster.metaStore)) && OLD_METASTORE,
+    ),
+    later: await countLaterEntries(repository, state),
+  };
+  const unread = planRestorePoint(observed);
+  if (unread.decision !== 'apply') return unread;
+  const unreadable = await findUnreadablePositions(repository, observed, cluster.reporter);
+  return planRestorePoint({ ...observed, unreadable, acceptLoss });
+}
+
+const OLD_METASTORE =
+  'The MetaStore server runs 0.6.0 or earlier, so clients cannot see that a restore is running. ' +
+  'Upgrade it, or keep the applications and the follower stopped until the restore has finished.';
+
+const TOO_LATE_FOR_COPY =
+  '--as-copy has no effect, because this restore has finished. ' +
+  'To make this cluster a copy, run `vlog-dr backup --as-production` with the configuration of production.';
+
+/** A command that is run again must select the same cut, even if its time is relative or the source has later cuts. */
+function isRepeated(
+  earlier: EarlierRestore,
+  { wanted, typed = wanted, from, abandon }: PointRequest,
+): boolean {
+  const { point, requested, stage, source, replaces } = earlier;
+  const isFromSame = [source, replaces?.[0]?.clusterId].some((id) =>
+    id?.startsWith(from?.toLowerCase() ?? ''),
+  );
+  if (wanted === point.id) return true;
+  if (abandon || (from !== undefined && !isFromSame)) return false;
+  if (stage !== 'finished') return typed === requested;
+  return wanted === (requested ?? 'latest');
+}
+
+async function reopen(
+  points: RestorePoints,
+  { source, point, stage }: EarlierRestore,
+): Promise<ChosenPoint | undefined> {
+  const cut = await findExactCut(points, source, point);
+  if (cut !== undefined)
+    return { ...(await openCut(points.repository, cut)), leftBehind: [], replaces: [], notes: [] };
+  if (stage === 'finished') return undefined;
+  throw refusal('E_UNKNOWN_POINT', {
+    message: `The restore of the moment ${formatTime(point.at)} is unfinished, but ${points.repository.url} no longer has an intact record of that moment.`,
+    hint: 'Give it up, and restore another moment: `vlog-dr restore --to latest --abandon`.',
+  });
+}
+
+/** A restore keeps the role with which it began, except that the operator can still make it a copy. */
+async function findReplaced(
+  cluster: Cluster,
+  earlier: EarlierRestore,
+  asCopy = false,
+): Promise<readonly ClusterProgress[]> {
+  if (earlier.stage !== 'finished' && asCopy) return [];
+  if (earlier.stage !== 'finished' && earlier.replaces !== undefined) return earlier.replaces;
+  const { lineage } = await ClusterHistories.read(requireArchive(cluster).repository, cluster);
+  return lineage.findRestore(cluster.clusterId)?.replaces ?? earlier.replaces ?? [];
+}

@@ -1,0 +1,97 @@
+import { SimFollower } from '../archive/follower.ts';
+import type { Bucket } from '../bucket.ts';
+import type { ClientRecord } from '../record.ts';
+import { appendToAll } from '../routine.ts';
+import type { Site } from '../site.ts';
+import type { BackupWorld } from '../world.ts';
+
+/** One cluster with its application and its follower, and what the operator knows about it. */
+export class Deployment {
+  readonly site: Site;
+  /** The entries that the cluster was restored with, and those that it has acknowledged since. */
+  readonly record: ClientRecord;
+  /** Every entry that was acknowledged before this time is in a moment that the follower has reported. */
+  archivedUntil: number;
+  /** It was restored with read-only access, so the repository learns of it only from its follower. */
+  isUnrecorded = false;
+  #follower: SimFollower | undefined;
+
+  constructor(site: Site) {
+    this.site = site;
+    this.record = { entries: [], trims: [], causes: new Map(), lastAppendAt: 0 };
+    this.archivedUntil = site.world.scheduler.now;
+  }
+
+  get #history() {
+    return { world: this.site.world, site: this.site, record: this.record };
+  }
+
+  async append(): Promise<void> {
+    await appendToAll(this.#history);
+  }
+
+  /** Starts a follower with the configuration as it is now, unless one is running. */
+  async follow(): Promise<void> {
+    if (this.#follower !== undefined) return;
+    const { snapshots, name, clusterId } = this.site.open();
+    const config = {
+      cluster: { name, id: clusterId },
+      metaStore: { kind: 'file', dir: '/metastore' },
+      logServers: [{ id: 's1', url: 'http://127.0.0.1:1', location: 'r/z/s1' }],
+      nodesetSize: 1,
+      minNodesetSize: 1,
+    };
+    await snapshots.saveConfig(JSON.stringify(config));
+    this.#follower = new SimFollower(this.#history);
+  }
+
+  /** Waits until the archive has a moment that is later than this call. */
+  async archive(): Promise<void> {
+    const { world } = this.site;
+    await this.follow();
+    const began = world.scheduler.now;
+    while (!this.#follower.hasPassed(began) && world.scheduler.now < began + 90_000) await world.sleep(100);
+    world.require(
+      'the follower of a restored cluster archives it',
+      this.#follower.hasPassed(began),
+      'it does not',
+    );
+    // A follower stores the moments of idle logs only at intervals, and reports them in between.
+    this.archivedUntil = began;
+  }
+
+  async work(): Promise<void> {
+    await this.append();
+    await this.archive();
+  }
+
+  stopFollower(): void {
+    this.#follower?.process.kill();
+    this.#follower = undefined;
+  }
+
+  destroy(): void {
+    this.stopFollower();
+    this.site.killAll();
+  }
+}
+
+/** The operator's view of the clusters. Nothing in it comes from the repository. */
+export interface Estate {
+  readonly world: BackupWorld;
+  readonly bucket: Bucket;
+  production: Deployment;
+  /** The clusters that were production earlier. */
+  readonly former: Deployment[];
+  /** Times that an operator may ask for later, each with the cluster that was production then. */
+  marks: Mark[];
+  /** Another cluster has a claim to be production, so a restore may ask the operator. */
+  isContested: boolean;
+}
+
+export interface Mark {
+  readonly at: number;
+  readonly deployment: Deployment;
+  /** A restore to that time must hold the entries that were acknowledged before this one. */
+  readonly promisedAt: number;
+}

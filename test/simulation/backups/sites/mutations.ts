@@ -1,0 +1,63 @@
+import type { Mutation } from '../../mutation.ts';
+
+function mutation(name: string, code: string, instead: string): Mutation {
+  return { name: `sites: ${name}`, profiles: ['sites'], edits: [{ code, instead }] };
+}
+
+/** Bugs with which a restore returns another history than the one that was asked for. Most are rules of 0.6.0. */
+export const SITE_MUTATIONS: readonly Mutation[] = [
+  mutation(
+    'a restore under another name replaces its source',
+    '(await histories.findName(history)) === destination.name;',
+    'true;',
+  ),
+  mutation('--as-copy is ignored', 'if (destination.asCopy) return [];', ''),
+  mutation(
+    'a source with a later moment turns its replacement into a copy',
+    'return this.#listIntended(clusterId).filter(({ isFinished }) => isFinished);',
+    'return [];',
+  ),
+  mutation(
+    'a replaced cluster with new entries is passed over silently',
+    'return entries > then.entries || hasOutlived;',
+    'return false;',
+  ),
+  mutation(
+    'the first of two competing histories is chosen silently',
+    'if (possible.length > 1) throw',
+    'if (false) throw',
+  ),
+  mutation(
+    'the upload of restored entries counts as new work',
+    'largest(entries, sumEnds(this.#origins.get(clusterId)?.logs ?? []))',
+    'entries',
+  ),
+  mutation(
+    'a rehearsal prunes the clusters before production',
+    'else if (contender !== undefined)',
+    'else if (contender === id)',
+  ),
+  mutation('a replaced cluster reports nothing', 'replacement ? [reportReplacement(replacement)] : []', '[]'),
+  mutation(
+    'a restore with read-only access is never recorded',
+    "await ignorePortError(publish, 'denied');",
+    '',
+  ),
+  mutation(
+    'clients do not see a running restore',
+    'if (state === undefined || !isUnfinished(state)) return;',
+    'return;',
+  ),
+  mutation('an unfinished restore counts as finished', "isFinished: kind !== 'begun'", 'isFinished: true'),
+  mutation(
+    'any request finishes the unfinished restore',
+    'if (wanted === point.id) return true;',
+    "if (stage !== 'finished') return true;",
+  ),
+  mutation(
+    'a repeated relative time selects a later moment',
+    'return typed === requested;',
+    'return wanted === requested;',
+  ),
+  mutation('the last moment before the retention expires', 'isNeeded ? earlier[0] : undefined', 'undefined'),
+];

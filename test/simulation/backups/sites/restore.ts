@@ -1,0 +1,166 @@
+import type { ClusterId } from '../../../../src/core/ids.ts';
+import { clusterId } from '../../../../src/core/ids.ts';
+import { formatTime } from '../../../../src/core/moment.ts';
+import { readRestoreState } from '../../../../src/log/restoreState.ts';
+import { assess } from '../../../../src/verbs/assess/native.ts';
+import type { SimProcess } from '../../sim/simProcess.ts';
+import { restoreTo } from '../commands.ts';
+import { requireEntries } from '../oracle.ts';
+import { acknowledgedBefore, includes, readAll } from '../record.ts';
+import { Site } from '../site.ts';
+import type { Estate, Mark } from './deployment.ts';
+import { Deployment } from './deployment.ts';
+
+export interface Request {
+  /** Undefined stands for `latest`. */
+  readonly mark?: Mark | undefined;
+  readonly asCopy?: boolean;
+}
+
+/** The configuration with which a restore is run. Without an id, it is a new one. */
+export interface Destination {
+  readonly name: string;
+  readonly clusterId?: ClusterId;
+}
+
+function emptySite({ world, bucket, production }: Estate, { name, clusterId: id }: Destination): Site {
+  const configured = id ?? clusterId(world.process('init').random.uuid());
+  const site = new Site(world, bucket, { clusterId: configured, servers: production.site.servers });
+  site.name = name;
+  return site;
+}
+
+/**
+ * Restores production's history onto empty servers, and checks the result. The first attempt may be killed, and
+ * may have asked for another moment. A service and a follower may start at any step.
+ */
+export async function restore(
+  estate: Estate,
+  destination: Destination,
+  request: Request,
+): Promise<Deployment> {
+  const { world } = estate;
+  const { rng, scheduler } = world;
+  let site = emptySite(estate, destination);
+  site.isReadOnly = rng.chance(0.1);
+  let wanted = request.mark === undefined ? 'latest' : formatTime(request.mark.at);
+
+  const interruption = rng.pick(['none', 'none', 'repeated', 'other moment']);
+  if (interruption === 'repeated') {
+    const relative = request.mark && `${scheduler.now - request.mark.at}ms ago`;
+    await runKilled(estate, site, relative ?? wanted, request);
+    await world.sleep(rng.pick([20, 5_000]));
+    if (relative && (await assess(site.open())).findings.some(({ code }) => code === 'RESTORE_UNFINISHED')) {
+      wanted = relative;
+      world.note('relative time repeated');
+    }
+  } else if (interruption === 'other moment') {
+    const [mark] = rng.some(estate.marks, 1);
+    await runKilled(estate, site, mark ? formatTime(mark.at) : 'latest', request);
+    await world.sleep(20);
+  }
+
+  let restored = new Deployment(site);
+  const bystanders = startBystanders(restored, destination.clusterId);
+  let plan = await world.attempt(runRestore(estate, site, wanted, request));
+  if (plan === undefined && interruption === 'other moment') {
+    plan = await world.attempt(runRestore(estate, site, wanted, { ...request, abandon: true }));
+    if (plan !== undefined) world.note('restore abandoned');
+  }
+  await bystanders.stop();
+  if (plan === undefined && interruption === 'other moment') {
+    const isOpening = (await readRestoreState(site.open()))?.stage === 'opening';
+    world.require('a restore can be abandoned until it opens its logs', isOpening, 'it was refused');
+    restored.destroy();
+    site = emptySite(estate, site);
+    restored = new Deployment(site);
+    plan = await world.attempt(runRestore(estate, site, wanted, request));
+    world.note('disks emptied after a restore');
+  }
+  world.require('a restore succeeds', plan !== undefined, `the restore to ${wanted} failed`);
+  restored.isUnrecorded = site.isReadOnly;
+  site.isReadOnly = false;
+  if (plan !== undefined) await check(estate, restored, request, plan.point.at);
+  return restored;
+}
+
+/** If the command asks which history to restore, the operator recognizes production by its description. */
+async function runRestore(estate: Estate, site: Site, wanted: string, options, process?: SimProcess) {
+  const { world, production, isContested } = estate;
+  const { asCopy = false, abandon = false } = options;
+  try {
+    return await restoreTo(site, wanted, { asCopy, abandon }, process);
+  } catch (error) {
+    if (error.context?.histories === undefined) throw error;
+    const from = production.site.clusterId;
+    world.note('history chosen');
+    world.require('a copy never affects production', isContested, error.message);
+    const isOffered = error.context.histories.some((one) => one.clusterId === from);
+    world.require('production is among the choices', isOffered, error.message);
+    return await restoreTo(site, wanted, { asCopy, abandon, from }, process);
+  }
+}
+
+/** Kills a restore at some call before it has finished. */
+async function runKilled(estate: Estate, site: Site, wanted: string, request: Request): Promise<void> {
+  const { world } = estate;
+  const process = world.process('restore');
+  const step = world.rng.pick([
+    /^putIfAbsent/,
+    /^admit/,
+    /^provision/,
+    /^repair/,
+    /^repair/,
+    /^compareAndSet 1/,
+  ]);
+  process.beforeCall = (what) => {
+    // A site with read-only access never gets to write an object.
+    if (!step.test(what) && !what.startsWith('compareAndSet 1')) return;
+    process.beforeCall = undefined;
+    process.killAtCall(world.rng.between(1, 3), world.rng.chance(0.5));
+  };
+  await process.whileAlive(world.attempt(runRestore(estate, site, wanted, request, process)));
+  world.note(process.dead ? 'restore killed' : 'restore ended before the kill');
+}
+
+/** A service that creates its log at each start, and a follower. Both read the configuration that the restore edits. */
+function startBystanders(deployment: Deployment, lostId: ClusterId | undefined) {
+  const { site } = deployment;
+  const { world } = site;
+  let isOver = false;
+  const service = async () => {
+    while (!isOver) {
+      const client = site.client(world.logIds.at(-1), world.process('service'));
+      const created = await world.attempt(client.create({ clusterId: site.clusterId }));
+      world.require('a service cannot create a log that is being restored', created === undefined, 'it did');
+      await world.sleep(world.rng.between(5, 40));
+    }
+  };
+  const follower = async () => {
+    while (!isOver && site.clusterId === lostId) await world.sleep(5);
+    await world.sleep(world.rng.between(0, 150));
+    if (!site.isReadOnly) await deployment.follow();
+  };
+  const running = Promise.all([world.rng.chance(0.4) && service(), world.rng.chance(0.4) && follower()]);
+  return {
+    async stop() {
+      isOver = true;
+      await running;
+    },
+  };
+}
+
+async function check(estate: Estate, restored: Deployment, { mark }: Request, at: number): Promise<void> {
+  const { world, production } = estate;
+  const { deployment, promisedAt } = mark ?? { deployment: production, promisedAt: production.archivedUntil };
+  const { entries } = deployment.record;
+  const found = await readAll(restored.site);
+  const foreign = found.filter((entry) => !includes(entries, entry)).map(({ text }) => text);
+  world.require('a restore holds only the history that was asked for', foreign.length === 0, foreign.join());
+  const owed = acknowledgedBefore(entries, Math.max(at, promisedAt));
+  requireEntries(world, 'a restore holds the history that was asked for', { owed, found });
+  const later = entries.filter((entry) => entry.sentAt > mark?.at + 1_100 && includes(found, entry));
+  world.require('a restore holds nothing after the requested time', later.length === 0, `${later[0]?.text}`);
+  restored.record.entries.push(...found);
+  world.note(mark ? 'time restored' : 'latest restored');
+}

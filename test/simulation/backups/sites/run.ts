@@ -1,0 +1,208 @@
+import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts';
+import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/native/backup/pruneReplaced.ts';
+import { declareProduction } from '../../../../src/engines/native/load/recordRestore.ts';
+import { closeAbandonedPeriods, pruneMoments } from '../../../../src/repository/native/moments/prune.ts';
+import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
+import { assess } from '../../../../src/verbs/assess/native.ts';
+import { Bucket } from '../bucket.ts';
+import { Site } from '../site.ts';
+import type { BackupWorld } from '../world.ts';
+import type { Estate, Mark } from './deployment.ts';
+import { Deployment } from './deployment.ts';
+import type { Destination } from './restore.ts';
+import { restore } from './restore.ts';
+
+type Event = (estate: Estate) => Promise<void>;
+
+const NAME = 'orders';
+
+/** Runs a history in which production, its predecessors, rehearsals and staging copies share one repository. */
+export async function runSites(world: BackupWorld): Promise<void> {
+  const bucket = await Bucket.create(world);
+  const site = new Site(world, bucket);
+  site.name = NAME;
+  await site.createLogs();
+  const production = new Deployment(site);
+  const estate: Estate = { world, bucket, production, former: [], marks: [], isContested: false };
+  await work(estate);
+  const events = Array.from({ length: world.rng.between(1, 3) }, () => world.rng.pick(EVENTS));
+  for (const event of [...events, loseProduction]) {
+    if (world.violations.length > 0) break;
+    world.story.tell(() => `== ${event.name}`);
+    await event(estate);
+  }
+  estate.production.destroy();
+}
+
+/** Production appends and archives, before and after a time that the operator may ask for later. */
+const work: Event = async (estate) => {
+  const { world, production, marks } = estate;
+  await production.work();
+  await world.sleep(50);
+  marks.push({ at: world.scheduler.now, deployment: production, promisedAt: production.archivedUntil });
+  await world.sleep(1_200);
+  await production.work();
+};
+
+function pickMark({ world, marks }: Estate): Mark | undefined {
+  return world.rng.chance(0.5) ? world.rng.some(marks, 1)[0] : undefined;
+}
+
+/** The operator has the current configuration, an outdated one, a new one, or only the repository. */
+async function pickConfiguration(estate: Estate): Promise<Destination> {
+  const { world, production, former } = estate;
+  const kind = world.rng.pick(['current', 'outdated', 'new', 'recovered']);
+  if (kind === 'new') return { name: NAME };
+  if (kind === 'recovered') return { name: NAME, clusterId: await recoverConfiguration(estate) };
+  const [outdated = production] = kind === 'outdated' ? world.rng.some(former, 1) : [];
+  return { name: NAME, clusterId: outdated.site.clusterId };
+}
+
+/** `init --from-repository`. An earlier configuration of production is good enough, because a restore follows it. */
+async function recoverConfiguration({ world, bucket, production, former, isContested }: Estate) {
+  const { clock } = world.process('init');
+  const found = await listClusters(new SetBackups({ repository: bucket.open(), clock, writtenBy: 'init' }));
+  const ids = found.map(({ id }) => id);
+  world.require('a copy never affects production', ids.length === 1 || isContested, `init offers ${ids}`);
+  const id = [production, ...former.toReversed()]
+    .map(({ site }) => site.clusterId)
+    .find((one) => ids.includes(one));
+  world.require('init recovers the configuration of production', id !== undefined, `it offers ${ids}`);
+  return id;
+}
+
+/** Makes a restored cluster production. It may be lost again before its follower has started. */
+async function takeOver(estate: Estate, restored: Deployment): Promise<void> {
+  estate.former.push(estate.production);
+  estate.production = restored;
+  if (estate.world.violations.length === 0 && (restored.isUnrecorded || estate.world.rng.chance(0.8)))
+    await work(estate);
+}
+
+const loseProduction: Event = async (estate) => {
+  const { world, production } = estate;
+  if (world.rng.chance(0.3)) await production.append();
+  production.destroy();
+  await world.sleep(100);
+  if (world.rng.chance(0.3)) await rehearse(estate);
+  if (world.violations.length > 0) return;
+  const restored = await restore(estate, await pickConfiguration(estate), { mark: pickMark(estate) });
+  await takeOver(estate, restored);
+};
+
+/** A copy has its own application, follower and prune, and may be refreshed with its own configuration. */
+const rehearse: Event = async (estate) => {
+  const { world, production } = estate;
+  const [destination, asCopy] = world.rng.pick([
+    [{ name: `staging-${world.scheduler.now}` }, false],
+    [{ name: NAME }, true],
+    [{ name: NAME, clusterId: production.site.clusterId }, true],
+  ]);
+  let copy = await restore(estate, destination, { mark: pickMark(estate), asCopy });
+  if (world.violations.length > 0) return;
+  await copy.work();
+  if (world.rng.chance(0.25)) {
+    copy.destroy();
+    copy = await restore(estate, copy.site, { asCopy: true });
+    if (world.violations.length > 0) return;
+    await copy.work();
+  }
+  await pruneSources(copy);
+  copy.destroy();
+  world.note('copy made');
+};
+
+/** Deletes all that a cluster may delete of the clusters before it. */
+async function pruneSources({ site }: Deployment): Promise<void> {
+  const cluster = site.open();
+  await applySourcesPrune(cluster, await planSourcesPrune(cluster, { keepFrom: Infinity }));
+}
+
+async function reportsReplacement({ site }: Deployment): Promise<boolean> {
+  return (await assess(site.open())).findings.some(({ code }) => code === 'RESTORED_ELSEWHERE');
+}
+
+/** The old cluster keeps running for a while, and may still have clients. */
+const move: Event = async (estate) => {
+  const { world, production: old } = estate;
+  const restored = await restore(estate, await pickConfiguration(estate), { mark: pickMark(estate) });
+  if (world.violations.length > 0) return;
+  await takeOver(estate, restored);
+  world.require('a replaced cluster reports it', await reportsReplacement(old), 'assess does not say so');
+  if (world.rng.chance(0.5)) {
+    await old.work();
+    estate.isContested = true;
+  }
+  old.destroy();
+  await world.sleep(100);
+  // An old cluster that outlives the new one may have been production all along.
+  if (world.rng.chance(0.7)) await work(estate);
+  else estate.isContested = true;
+  world.note('production moved');
+};
+
+/** A rehearsal without `--as-copy` counts as a replacement. Production reports that, and the operator may correct it. */
+const rehearseWithoutSayingSo: Event = async (estate) => {
+  const { world, production } = estate;
+  const rehearsal = await restore(estate, { name: NAME, clusterId: production.site.clusterId }, {});
+  if (world.violations.length > 0) return;
+  await rehearsal.work();
+  world.require(
+    'a replaced cluster reports it',
+    await reportsReplacement(production),
+    'assess does not say so',
+  );
+  await work(estate);
+  await pruneSources(rehearsal);
+  rehearsal.destroy();
+  if (world.rng.chance(0.5)) {
+    estate.isContested = true;
+    return world.note('rehearsal left uncorrected');
+  }
+  await declareProduction(production.site.open());
+  world.require(
+    'a rehearsal can be corrected',
+    !(await reportsReplacement(production)),
+    'production is still replaced',
+  );
+  world.note('rehearsal corrected');
+};
+
+/** The follower returns after an outage that was longer than the retention. The operator needs a time in the outage. */
+const outage: Event = async (estate) => {
+  const { world, production } = estate;
+  await production.archive();
+  production.stopFollower();
+  await world.sleep(60_000);
+  const mark = { at: world.scheduler.now, deployment: production, promisedAt: production.archivedUntil };
+  await world.sleep(1_200);
+  await production.append();
+  await production.archive();
+  production.destroy();
+  const { archive, clock } = production.site.open();
+  const ages = { now: clock.now(), periodMs: world.periodMs };
+  await closeAbandonedPeriods(archive, ages);
+  await pruneMoments(archive, { ...ages, keepMs: 30_000 });
+  estate.marks = [mark];
+  const restored = await restore(estate, await pickConfiguration(estate), { mark });
+  await takeOver(estate, restored);
+  world.note('time in an outage restored');
+};
+
+/** The clusters that production has replaced expire. Their times can no longer be asked for. */
+const expire: Event = async (estate) => {
+  await work(estate);
+  await pruneSources(estate.production);
+  estate.marks = estate.marks.filter(({ deployment }) => deployment === estate.production);
+};
+
+const EVENTS: readonly Event[] = [
+  rehearse,
+  rehearse,
+  move,
+  move,
+  loseProduction,
+  rehearseWithoutSayingSo,
+  outage,
+  expire,
+];

@@ -1,0 +1,214 @@
+import { describe, expect, test } from 'vitest';
+import { PortError } from '../../../../src/core/errors.ts';
+import { clusterId } from '../../../../src/core/ids.ts';
+import { AmbiguousHistory } from '../../../../src/engines/native/load/chooseHistory.ts';
+import { declareProduction } from '../../../../src/engines/native/load/recordRestore.ts';
+import { listRecords } from '../../../../src/repository/native/origins.ts';
+import { withMethods } from '../../../../src/system/ports.ts';
+import { RestoredSite } from '../../../support/restoredSite.ts';
+
+const STAGING = { name: 'staging', id: clusterId('00000000-0000-4000-8000-0000000000d1') };
+
+/** Production has archived `a`, and after the returned time `b`. */
+async function production() {
+  const site = await RestoredSite.start();
+  const time = await site.archive('a');
+  await site.archive('b');
+  return { site, time };
+}
+
+const COPIES = [
+  ['under another name', STAGING, {}],
+  ["with production's configuration and --as-copy", {}, { asCopy: true }],
+  ["with production's name and --as-copy", { id: STAGING.id }, { asCopy: true }],
+];
+
+test.each(COPIES)(
+  'a rehearsal %s changes neither what production restores nor what it keeps',
+  async (_, config, options) => {
+    const { site, time } = await production();
+    site.lose();
+    const copy = await site.beside(config);
+    expect((await copy.plan(time, options)).replaces).toEqual([]);
+    await copy.restore(time, options);
+    const later = await copy.archive('t');
+    expect(await copy.pruneReplaced()).toMatchObject([{ deleted: [] }]);
+
+    expect(await (await site.beside({ id: clusterId(STAGING.id.replace('d1', 'd2')) })).plan()).toMatchObject(
+      {
+        point: { cluster: { id: site.configured } },
+      },
+    );
+    expect((await site.plan(later)).point.cluster.id).toBe(site.configured);
+    expect((await site.plan()).problems).toEqual([expect.stringContaining('has later moments')]);
+    expect(await site.restore()).toBe('ab');
+  },
+);
+
+test('a lost staging cluster gets its own entries back, unless --as-copy asks for a new copy', async () => {
+  const { site, time } = await production();
+  const copy = await site.beside(STAGING);
+  await copy.restore(time);
+  await copy.archive('t');
+  copy.lose();
+  expect(await copy.restore()).toBe('at');
+  await copy.archive('u');
+  copy.lose();
+  expect(await copy.restore('latest', { asCopy: true })).toBe('ab');
+  expect(await site.codes()).not.toContain('RESTORED_ELSEWHERE');
+});
+
+test("asks which history is meant if a rehearsal has left its id in production's configuration", async () => {
+  const { site, time } = await production();
+  const original = site.configured;
+  site.lose();
+  await site.restore(time, { asCopy: true });
+  await site.archive('t');
+  site.lose();
+  await expect(site.plan()).rejects.toThrow(/original cluster.*It is a copy/s);
+  expect(await site.restore('latest', { from: original })).toBe('ab');
+  await site.archive('c');
+  site.lose();
+  expect(await site.restore()).toBe('abc');
+});
+
+test('an idle old cluster that is stopped after a move does not come back', async () => {
+  const { site: old, time } = await production();
+  const moved = await old.beside();
+  await moved.restore(time);
+  await old.archive();
+  expect(await old.codes()).toContain('RESTORED_ELSEWHERE');
+  await moved.archive('n');
+  expect(await moved.codes()).not.toContain('RESTORED_ELSEWHERE');
+  old.lose();
+  expect(await old.restore()).toBe('an');
+});
+
+/** Both clusters have new entries. */
+async function competition() {
+  const { site: old, time } = await production();
+  const moved = await old.beside();
+  await moved.restore();
+  await old.archive('o');
+  await moved.archive('n');
+  return { old, moved, time };
+}
+
+test('describes competing histories, and restores the chosen one without asking again later', async () => {
+  const { old, moved, time } = await competition();
+  const original = old.configured;
+  expect(await moved.pruneReplaced()).toMatchObject([{ deleted: [] }]);
+  old.lose();
+  const { message } = await old.plan().catch((error) => error);
+  expect(message).toContain(`--from ${original}: test, the original cluster.`);
+  expect(message).toMatch(/1 entry since then.*1 entry of its own/s);
+  // A later restore to a time after the split would follow the history that this one continues.
+  await expect(old.plan(time)).rejects.toBeInstanceOf(AmbiguousHistory);
+  await expect(old.plan('latest', { from: 'nonsense' })).rejects.toThrow('--from takes');
+
+  expect(await old.restore('latest', { from: original })).toBe('abo');
+  await old.archive('p');
+  old.lose();
+  old.configured = original;
+  expect(await old.restore()).toBe('abop');
+});
+
+test.each([
+  ['old', 'abo'],
+  ['moved', 'abn'],
+])('declaring the %s cluster production ends the competition', async (which, expected) => {
+  const sites = await competition();
+  const { old } = sites;
+  await declareProduction(sites[which].open().cluster);
+  expect(await declareProduction(sites[which].open().cluster)).toEqual({ copies: [], replaced: [] });
+  expect((await old.codes()).includes('RESTORED_ELSEWHERE')).toBe(which === 'moved');
+  old.lose();
+  await expect(declareProduction(old.open().cluster)).rejects.toMatchObject({ code: 'E_METASTORE_LOST' });
+  expect(await old.restore()).toBe(expected);
+});
+
+test('a copy can become production', async () => {
+  const { site, time } = await production();
+  const copy = await site.beside(STAGING);
+  await copy.restore(time);
+  await copy.archive('t');
+  await declareProduction(copy.open().cluster);
+  site.lose();
+  expect(await site.restore()).toBe('at');
+});
+
+test('a restore with read-only access is recorded by the first backup', async () => {
+  const { site, time } = await production();
+  const original = site.configured;
+  site.lose();
+  const deny = () => Promise.reject(new PortError('denied', { subject: 'put', message: 'read-only' }));
+  await site.apply(await site.plan(time), (port) =>
+    'putIfAbsent' in port ? withMethods(port, { putIfAbsent: deny }) : port,
+  );
+  expect(await listRecords(site.world.repository)).toEqual([]);
+  await site.archive('n');
+  site.lose();
+  site.configured = original;
+  expect(await site.restore()).toBe('an');
+});
+
+test('a copy stays a copy if the record of its end is damaged', async () => {
+  const { site, time } = await production();
+  const copy = await site.beside();
+  await copy.restore(time, { asCopy: true });
+  await copy.archive('t');
+  for (const { key } of await listRecords(site.world.repository)) {
+    await site.world.repository.put(key, Buffer.from('rotten'));
+    expect((await site.plan()).point.cluster.id).toBe(site.configured);
+  }
+});
+
+describe('origins that 0.6.0 recorded', () => {
+  test('a cluster with another name is a copy, although its source has stopped', async () => {
+    const { site, time } = await production();
+    site.lose();
+    const copy = await site.beside(STAGING);
+    await copy.restore(time);
+    await copy.forgetIntent();
+    await copy.archive('t');
+    expect(await site.restore()).toBe('ab');
+  });
+
+  test.each([
+    ['id', {}],
+    ['name', { id: STAGING.id }],
+  ])(
+    "a cluster with its source's %s is a replacement, although the source recorded further moments",
+    async (_, config) => {
+      const { site, time } = await production();
+      const moved = await site.beside(config);
+      await moved.restore(time);
+      await moved.forgetIntent();
+      await site.archive();
+      await moved.archive('n');
+      site.lose();
+      expect(await site.restore()).toBe('an');
+    },
+  );
+
+  test('a rehearsal that was never backed up is a copy if its source kept running', async () => {
+    const { site } = await production();
+    const rehearsal = await site.beside();
+    await rehearsal.restore();
+    await rehearsal.forgetIntent();
+    await site.archive('c');
+    site.lose();
+    expect(await site.restore()).toBe('abc');
+  });
+
+  test('a rehearsal with the same name competes with a source that has new entries', async () => {
+    const { site } = await production();
+    const rehearsal = await site.beside();
+    await rehearsal.restore();
+    await rehearsal.forgetIntent();
+    await rehearsal.archive('t');
+    await site.archive('c');
+    site.lose();
+    await expect(site.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
+  });
+});
