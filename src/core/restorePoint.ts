@@ -113,16 +113,11 @@ export function describeFullDisks(servers: readonly { readonly serverId: ServerI
 }
 
 /** The way to a log's past that leaves a running cluster as it is. */
-export function describeRestoreAs(logId = 'LOG', time = 'TIME'): string {
-  const command = nextCommand(
-    'restore',
-    logId,
-    '--to',
-    time,
-    '--as',
-    logId === 'LOG' ? 'NEW_LOG' : `${logId}-restored`,
-  );
-  return `To bring back the past entries of one log beside the running logs, run \`${command}\`.`;
+export function describeRestoreAs(logId?: string, time?: string): string {
+  const purpose = 'To bring back the past entries of one log beside the running logs';
+  if (logId === undefined || time === undefined)
+    return `${purpose}, use \`restore ${logId ?? 'LOG'} --to TIME --as NEW_LOG\`.`;
+  return `${purpose}, run \`${nextCommand('restore', logId, '--to', time, '--as', `${logId}-restored`)}\`.`;
 }
 
 interface PointEvidence {

@@ -121,10 +121,7 @@ async function chooseNativeJob(
   }
   const wanted = await resolveRelativeTime(connection.cluster, to);
   if (name === undefined) {
-    options.refuse(
-      ['as'],
-      'needs the log whose past is restored: `vlog-dr restore LOG --to TIME --as NEW_LOG`',
-    );
+    options.refuse(['as'], 'needs the log whose past is restored: `restore LOG --to TIME --as NEW_LOG`');
     return { kind: 'native point', connection, wanted };
   }
   options.refuse(['asCopy', 'abandon'], 'applies only to the restore of a whole cluster');

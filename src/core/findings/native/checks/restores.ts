@@ -31,7 +31,7 @@ export function withRunningRestore(
   const next = nextCommand('restore', '--to', restore.point.id);
   const other =
     restore.stage === 'copying'
-      ? ` To restore another moment instead, run \`${nextCommand('restore', '--to', 'TIME', '--abandon', ...(restore.replaces.length === 0 ? ['--as-copy'] : []))}\`.`
+      ? ` To restore another moment instead, add --abandon${restore.replaces.length === 0 ? ' and --as-copy' : ''} to the command for that moment.`
       : '';
   const unfinished: Finding = {
     code: 'RESTORE_UNFINISHED',
