@@ -15,7 +15,9 @@ export function listVoters(members: readonly Member[]): Member[] {
 
 /** The voters that do not serve. A voter that has never started has no name, and no data to return with. */
 export function listDownVoters(members: readonly Member[]): Member[] {
-  return listVoters(members).filter(({ id, state }) => state !== 'ok' && id !== '');
+  return listVoters(members).filter(
+    ({ id, state, obstacle }) => state !== 'ok' && id !== '' && obstacle === undefined,
+  );
 }
 
 /** Whether the MetaStore would survive more failures if its learners or observers had a vote. */

@@ -95,6 +95,12 @@ export const zooKeeperMetaStoreSchema = z.strictObject({
     .exactOptional()
     .describe('The user for digest authentication.'),
   passwordFile: path.exactOptional().describe('The file with the password of that user.'),
+  digestAlgorithm: z
+    .enum(['SHA1', 'SHA-256', 'SHA3-256'])
+    .exactOptional()
+    .describe(
+      "The servers' `DigestAuthenticationProvider.digestAlg`, if it is not SHA1. `force-new-cluster` needs it only if no data survives.",
+    ),
   maxBufferBytes: sizeLimit().describe("The servers' `jute.maxbuffer`, if it is not 1 MiB."),
   members: z
     .array(

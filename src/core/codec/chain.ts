@@ -307,6 +307,8 @@ export const metaStoreHealthSchema = z.strictObject({
        * starts.
        */
       isServing: z.literal(false).exactOptional(),
+      /** Why this machine cannot use a member that answers. Such a member is not lost, whatever its `state`. */
+      obstacle: z.string().exactOptional(),
       /** etcd learners only: the id that `etcdctl member promote` takes. */
       learnerId: z.string().exactOptional(),
     }),

@@ -2,7 +2,7 @@ import type { MetaStoreHealth } from '../codec/chain.ts';
 import { nextCommand, shellText } from '../commandLine.ts';
 import { grouped, largest } from '../compare.ts';
 import { metaStoreTraits } from '../metaStoreKinds.ts';
-import { listed } from '../text.ts';
+import { inflect, listed } from '../text.ts';
 import { listDownVoters } from '../voters.ts';
 import type { Finding } from './finding.ts';
 
@@ -29,6 +29,15 @@ export function findSplit({ kind, members }: Members & { readonly kind?: string 
   return [{ code: 'METASTORE_SPLIT', message }];
 }
 
+/** Describes the members that answer, but that this machine cannot use. */
+export function describeUnusable({ members }: Members): string | undefined {
+  const sentences = [...grouped(members, ({ obstacle }) => obstacle)].map(
+    ([obstacle, group]) =>
+      `${listed(group.map(({ id }) => id))} ${inflect(group.length, 'answers', 'answer')}, but cannot be used (${obstacle}).`,
+  );
+  return sentences.length === 0 ? undefined : sentences.join(' ');
+}
+
 const MEMBER_PLAYBOOK = 'metastore-member-lost';
 
 /** The remedy for a degraded etcd or ZooKeeper. Only the operator can give a ZooKeeper observer a vote. */
@@ -36,7 +45,10 @@ export function adviseOnMembers({
   kind,
   members,
 }: Members & { readonly kind: string }): Pick<Finding, 'playbook' | 'next'> {
-  const helps = kind === 'etcd' || (kind === 'zookeeper' && listDownVoters(members).length > 0);
+  const hasDownVoter = listDownVoters(members).length > 0;
+  if (!hasDownVoter && describeUnusable({ members }) !== undefined)
+    return { playbook: null, next: nextCommand('doctor') };
+  const helps = kind === 'etcd' || (kind === 'zookeeper' && hasDownVoter);
   return helps
     ? { playbook: MEMBER_PLAYBOOK, next: nextCommand('playbook run', MEMBER_PLAYBOOK) }
     : { playbook: null, next: null };

@@ -26,7 +26,8 @@ const REMEDIES: Readonly<Partial<Record<FindingCode, string>>> = {
     "ensemble's configuration.",
   CLUSTER_LOST: 'Start the servers with their old disks, or restore a backup as the finding describes.',
   NODES_NOT_EMPTY: 'Move the data of the nodes aside with `vlog-dr empty-nodes`.',
-  METASTORE_ACCESS_FAILED: "Correct the MetaStore's credentials and certificates in the configuration.",
+  METASTORE_ACCESS_FAILED:
+    "Remove the cause that the finding names, such as the MetaStore's credentials or certificates.",
   NODES_MOVED: 'Make the old addresses reach the nodes again, or run `vlog-dr rebuild-metastore`.',
   METASTORE_UNREACHABLE:
     'Start the MetaStore with its data, or correct its address. If its data is lost, rebuild it.',

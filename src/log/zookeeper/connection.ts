@@ -1,10 +1,11 @@
 import type { Socket } from 'node:net';
 import { ACL, type Client, createClient, Id, Permission, type Stat } from 'node-zookeeper-client';
 import { toBuffer } from '../../core/codec/common.ts';
+import { messageOf } from '../../core/errors.ts';
 import { errorCodes, tlsFailure } from '../../system/network.ts';
 import type { ZooKeeperServer } from './address.ts';
 import type { DigestAuth } from './credentials.ts';
-import { ConnectionLost } from './failures.ts';
+import { ConnectionLost, explainUndecoded } from './failures.ts';
 import type { Operation, ZnodeStat } from './operations.ts';
 import { openSocket, type ZooKeeperTls } from './socket.ts';
 
@@ -74,13 +75,14 @@ export class Connection {
         manager.onSocketData(chunk);
       } catch (error) {
         // The library throws on malformed replies and on error codes that are newer than itself.
-        this.destroy(`cannot decode the reply (${error instanceof Error ? error.message : error})`);
+        const { reason, isDenied } = explainUndecoded(messageOf(error));
+        this.destroy(reason, isDenied);
       }
     });
     socket.on('error', (error) => {
       const codes = errorCodes(error);
       const refusal = tlsFailure(codes);
-      this.destroy(refusal ?? codes[0] ?? error.message, refusal !== undefined);
+      this.destroy(refusal ?? codes[0] ?? error.message, refusal !== undefined, error);
     });
     socket.on('close', () => this.destroy('the server closed the connection'));
     client.on('expired', () => this.destroy('the session expired'));
@@ -153,9 +155,9 @@ export class Connection {
    * Drops the connection, and fails every outstanding request. Requests that were not sent yet are never
    * sent.
    */
-  destroy(reason: string, isDenied = false): void {
+  destroy(reason: string, isDenied = false, cause?: unknown): void {
     if (this.#loss !== undefined) return;
-    this.#loss = new ConnectionLost(reason, isDenied);
+    this.#loss = new ConnectionLost(reason, isDenied, cause);
     this.#socket.destroy();
     for (const notify of this.#onLoss) notify(this.#loss);
     this.#onLoss.clear();

@@ -1,8 +1,10 @@
+import { errorCodes, tlsFailure } from '../../system/network.ts';
 import type { ZooKeeperServer } from './address.ts';
 import { openSocket, type ZooKeeperTls } from './socket.ts';
 
 export type ServerStatus =
-  | { readonly state: 'unreachable'; readonly reason: string }
+  /** With `isRefused`, the server answers, but the TLS handshake fails. */
+  | { readonly state: 'unreachable'; readonly reason: string; readonly isRefused?: boolean }
   /** The server runs but is not part of a quorum, so it refuses all sessions, even for reads. */
   | { readonly state: 'noQuorum' }
   /** The server runs but does not allow the `srvr` command (see `4lw.commands.whitelist`). */
@@ -24,17 +26,23 @@ export function readServerStatus(
   return new Promise((resolve) => {
     let text = '';
     let reason = 'it closed the connection without a response';
+    let refusal: string | undefined;
     const socket = openSocket(server, tls, () => socket.write('srvr'));
     const timer = setTimeout(() => socket.destroy(new Error(`no response in ${timeoutMs} ms`)), timeoutMs);
     socket.on('data', (chunk: Buffer) => {
       text = `${text}${chunk}`.slice(0, 4_096);
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      reason = error.code ?? error.message;
+      refusal = tlsFailure(errorCodes(error));
+      reason = refusal ?? error.code ?? error.message;
     });
     socket.on('close', () => {
       clearTimeout(timer);
-      resolve(text === '' ? { state: 'unreachable', reason } : parseStatus(text));
+      resolve(
+        text === ''
+          ? { state: 'unreachable', reason, ...(refusal && { isRefused: true }) }
+          : parseStatus(text),
+      );
     });
   });
 }

@@ -36,7 +36,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'Members of etcd or ZooKeeper have started empty. ' +
     'A plain rebuild is not enough, because another member may return with the old data, or because the user accounts are missing.',
   METASTORE_ACCESS_FAILED:
-    "The MetaStore rejects this machine's credentials, or the TLS handshake with it fails. " +
+    "The MetaStore rejects this machine's credentials, fails the TLS handshake, or answers but cannot be used for another reason. " +
     'Do not rebuild it.',
   FORK: 'Two control planes wrote different chains for one log. Change nothing on either side.',
   CONTRADICTION: "The servers' data contradicts the chain.",

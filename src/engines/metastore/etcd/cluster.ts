@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import type { MemberConfig } from '../../../config/members.ts';
 import { messageOf, PortError } from '../../../core/errors.ts';
-import { isFromLearner, isLoginDisabled } from '../../../log/metastore/etcd/failures.ts';
+import { isFromLearner, isLoginDisabled, isUnusable } from '../../../log/metastore/etcd/failures.ts';
 import {
   type Call,
   encodeText,
@@ -181,12 +181,12 @@ export function isElecting(observed: readonly MemberStatus[]): boolean {
   });
 }
 
-/** Rethrows an access denial as a `PortError` of kind `denied`. */
+/** Rethrows the refusal of a member that runs as a `PortError` of kind `denied`, so that it is not taken for lost. */
 export function throwIfDenied(error: unknown, endpoint: string): void {
   if (!isDenied(error)) return;
   throw new PortError('denied', { subject: `etcd at ${endpoint}`, message: error.message, cause: error });
 }
 
 function isDenied(error: unknown): error is Error {
-  return error instanceof Error && 'reason' in error && error.reason === 'denied';
+  return isUnusable(error) || (error instanceof Error && 'reason' in error && error.reason === 'denied');
 }

@@ -17,7 +17,12 @@ export interface PrivateServer {
   readonly superuser: DigestAuth;
 }
 
+/** ZooKeeper's default comes first. */
+export const DIGEST_ALGORITHMS = ['SHA1', 'SHA-256', 'SHA3-256'] as const;
+export type DigestAlgorithm = (typeof DIGEST_ALGORITHMS)[number];
+
 export interface PrivateServerOptions {
+  readonly digestAlgorithm?: DigestAlgorithm;
   readonly clock: Clock;
   readonly maxBufferBytes?: number | undefined;
   /** Kills the server when it is aborted. */
@@ -64,12 +69,13 @@ async function runServer<T>(
     maxBufferBytes = 0,
     signal,
     hasExtendedTypes,
+    digestAlgorithm = 'SHA1',
   }: PrivateServerOptions & { hasExtendedTypes: boolean },
   dataDir: string,
   use: (server: PrivateServer) => Promise<T>,
 ): Promise<T> {
   const superuser = { username: 'super', password: randomBytes(24).toString('hex') };
-  const digest = createHash('sha1').update(`super:${superuser.password}`).digest('base64');
+  const digest = createHash(digestAlgorithm).update(`super:${superuser.password}`).digest('base64');
   const installed = await findZooKeeper();
   const [port = 0] = await freePorts(1);
   const address = { host: '127.0.0.1', port };
@@ -79,6 +85,7 @@ async function runServer<T>(
     extraSettings: [
       ...WITHOUT_EXPIRY.settings,
       `extendedTypesEnabled=${hasExtendedTypes}`,
+      `DigestAuthenticationProvider.digestAlg=${digestAlgorithm}`,
       `DigestAuthenticationProvider.superDigest=super:${digest}`,
     ],
     isHeapSmall: false,

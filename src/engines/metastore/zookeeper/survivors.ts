@@ -4,7 +4,7 @@ import { shellText } from '../../../core/commandLine.ts';
 import { attempt, isPortError, PortError, reasonOf, refusal } from '../../../core/errors.ts';
 import { logsText } from '../../../core/text.ts';
 import { ROOT as STORE_ROOT } from '../../../log/loglets/zookeeper/znodes.ts';
-import { ZooKeeperRegisters } from '../../../log/metastore/zookeeper/registers.ts';
+import { PATHS, ZooKeeperRegisters } from '../../../log/metastore/zookeeper/registers.ts';
 import { dropUnconfirmedWrites } from '../../../log/metastore/zookeeper/unconfirmed.ts';
 import {
   ZooKeeperMetaStore,
@@ -14,6 +14,7 @@ import { formatZooKeeperUrl, parseZooKeeperUrl } from '../../../log/zookeeper/ad
 import { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { exists } from '../../../system/durableFile.ts';
+import { currentValue } from '../../../system/files.ts';
 import type { SurvivorContents } from '../admin.ts';
 import { chainsIn } from '../etcd/options.ts';
 import { createVersionDir, listStateFiles, parseStateFiles, VERSION_DIR } from './dataDirectory.ts';
@@ -153,4 +154,12 @@ export function unreadableMember(name: string): PortError {
       'it serves no reads without a quorum. ' +
       'To use its data, copy its `dataDir` and any `dataLogDir` to this machine and pass the copy with --data-dir',
   });
+}
+
+/** Whether the ACL of the registers' path denies the configured user. */
+export async function rejectsPassword(options: ZooKeeperMetaStoreOptions): Promise<boolean> {
+  if (currentValue(options.auth) === undefined) return false;
+  return isPortError(
+    await attempt(() => withSession(options, (session) => session.get(PATHS.logs)), 'denied'),
+  );
 }

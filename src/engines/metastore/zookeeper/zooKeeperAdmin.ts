@@ -4,7 +4,7 @@ import type { ZooKeeperMetaStoreConfig } from '../../../config/config.ts';
 import type { MemberConfig } from '../../../config/members.ts';
 import { listZooKeeperMembers, type ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
 import { omitUndefined } from '../../../core/compare.ts';
-import { attempt, isPortError, PortError } from '../../../core/errors.ts';
+import { PortError } from '../../../core/errors.ts';
 import { isMajority } from '../../../core/placement/tolerance.ts';
 import { listOf } from '../../../core/text.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
@@ -13,7 +13,6 @@ import {
   type ZooKeeperMetaStoreOptions,
 } from '../../../log/metastore/zookeeper/zooKeeperMetaStore.ts';
 import { parseZooKeeperUrl } from '../../../log/zookeeper/address.ts';
-import { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
 import { exists } from '../../../system/durableFile.ts';
 import { LocalProcesses } from '../../../system/localProcesses.ts';
 import type { Runtime } from '../../../system/ports.ts';
@@ -46,8 +45,11 @@ import {
   RemoteControl,
   seedDir,
 } from './memberControl.ts';
-import { createEnsemble, TOKEN_PATH, verifySeed, type WithServer } from './newEnsemble.ts';
-import { withPrivateServer } from './privateServer.ts';
+import { createEnsemble, verifySeed, type WithServer } from './newEnsemble.ts';
+import type { ObservedMember } from './observeMember.ts';
+import { assertNoHiddenQuorum, observeMember } from './observeMember.ts';
+import type { DigestAlgorithm } from './privateServer.ts';
+import { DIGEST_ALGORITHMS, withPrivateServer } from './privateServer.ts';
 import { findZooKeeper } from './server.ts';
 import {
   assertHasLog,
@@ -56,6 +58,7 @@ import {
   holdsLoglets,
   optionsForCopy,
   readContents,
+  rejectsPassword,
   revertUnconfirmed,
   unreadableMember,
 } from './survivors.ts';
@@ -98,6 +101,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
   readonly #control: MemberControl;
   readonly #closing = new AbortController();
   readonly #work: WorkDir;
+  #digestAlgorithm: DigestAlgorithm | undefined;
 
   constructor(options: ZooKeeperAdminOptions) {
     const { config, clock, openHosts } = options;
@@ -127,10 +131,12 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
    */
   async observe(): Promise<readonly MemberStatus[]> {
     const observeAll = () => Promise.all(this.members.map((member) => this.#observe(member)));
-    return await pollUntil(this.#options.clock, ELECTION, observeAll, (members) => {
+    const observed = await pollUntil(this.#options.clock, ELECTION, observeAll, (members) => {
       const running = members.filter(({ state }) => state !== 'silent');
       return !isMajority(running.length, members.length) || running.every(({ state }) => state === 'serves');
     });
+    assertNoHiddenQuorum(observed);
+    return observed.map(({ obstacle: _, ...member }) => member);
   }
 
   async inspectHosts(): Promise<readonly MemberHost[]> {
@@ -302,39 +308,9 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     await this.#work.close();
   }
 
-  async #observe(member: MemberConfig): Promise<MemberStatus> {
-    const session = new ZooKeeperSession(this.#optionsFor([member]));
-    try {
-      const [status] = await Promise.all(session.address.servers.map((server) => session.readStatus(server)));
-      if (status === undefined || status.state === 'unreachable') {
-        const ended = await this.#control.hasEnded(this.#configOf(member.name));
-        return {
-          ...member,
-          state: 'silent',
-          peers: [],
-          detail: status?.reason ?? '',
-          ...(ended && { ended }),
-        };
-      }
-      const peers = this.members.map(({ peerUrl }) => peerUrl);
-      const alone = { ...member, peers, state: 'alone', detail: 'it has no quorum' } as const;
-      if (status.state === 'noQuorum') return alone;
-      // Wrong credentials must fail the command, instead of leading to a recovery that is not needed.
-      const token = await attempt(() => session.get(TOKEN_PATH), 'unavailable');
-      if (isPortError(token)) return alone;
-      const clusterId = token?.data.toString() ?? 'original';
-      const serving = { ...member, peers, state: 'serves', clusterId } as const;
-      if (status.state === 'undisclosed') return serving;
-      const isDetached = status.mode === 'standalone' && this.members.length > 1;
-      const revision = String(status.zxid);
-      return {
-        ...serving,
-        ...(isDetached && { clusterId: `standalone-${member.peerUrl}`, isStandalone: true }),
-        revision,
-      };
-    } finally {
-      await session.close();
-    }
+  #observe(member: MemberConfig): Promise<ObservedMember> {
+    const hasEnded = () => this.#control.hasEnded(this.#configOf(member.name));
+    return observeMember(member, { options: this.#optionsFor([member]), members: this.members, hasEnded });
   }
 
   #optionsFor(members: readonly MemberConfig[]): ZooKeeperMetaStoreOptions {
@@ -350,11 +326,25 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     return findMember(this.#configs, name);
   }
 
-  readonly #withServer: WithServer = (dataDir, use) => {
-    const { clock, driver } = this.#options;
+  /** The private server must hash passwords as the site does, both to accept ours and to write its ACLs. */
+  readonly #withServer: WithServer = async (dataDir, use) => {
+    const { clock, driver, config } = this.#options;
     const options = { clock, maxBufferBytes: driver.maxBufferBytes, signal: this.#closing.signal };
     const patient = { ...driver, timeoutMs: Math.max(driver.timeoutMs, COPY_TIMEOUT_MS) };
-    return withPrivateServer(options, dataDir, (server) => use(optionsForCopy(patient, server), server));
+    const known = config.digestAlgorithm ?? this.#digestAlgorithm;
+    for (const digestAlgorithm of known === undefined ? DIGEST_ALGORITHMS : []) {
+      const used = await withPrivateServer({ ...options, digestAlgorithm }, dataDir, async (server) => {
+        const ofCopy = optionsForCopy(patient, server);
+        return (await rejectsPassword(ofCopy)) ? undefined : { value: await use(ofCopy, server) };
+      });
+      if (used === undefined) continue;
+      // Data without our ACLs accepts the first algorithm, which proves nothing.
+      if (digestAlgorithm !== DIGEST_ALGORITHMS[0]) this.#digestAlgorithm = digestAlgorithm;
+      return used.value;
+    }
+    return withPrivateServer({ ...options, ...(known && { digestAlgorithm: known }) }, dataDir, (server) =>
+      use(optionsForCopy(patient, server), server),
+    );
   };
 
   #copyDir(runId: string, { origin, name }: SurvivorSource): string {

@@ -75,6 +75,12 @@ function withMeaning(reason: Reason, message: string): string {
   return meaning === undefined ? message : `${message}: ${meaning}`;
 }
 
+/** Whether a server has answered, but fails the TLS handshake or lacks the JSON gateway. */
+export function isUnusable(error: unknown): boolean {
+  if (!(error instanceof EtcdError)) return false;
+  return error.reason === 'noGateway' || (error.reason === 'denied' && error.cause !== undefined);
+}
+
 export function isFromLearner(error: unknown): boolean {
   return error instanceof EtcdError && error.reason === 'learner';
 }

@@ -4,7 +4,7 @@ import { lacksVoters } from '../../../core/voters.ts';
 import { roomIn } from '../../../system/files.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
 import { type Identity, nameClusters, toIdentity } from './clusterNames.ts';
-import { isFromLearner, isLoginDisabled } from './failures.ts';
+import { isFromLearner, isLoginDisabled, isUnusable } from './failures.ts';
 import {
   type EtcdGateway,
   type GatewayOptions,
@@ -142,7 +142,13 @@ async function ask(gateway: EtcdGateway, endpoint: string): Promise<Answer> {
   } catch (error) {
     // If etcd requires a login, a learner refuses even that.
     if (isFromLearner(error)) return { endpoint, state: 'ok', isVoter: false, detail: 'it answers' };
-    const failed = { endpoint, state: 'unreachable', detail: messageOf(error) } as const;
+    const detail = messageOf(error);
+    const failed = {
+      endpoint,
+      state: 'unreachable',
+      detail,
+      ...(isUnusable(error) && { obstacle: detail }),
+    } as const;
     if (!isLoginDisabled(error)) return failed;
     // The revision shows whether the member has started empty, or whether the configured user is a mistake.
     const status = await gateway.ask(endpoint, STATUS, {}, { isAnonymous: true }).catch(() => undefined);

@@ -1,4 +1,5 @@
 import { messageOf } from '../../../core/errors.ts';
+import { isMajority } from '../../../core/placement/tolerance.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
 import { formatServer, type ZooKeeperServer } from '../../zookeeper/address.ts';
 import type { ServerStatus } from '../../zookeeper/serverStatus.ts';
@@ -16,9 +17,23 @@ export async function checkHealth(
     read().then(() => undefined, messageOf),
   ]);
   const members = statuses.map(({ server, status }) => describeMember(server, status, problem === undefined));
-  if (problem !== undefined) return { health: 'lost', members };
+  if (problem !== undefined)
+    return { health: 'lost', members: await withObstacle(session, members, problem) };
   const isWhole = members.every(({ state, isVoter }) => state === 'ok' && isVoter !== false);
   return { health: isWhole ? 'ok' : 'degraded', members };
+}
+
+/** The members are asked again, because the ensemble may have lost its quorum while the read was failing. */
+async function withObstacle(
+  session: ZooKeeperSession,
+  members: Member[],
+  obstacle: string,
+): Promise<Member[]> {
+  const hasQuorum = (count: number): boolean => isMajority(count, members.length);
+  if (!hasQuorum(members.filter(({ clusterId }) => clusterId !== undefined).length)) return members;
+  const serving = (await session.readStatuses()).map(({ status }) => status.state === 'serving');
+  if (!hasQuorum(serving.filter(Boolean).length)) return members;
+  return members.map((member, index) => (serving[index] ? { ...member, obstacle } : member));
 }
 
 /**
@@ -35,7 +50,12 @@ function describeMember(server: ZooKeeperServer, status: ServerStatus, othersSer
   const member = { id: address, endpoint: address };
   switch (status.state) {
     case 'unreachable':
-      return { ...member, state: 'unreachable', detail: status.reason };
+      return {
+        ...member,
+        state: 'unreachable',
+        detail: status.reason,
+        ...(status.isRefused && { obstacle: status.reason }),
+      };
     case 'noQuorum':
       // If the others serve, this member is cut off from them. Otherwise it is a survivor.
       return {

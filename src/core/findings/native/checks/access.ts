@@ -2,6 +2,7 @@ import { nextCommand } from '../../../commandLine.ts';
 import type { AccessFailure, ObservedServer } from '../../../evidence.ts';
 import { listed } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
+import { describeUnusable } from '../../metaStore.ts';
 import type { ClusterState } from '../clusterState.ts';
 import { eachServer } from './each.ts';
 
@@ -40,11 +41,14 @@ function describeFailure(failure: AccessFailure, name: string, subject = name): 
   return `${subject} is running, but rejects this machine's credentials`;
 }
 
-const metaStoreAccessFailed: Check<ClusterState> = ({
-  observation,
-  metaStore: { accessFailure, problem },
-}) => {
-  if (observation.registerReadable || accessFailure === undefined) return [];
+const metaStoreAccessFailed: Check<ClusterState> = ({ observation, metaStore }) => {
+  const { accessFailure, problem } = metaStore;
+  if (observation.registerReadable) return [];
+  if (accessFailure === undefined) {
+    const unusable = describeUnusable(metaStore);
+    const message = `${unusable} The MetaStore's chains were not examined. Do not rebuild it, but remove that cause.`;
+    return unusable === undefined ? [] : { code: 'METASTORE_ACCESS_FAILED', message };
+  }
   const cause = describeFailure(accessFailure, 'the MetaStore', 'The MetaStore');
   const message = `${cause} (${problem}). Its chains were not examined. Do not rebuild it. ${ADVICE[accessFailure]}`;
   return { code: 'METASTORE_ACCESS_FAILED', message };

@@ -4,7 +4,7 @@ import { describeWaysForward, measureRegister } from '../../../registerSize.ts';
 import { inflect, listed, plural } from '../../../text.ts';
 import { describeNonVoters, listVoters } from '../../../voters.ts';
 import type { Check } from '../../finding.ts';
-import { adviseOnMembers, findFilling, findSplit } from '../../metaStore.ts';
+import { adviseOnMembers, describeUnusable, findFilling, findSplit } from '../../metaStore.ts';
 import type { ClusterState } from '../clusterState.ts';
 import { outdated } from '../outdated.ts';
 import { eachLog } from './each.ts';
@@ -21,7 +21,9 @@ const metaStoreDegraded: Check<ClusterState> = ({ metaStore, observation }) => {
   // removed.
   const members = listVoters(metaStore.members);
   const listedByEtcd = metaStore.members.filter(({ isMember }) => isMember !== false).map(({ id }) => id);
-  const gone = members.filter(({ state }) => state === 'unreachable').map(({ id }) => id);
+  const gone = members
+    .filter(({ state, obstacle }) => state === 'unreachable' && obstacle === undefined)
+    .map(({ id }) => id);
   const strays = metaStore.members.filter(({ isMember }) => isMember === false).map(({ id }) => id);
   const sentences = [
     gone.length > 0 &&
@@ -30,6 +32,7 @@ const metaStoreDegraded: Check<ClusterState> = ({ metaStore, observation }) => {
     strays.length > 0 &&
       `The configuration names ${listed(strays)}, but etcd's member list has only ` +
         `${listed(listedByEtcd)}. Add the missing members to etcd, or remove them from the configuration.`,
+    describeUnusable(metaStore),
     describeNonVoters(metaStore),
   ];
   return {
@@ -91,6 +94,7 @@ const metaStoreStale = eachLog(({ register, rebuilt }, { observation }) => {
 
 const metaStoreUnreachable: Check<ClusterState> = ({ observation, metaStore, logs }) => {
   if (observation.registerReadable || metaStore.accessFailure !== undefined) return [];
+  if (describeUnusable(metaStore) !== undefined) return [];
   const voters = listVoters(metaStore.members);
   const running = voters.filter(({ state }) => state === 'ok').map(({ id }) => id);
   const { length } = voters;
