@@ -2,6 +2,7 @@ import type { Span } from './archive.ts';
 import { sha256 } from './canonical.ts';
 import { type Chain, lastSegment, type Segment } from './chain.ts';
 import { nextCommand } from './commandLine.ts';
+import type { Descriptor } from './descriptor.ts';
 import { sameGeneration } from './generation.ts';
 import { type LogId, type LogletId, logletId, type Position, type ServerId } from './ids.ts';
 import { isSealQuorum, quorumSystem } from './quorum.ts';
@@ -158,6 +159,11 @@ export function findPointObstacles(observed: PointEvidence): string[] {
     servers.length === 0 && `No server can store the logs${complaints && `: ${complaints}`}.`,
     ...logs.flatMap(({ problems }) => problems),
   );
+}
+
+/** Whether `restore --as` has created this loglet, whose id is then derived from another name. */
+export function isRestoredAs({ restored, logId, logletId }: Descriptor): boolean {
+  return restored !== undefined && !isRestoredFrom(restored.point, logId, logletId);
 }
 
 export function describeLogGaps(

@@ -9,8 +9,8 @@ import type { Guidance } from './results.ts';
  */
 const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string]>> = {
   RESTORE_UNFINISHED: [
-    'The restore of this cluster was not finished: logs are missing.',
-    'Do not create the missing logs, and do not start applications yet.',
+    'A restore has not finished: logs are missing.',
+    'Do not create the missing logs, and do not start the applications that use them yet.',
   ],
   METASTORE_SPLIT: [
     "The MetaStore's endpoints belong to different clusters.",

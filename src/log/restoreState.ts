@@ -22,6 +22,16 @@ export async function readRestoreState({
   return decode(await ignorePortError(() => metaStore.getRestore(), 'notFound'), clusterId);
 }
 
+/** Returns the restore that has replaced this cluster's id with a new one. */
+export async function readRestoreOfFormerId({
+  metaStore,
+  clusterId,
+}: ClusterMetaStore): Promise<RestoreState | undefined> {
+  const text = await ignorePortError(() => metaStore.getRestore(), 'notFound');
+  const decoded = text === undefined ? undefined : decodeJson(restoreStateSchema, text);
+  return decoded?.ok && decoded.value.formerId === clusterId ? decoded.value : undefined;
+}
+
 /** A damaged record counts as absent. It would otherwise stop the creation of logs for ever. */
 function decode(text: string | undefined, clusterId: ClusterId): RestoreState | undefined {
   const decoded = text === undefined ? undefined : decodeJson(restoreStateSchema, text);

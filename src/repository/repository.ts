@@ -15,7 +15,7 @@ export interface Repository {
    * Present if the repository returns only objects that a trusted key signed. If it is absent, anyone with
    * write access could have forged anything that is read.
    */
-  readonly signed?: { readonly passedOver: readonly PassedOver[] };
+  readonly signed?: { readonly passedOver: readonly PassedOver[]; readonly lacksKey?: boolean };
 
   /** Present if the repository locks its objects against deletion (`repository.retention`). */
   readonly locks?: Locks | undefined;

@@ -11,7 +11,7 @@ const ARCHIVE = 'Start the follower with --data. If it is running, remove the ca
  * playbook, or with a command that changes the cluster.
  */
 const REMEDIES: Readonly<Partial<Record<FindingCode, string>>> = {
-  RESTORE_UNFINISHED: 'Run the same restore again, or abandon it as the finding says.',
+  RESTORE_UNFINISHED: 'If that restore has stopped, run its command again.',
   CLUSTER_REPLACED: 'Use the configuration of the promoted cluster.',
   RESTORED_ELSEWHERE:
     'Stop the cluster that is not production, and its follower. After a native rehearsal, run `vlog-dr backup --as-production`.',

@@ -26,11 +26,18 @@ import { listStoredSegments } from '../../repository/checks/dataCheck.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { viewWithBatches } from '../../repository/native/moments/batchedEntries.ts';
+import { sumEnds } from '../../repository/native/succession.ts';
 import type { Cluster } from '../native/cluster.ts';
 import { judge } from '../native/observe/clusterState.ts';
 import { lastTestRestore, newestPoint } from './backups.ts';
 import { observeArchive } from './nativeArchive.ts';
-import { assessReplacement, assessRestore, readRestoredLogs } from './totalLoss.ts';
+import { assessReplacement, assessRestore, findRestoredCut, readRestoredLogs } from './totalLoss.ts';
+
+interface AssessOptions {
+  readonly chooseNext?: (state: ClusterState, findings: readonly Finding[]) => Assessment['next'];
+  /** A follower repeats the assessment, and watches for a replacement of the cluster by itself. */
+  readonly isRoutine?: boolean;
+}
 
 /**
  * Assesses the whole cluster, read-only. Registers and servers are queried concurrently, so a reconfiguration
@@ -39,7 +46,7 @@ import { assessReplacement, assessRestore, readRestoredLogs } from './totalLoss.
  */
 export async function assessNative(
   cluster: Cluster,
-  chooseNext: (state: ClusterState, findings: readonly Finding[]) => Assessment['next'] = () => null,
+  { chooseNext = () => null, isRoutine = false }: AssessOptions = {},
 ): Promise<Assessment> {
   const readRestore = () => ignorePortError(() => readRestoreState(cluster));
   const [restoreBefore, first] = await Promise.all([readRestore(), judge(cluster)]);
@@ -65,11 +72,11 @@ export async function assessNative(
     lastTestRestore(repository, cluster.clusterId, takenAt),
     // An unreachable repository is reported as a separate finding.
     running ? [] : ignorePortError(() => assessRestore(cluster, state)),
-    ignorePortError(() => assessReplacement(cluster, state)),
+    ignorePortError(() => assessReplacement(cluster, state, !isRoutine)),
   ]);
   const findings = [
-    ...replaced,
     ...restore,
+    ...replaced,
     ...dropLogFindings(found, restore),
     ...findUnrestorable({ ...point, ...tested }),
   ];
@@ -83,7 +90,10 @@ export async function assessNative(
     data,
     next: chooseNext(state, findings),
   });
-  const ifAllLost = estimateTotalLoss(archived, report.logs);
+  const hasBackups = archived?.newest !== undefined || data.size > 0;
+  const cut = hasBackups ? undefined : await findRestoredCut(cluster, restoreAfter);
+  const newest = cut && { at: cut.at, entries: sumEnds(cut.logs) };
+  const ifAllLost = estimateTotalLoss(newest ? { newest } : archived, report.logs);
   return { ...report, ...point, ...tested, ...omitUndefined({ archive: archived?.report, ifAllLost }) };
 }
 

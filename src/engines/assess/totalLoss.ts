@@ -11,15 +11,21 @@ import {
 import { reportReplacement } from '../../core/findings/native/checks/restores.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
+import type { Restore } from '../../core/lineage.ts';
+import type { RestoreState } from '../../core/restoreState.ts';
 import { momentText } from '../../core/text.ts';
+import type { ArchiveLocation } from '../../repository/native/moments/periods.ts';
+import type { Origin } from '../../repository/native/origins.ts';
 import { readOrigin } from '../../repository/native/origins.ts';
-import { findReplacement } from '../../repository/native/succession.ts';
+import { findReplacement, readOrigins } from '../../repository/native/succession.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
 import type { Cluster } from '../native/cluster.ts';
 import { AmbiguousHistory } from '../native/load/chooseHistory.ts';
+import type { Preview } from '../native/load/choosePoint.ts';
 import { previewLatest } from '../native/load/choosePoint.ts';
+import { ClusterHistories } from '../native/load/clusterHistories.ts';
 import type { StoredCut } from '../native/load/cuts.ts';
-import { findNewestCut } from '../native/load/cuts.ts';
+import { findExactCut, findNewestCut } from '../native/load/cuts.ts';
 import { newestPoint } from './backups.ts';
 
 /** Advises the restore of a cluster whose MetaStore and servers are empty. Throws `PortError`. */
@@ -33,7 +39,7 @@ export async function assessRestore(
   if (archive === undefined) return [];
   const points = new RestorePoints(archive.repository);
   if (!isLost && !(observation.registerReadable && logs.length === 0))
-    return await assessNewLogs(points, clusterId, state);
+    return await assessNewLogs(points, { clusterId, name }, state);
   const latest = await ignoreDrError(() => previewLatest(points, { clusterId, name, isLost }));
   if (isLost || (unheard !== undefined && latest?.cut.cluster.id === clusterId)) {
     const cut =
@@ -51,7 +57,7 @@ export async function assessRestore(
       newest: cut
         ? describeCut(cut)
         : restorePoint && `restore point ${restorePoint.name ?? restorePoint.id}`,
-      later: [...new Set(later.map(({ logId }) => logId))],
+      later: isOwnHistory(latest, clusterId) ? [...new Set(later.map(({ logId }) => logId))] : [],
     });
   }
   if (latest?.cut.cluster.name !== name) return [];
@@ -59,9 +65,14 @@ export async function assessRestore(
   return [reportPredecessor({ newest: describeCut(cut), wanted: cut.moment ? 'latest' : cut.id, objection })];
 }
 
+/** `restore-in-place` reads only the configured cluster's backups, which are outdated if it was replaced. */
+function isOwnHistory(latest: Preview | undefined, clusterId: ClusterId): boolean {
+  return latest?.offered.every((id) => id === clusterId) ?? true;
+}
+
 async function assessNewLogs(
   points: RestorePoints,
-  clusterId: ClusterId,
+  { clusterId, name }: Pick<Cluster, 'clusterId' | 'name'>,
   state: ClusterState,
 ): Promise<Finding[]> {
   const withEntries = new Set(state.observation.backedUp?.map(({ logId }) => logId));
@@ -72,17 +83,48 @@ async function assessNewLogs(
   const backedUp =
     cut?.logs.map(({ logId }) => logId) ?? suspected.lost.filter((logId) => withEntries.has(logId));
   const loss = findLossWithNewLogs(state, new Set(backedUp));
-  return loss === undefined ? [] : [reportLossWithNewLogs(loss, cut && describeCut(cut))];
+  if (loss === undefined) return [];
+  const latest = await ignoreDrError(() => previewLatest(points, { clusterId, name, isLost: true }));
+  if (latest === undefined || isOwnHistory(latest, clusterId))
+    return [reportLossWithNewLogs(loss, cut && describeCut(cut))];
+  return [reportLossWithNewLogs({ ...loss, isReplaced: true }, describeCut(latest.cut))];
 }
 
-/** Reports that a restore has replaced a cluster that still has its logs. Throws `PortError`. */
+/**
+ * Reports that a restore has replaced a cluster that still has its logs. `isThorough` includes the restores of
+ * earlier releases, at the cost of requests for every cluster in the repository. Throws `PortError`.
+ */
 export async function assessReplacement(
   { archive }: Cluster,
   { observation }: ClusterState,
+  isThorough: boolean,
 ): Promise<Finding[]> {
+  if (archive === undefined || observation.registers.length === 0) return [];
   const replacement =
-    archive && observation.registers.length > 0 ? await findReplacement(archive) : undefined;
+    (await findReplacement(archive)) ?? (isThorough && (await findEarlierReplacement(archive)));
   return replacement ? [reportReplacement(replacement)] : [];
+}
+
+/** Releases up to 0.6.0 did not record replacements, so they must be derived from the clusters' backups. */
+async function findEarlierReplacement({
+  repository,
+  clusterId,
+}: ArchiveLocation): Promise<Restore | undefined> {
+  const mayReplace = ({ intent, source, formerId }: Origin): boolean =>
+    intent === undefined && [source, formerId].includes(clusterId);
+  if (!(await readOrigins(repository)).some(mayReplace)) return undefined;
+  const { lineage } = await ClusterHistories.read(repository);
+  return lineage.listReplacements(clusterId).at(-1);
+}
+
+/** Until a restored cluster has backups of its own, a total loss returns it to the restored moment. */
+export async function findRestoredCut(
+  { archive }: Cluster,
+  restore: RestoreState | undefined,
+): Promise<StoredCut | undefined> {
+  if (archive === undefined || restore?.stage !== 'finished') return undefined;
+  const points = new RestorePoints(archive.repository);
+  return await ignorePortError(() => findExactCut(points, restore.source, restore.point));
 }
 
 function describeCut({ id, name, at, moment }: StoredCut): string {

@@ -85,7 +85,11 @@ async function followSuccession(
   const offered =
     originals.length === 0
       ? copies
-      : [...originals, ...(originals.some(isNamed) ? [] : copies.filter(isNamed))];
+      : [
+          ...originals,
+          ...(await histories.listPossibleReplacements(originals)).map(findConfigured),
+          ...(originals.some(isNamed) ? [] : copies.filter(isNamed)),
+        ];
 
   const shown = [...byId].filter(([id]) => id === wanted.id || offered.includes(id));
   return await TaskPool.each(shown, 1, async ([id, cluster]) => {

@@ -64,6 +64,7 @@ export async function runFollower(
         return summary.ok;
       }
       await session.disconnect?.();
+      if (next.cluster !== session.cluster) context.alarms.clearAll();
       session = next;
       // The new session raises these again if they still apply. It clears all other alarms by itself.
       for (const kind of ['repositoryUnsafe', 'fenced', 'restoreTooSlow'] as const)

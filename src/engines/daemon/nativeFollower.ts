@@ -211,11 +211,10 @@ export class Follower implements BackupFollower {
     const probe = async () => this.#guarantees;
     const view = withMethods(this.#reads.openView(snapshots.repository), { probe });
     const archive = cluster.archive?.withRepository(view);
-    const assessment = await assessNative({
-      ...cluster,
-      snapshots: snapshots.through(() => view),
-      ...(archive && { archive }),
-    });
+    const assessment = await assessNative(
+      { ...cluster, snapshots: snapshots.through(() => view), ...(archive && { archive }) },
+      { isRoutine: true },
+    );
     if (assessment.findings.some(({ code }) => code === 'SNAPSHOT_BROKEN')) this.#reads.forget();
     for (const { logId, segments, ifMetaStoreLost } of assessment.logs) {
       const status = this.#followers.get(logId)?.status;

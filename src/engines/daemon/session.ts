@@ -30,6 +30,8 @@ import {
 /** The tasks of a follower for one version of its configuration. */
 export interface Session extends Pick<EngineFollower, 'guarantees' | 'repositoryId'> {
   readonly repositoryUrl: string;
+  /** The id or the fingerprint in the configuration. */
+  readonly cluster: string | undefined;
   status(): FollowStatus;
   /** Runs until the process is interrupted or `superseded` is aborted. */
   run(superseded: AbortSignal): Promise<void>;
@@ -101,6 +103,7 @@ export async function openSession(
     guarantees,
     repositoryId,
     repositoryUrl: repository.url,
+    cluster: clusterIdIn(connection.config),
     status: () => ({
       ...follower.status(),
       checks: checker.status,

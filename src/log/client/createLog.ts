@@ -15,6 +15,7 @@ import {
 } from '../../core/ids.ts';
 import type { LogletState, ServerStatus } from '../../core/logletState.ts';
 import { isSealQuorum, quorumSystem } from '../../core/quorum.ts';
+import { isRestoredAs } from '../../core/restorePoint.ts';
 import { agreed, describeReplies } from '../askAll.ts';
 import { openLoglet } from '../loglets/kinds.ts';
 import type { NodesetChoice } from '../loglets/nodeset.ts';
@@ -264,6 +265,11 @@ async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promi
             "choose another name for the new log, because this log's positions were already used.",
         );
       if (item.item !== 'loglet') continue;
+      if (isUnopened(item.state))
+        throw refusal('E_RESTORING', {
+          message: `A restore with --as is writing log ${logId}.`,
+          hint: 'Wait for that restore. If it has stopped, run its command again.',
+        });
       if (!isUntouched(item.state))
         throw metaStoreLost(logId, `${server.serverId} has loglet ${item.state.descriptor.logletId} of it`);
       states.push(item.state);
@@ -294,6 +300,10 @@ export function assertOurs(
       `but the configuration is for cluster ${clusterId}.`,
     context: { found: status.clusterId, configured: clusterId },
   });
+}
+
+function isUnopened(state: LogletState): boolean {
+  return state.close === undefined && isRestoredAs(state.descriptor);
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { Locks, ObjectLocation, PassedOver, Repository, RepositoryGuarantees } from '../repository.ts';
+import type { Locks, ObjectLocation, Repository, RepositoryGuarantees } from '../repository.ts';
 import type { SignedRepository } from './signedRepository.ts';
 
 /** Provides one repository with the keys that are configured at the time of the call. */
@@ -25,7 +25,7 @@ export class RekeyedRepository implements Repository {
     };
   }
 
-  get signed(): { readonly passedOver: readonly PassedOver[] } {
+  get signed(): NonNullable<Repository['signed']> {
     return this.#source.latest.signed;
   }
 

@@ -52,7 +52,7 @@ const PARALLEL_LOOKUPS = 16;
 export class SignedRepository implements Repository {
   readonly url: string;
   readonly locks: Locks | undefined;
-  readonly signed: { readonly passedOver: PassedOver[] } = { passedOver: [] };
+  readonly signed: { readonly passedOver: PassedOver[]; readonly lacksKey: boolean };
   readonly #inner: Repository;
   readonly #trusted: readonly PublicKey[];
   readonly #own: PrivateKey | undefined;
@@ -74,6 +74,7 @@ export class SignedRepository implements Repository {
     // A private key verifies signatures faster than its public key.
     this.#trusted = trusted.map((one) => (own?.text === one.text ? own : one));
     this.#own = own;
+    this.signed = { passedOver: [], lacksKey: this.#own === undefined };
     this.#notify = tell;
     this.#hasOthers = this.#trusted.some((one) => one !== own);
     this.locks = inner.locks && this.#wrapLocks(inner.locks);

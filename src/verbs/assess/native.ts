@@ -90,7 +90,7 @@ const BLOCK_ALL: ReadonlySet<Finding['code']> = new Set(['WRONG_CLUSTER', 'METAS
 
 /** Assesses a native cluster, and proposes the first command whose plan would help. */
 export function assess(cluster: Cluster): Promise<Assessment> {
-  return assessNative(cluster, (state, findings) => nextStep(cluster, state, findings));
+  return assessNative(cluster, { chooseNext: (state, findings) => nextStep(cluster, state, findings) });
 }
 
 /** Returns `null` if no command helps now: either servers must come back, or the loss is permanent. */

@@ -24,13 +24,14 @@ export async function withUnfinishedRun(assessment: Assessment, runs: RunStore):
  * advice comes first, because it may remove the cause of the failure.
  */
 export function adviseResuming(assessment: Assessment, advice: string): string {
-  const { unfinishedRun, next, verdict } = assessment;
+  const { unfinishedRun, next, verdict, findings } = assessment;
   if (unfinishedRun === undefined || isRestateRestoring(assessment)) return advice;
   const { runId, command, state, startedAt } = unfinishedRun;
   if (state === 'failed' && verdict !== 'ok' && next?.command.verb !== 'doctor') return advice;
+  const isSameRestore = command === 'restore' && findings.some(({ code }) => code === 'RESTORE_UNFINISHED');
   return (
     `finish the ${state} run of ${command} from ${momentText(startedAt)} ` +
-    `with \`${nextCommand('runs resume', runId)}\`. If you no longer want that run: ${advice}`
+    `with \`${nextCommand('runs resume', runId)}\`.${isSameRestore ? '' : ` If you no longer want that run: ${advice}`}`
   );
 }
 

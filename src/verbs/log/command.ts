@@ -4,6 +4,7 @@ import { sameCommand } from '../../cli/typed.ts';
 import type { Span } from '../../core/archive.ts';
 import { type Entry, lastSegment } from '../../core/chain.ts';
 import { describeEntry } from '../../core/codec/exportedEntry.ts';
+import { nextCommand } from '../../core/commandLine.ts';
 import { sumBy } from '../../core/compare.ts';
 import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
@@ -192,6 +193,7 @@ export const logExportCommand: Command<App, 'log export'> = async (app, [name = 
   else await app.writeNewText(file, lines);
   const exit = written.missing.length > 0 ? EXIT.attention : EXIT.done;
   const next = file === undefined ? undefined : appendCommand(logId, file);
+  const isMissing = next !== undefined && loglet === undefined && !(await cluster.metaStore.get(logId));
   const message = listOf(
     loglet === undefined
       ? `Log ${name}: the lost cluster had backed up ${intervals([held])} after the restored moment.`
@@ -199,6 +201,8 @@ export const logExportCommand: Command<App, 'log export'> = async (app, [name = 
     `${file === undefined ? 'Printed' : `Written to ${file}`}: ${plural(written.entries, 'entry')}, ` +
       'every checksum verified.',
     written.missing.length > 0 && `None of the sources that were read has ${intervals(written.missing)}.`,
+    isMissing &&
+      `The restored cluster lacks this log. Create it first: \`${nextCommand('log create', logId)}\``,
     next !== undefined && `To append them at the end of the log: \`${next}\``,
   ).join('\n');
   if (file === undefined) app.reporter.note(message);

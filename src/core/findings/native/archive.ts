@@ -45,7 +45,7 @@ export function findArchiveProblems(state: ArchiveState | undefined, others: rea
 
 /** Counts the entries that the loss of every server would cost now, unless the end of a log is unknown. */
 export function estimateTotalLoss(
-  state: ArchiveState | undefined,
+  state: { readonly newest?: { readonly at: number; readonly entries: bigint } | undefined } | undefined,
   logs: Assessment['logs'],
 ): Assessment['ifAllLost'] {
   if (state === undefined || logs.length === 0 || logs.some(({ tail }) => tail === null)) return undefined;

@@ -68,6 +68,10 @@ export class Alarms<Kind extends string = AlarmKind> {
     }
   }
 
+  clearAll(): void {
+    for (const { kind } of this.all()) this.replaceAll(kind, []);
+  }
+
   /** Reports an irreversible event, which does not become an active alarm. */
   once(kind: Kind, logId: LogId | null, message: string): void {
     this.#notify({ event: 'alarm', kind, logId, message });

@@ -93,7 +93,9 @@ export class LogWatch {
     const state = registerState(chain, log?.chain);
     if (log === undefined) {
       const predatesArchive = this.#previous === undefined && this.#expected === undefined;
-      const from = predatesArchive ? chain.trimPoint : (this.#previous?.logs.get(logId)?.end ?? 0n);
+      // A restored log may never have had its first positions.
+      const start = chain.segments.find(({ index }) => index === 0)?.start ?? 0n;
+      const from = predatesArchive ? chain.trimPoint : (this.#previous?.logs.get(logId)?.end ?? start);
       this.logs.set(logId, new ArchivedLog(this.#deps, chain, from));
     } else if (state === 'newer') await log.adopt(chain);
     return state === 'newer' || state === 'same';

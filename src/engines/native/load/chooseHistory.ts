@@ -1,6 +1,7 @@
 import { DrError } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import type { ClusterLineage, ClusterProgress } from '../../../core/lineage.ts';
+import { listOf } from '../../../core/text.ts';
 import { isFingerprint } from '../../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { ClusterHistories, DescribedCluster } from './clusterHistories.ts';
@@ -26,11 +27,23 @@ export interface Choices {
   readonly own: readonly ClusterId[];
   /** The clusters whose history may be meant. With more than one, the operator must choose. */
   readonly offered: readonly ClusterId[];
+  /** Those of `offered` that count as copies, but may have replaced another one. */
+  readonly undecided: readonly ClusterId[];
   /** The clusters that have a moment or a restore point. */
   readonly stored: ReadonlySet<ClusterId>;
 }
 
 export async function listChoices(histories: ClusterHistories, destination: Destination): Promise<Choices> {
+  const { own, offered, stored } = await listRecordedChoices(histories, destination);
+  const possible = await histories.listPossibleReplacements(offered);
+  const undecided = possible.filter((id) => !own.includes(id));
+  return { own, offered: [...offered, ...undecided], stored, undecided };
+}
+
+async function listRecordedChoices(
+  histories: ClusterHistories,
+  destination: Destination,
+): Promise<Omit<Choices, 'undecided'>> {
   const { lineage, points } = histories;
   const cuts = [...(await points.list()), ...(await listArchiveWindows(points.repository))];
   const stored = new Set(
@@ -102,18 +115,22 @@ export async function findNamedHistory(
 export async function listReplaced(
   histories: ClusterHistories,
   destination: Destination,
-  { own, offered }: Choices,
+  { own, offered, undecided }: Choices,
   history: ClusterId,
 ): Promise<ClusterProgress[]> {
   if (destination.asCopy) return [];
   const { lineage } = histories;
   const family = lineage.listFamily(history);
-  const isOwn = own.some((id) => family.includes(id));
-  const isNamesake = (await histories.findName(history)) === destination.name;
+  // A choice of an undecided cluster says that it has replaced its original.
+  const original = undecided.includes(history) ? lineage.findOriginal(history) : undefined;
+  const related = [...family, ...(original === undefined ? [] : lineage.listFamily(original))];
+  const isOwn = own.some((id) => related.includes(id));
+  const names = await TaskPool.each(listOf(history, original), 1, (id) => histories.findName(id));
+  const isNamesake = names.includes(destination.name);
   const relatives = [
     history,
     ...lineage.listSuccessors(history),
-    ...offered.filter((id) => family.includes(id)),
+    ...offered.filter((id) => related.includes(id)),
   ];
   const continued = isOwn || isNamesake ? [history, ...(await histories.filterContenders(relatives))] : [];
   const replaced = [...new Set([...continued, ...own])];

@@ -55,11 +55,19 @@ export async function findPointToRestore(
   };
 }
 
-/** Returns the cut that `latest` would select, and the error with which it would be refused. */
+export interface Preview {
+  readonly cut: StoredCut;
+  /** The error with which `latest` would be refused. */
+  readonly objection: DrError | undefined;
+  /** The clusters whose history may be meant. */
+  readonly offered: readonly ClusterId[];
+}
+
+/** Returns the cut that `latest` would select. */
 export async function previewLatest(
   points: RestorePoints,
   destination: Destination,
-): Promise<{ readonly cut: StoredCut; readonly objection: DrError | undefined } | undefined> {
+): Promise<Preview | undefined> {
   const histories = await ClusterHistories.read(points.repository, destination);
   const { offered } = await listChoices(histories, destination);
   const all = await findInEach(histories, offered, 'latest');
@@ -69,7 +77,7 @@ export async function previewLatest(
     offered.length > 1
       ? await ambiguous(histories, 'latest', offered)
       : findLaterEntries(found, await listLeftBehind(histories, found.cut));
-  return { cut: found.cut, objection };
+  return { cut: found.cut, objection, offered };
 }
 
 async function chooseCut(
@@ -194,7 +202,8 @@ async function describeChoice(
   const [newest] = later.sort((a, b) => b.lastAt - a.lastAt);
   if (newest === undefined) return notes;
   const { description } = await histories.describe(newest.clusterId);
-  return [...notes, `Cluster ${newest.clusterId} has later moments, which are not restored: ${description}`];
+  const note = `Cluster ${newest.clusterId} has later moments, which are not restored: ${description}`;
+  return [...notes, `${note} If it is production, pass --from ${newest.clusterId}.`];
 }
 
 /** A point of another engine is restored by that engine's own command. */

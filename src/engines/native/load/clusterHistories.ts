@@ -108,6 +108,35 @@ export class ClusterHistories {
     return contenders;
   }
 
+  /**
+   * Lists the clusters that may have replaced one of these, although they count as copies. Releases up to 0.6.0
+   * did not record the difference, so the operator must decide if only the restored cluster has gained entries.
+   */
+  async listPossibleReplacements(clusters: readonly ClusterId[]): Promise<ClusterId[]> {
+    const found = new Set(clusters);
+    for (const source of found)
+      for (const origin of this.listUndeclared(source)) {
+        const heirs = [origin.clusterId, ...this.lineage.listSuccessors(origin.clusterId)];
+        const hasOwnEntries = (await this.measure(origin.clusterId)).entries > sumEnds(origin.logs);
+        if ((!hasOwnEntries && heirs.length === 1) || (await this.#hasSourceContinued(origin))) continue;
+        for (const id of await this.filterContenders(heirs)) found.add(id);
+      }
+    return [...found].filter((id) => !clusters.includes(id));
+  }
+
+  /** Lists the clusters that an earlier release has restored from this one, and that count as copies. */
+  listUndeclared(source: ClusterId): ClassifiedOrigin[] {
+    return [...this.#origins.keys()]
+      .flatMap((id) => this.lineage.findRestore(id) ?? [])
+      .filter((one) => one.source === source && one.intent === undefined && one.replaces.length === 0);
+  }
+
+  async #hasSourceContinued(origin: Origin): Promise<boolean> {
+    const then = await this.#convertSourceHad(origin);
+    const now = await this.measure(origin.source);
+    return then.entries === undefined ? now.lastAt > then.lastAt : now.entries > then.entries;
+  }
+
   async describe(clusterId: ClusterId): Promise<DescribedCluster> {
     const name = (await this.findName(clusterId)) ?? 'a cluster of unknown name';
     const { lastAt, entries } = await this.measure(clusterId);
@@ -120,7 +149,10 @@ export class ClusterHistories {
         ? `${name}, the original cluster.`
         : `${name}, restored at ${momentText(restore.restoredAt)} to its state of ${momentText(restore.point.at)}.`,
       restore?.isFinished === false && 'That restore was not finished.',
-      this.lineage.isCopy(clusterId) && 'It is a copy.',
+      this.lineage.isCopy(clusterId) &&
+        (this.lineage.listFamily(clusterId).every((id) => this.#origins.get(id)?.intent)
+          ? 'It is a copy.'
+          : 'It counts as a copy, but the release that restored it did not record whether it is one.'),
       restore !== undefined && `It has backed up ${countSince(sumEnds(restore.logs))} of its own.`,
       replacement &&
         `Another restore replaced it at ${momentText(replacement.restoredAt)}` +

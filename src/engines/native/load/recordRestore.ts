@@ -1,9 +1,11 @@
+import { findSegment } from '../../../core/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { asFailure, type DrError, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import type { ClusterProgress } from '../../../core/lineage.ts';
 import { isReplacing } from '../../../core/lineage.ts';
 import { formatTime } from '../../../core/moment.ts';
+import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import type { RestoreState } from '../../../core/restoreState.ts';
 import { isUnfinished, restoreStateSchema } from '../../../core/restoreState.ts';
 import { assertNotRestoring, readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
@@ -13,9 +15,11 @@ import type { NativePoint } from '../../../repository/restorePoint.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { Cluster } from '../cluster.ts';
 import { requireArchive } from '../cluster.ts';
+import { readAllRegisters } from '../observe/observePoint.ts';
 import type { ClassifiedOrigin } from './clusterHistories.ts';
 import { ClusterHistories } from './clusterHistories.ts';
 import { findExactCut, openCut } from './cuts.ts';
+import { dropLeftovers } from './earlierRestore.ts';
 
 /**
  * Records the progress of a restore (protocol §10). The cluster's clients and followers read the record in the
@@ -71,6 +75,21 @@ export async function finishRestore(restoring: Restoring): Promise<void> {
   const state = (await readRestoreState(cluster)) ?? { ...planned, startedAt: cluster.clock.now() };
   await recordOrigin(cluster, { ...state, stage: 'finished' }, logs);
   await enterStage(restoring, 'finished');
+}
+
+/** If another restore has taken over, deletes the loglets that this one has created since, and throws. */
+export async function withdrawIfAbandoned({ cluster, planned }: Restoring): Promise<void> {
+  const current = await ignorePortError(() => readRestoreState(cluster));
+  if (current === undefined || current.point.id === planned.point.id) return;
+  const registers = await readAllRegisters(cluster);
+  await dropLeftovers(cluster, ({ restored, logId, logletId }) => {
+    const chain = registers.get(logId);
+    const isInstalled = chain !== undefined && findSegment(chain, logletId) !== undefined;
+    return (
+      restored?.point === planned.point.id && isRestoredFrom(restored.point, logId, logletId) && !isInstalled
+    );
+  });
+  throw superseded(current);
 }
 
 function superseded(current: RestoreState | undefined): DrError {
@@ -173,7 +192,7 @@ export async function declareProduction(cluster: Cluster): Promise<Declaration> 
     .listSuccessors(clusterId)
     .flatMap((id) => before.lineage.findRestore(id) ?? []);
   const copies = mistaken.filter((restore) => isReplacing(restore, clusterId));
-  for (const restore of copies) await rewrite(before, restore, []);
+  for (const restore of [...copies, ...before.listUndeclared(clusterId)]) await rewrite(before, restore, []);
 
   const after = await ClusterHistories.read(repository, cluster);
   const { lineage } = after;

@@ -39,6 +39,7 @@ interface Refill {
   /** The name that the log gets. */
   readonly logId: LogId;
   readonly progress: (bytes: number) => void;
+  readonly assertWanted: RefillRequest['assertWanted'];
 }
 
 /**
@@ -62,6 +63,11 @@ export interface RefillRequest {
   readonly goal?: 'copy' | 'open';
   /** Another name for the point's only log. */
   readonly as?: LogId;
+  /**
+   * Throws if the restore was abandoned. It is called between the creation of a loglet and its first entry, so
+   * either the loglet stays empty, or the restore that has taken over finds and deletes it.
+   */
+  readonly assertWanted?: () => Promise<void>;
 }
 
 export type RefillLog = (logId: LogId) => Promise<unknown>;
@@ -71,7 +77,7 @@ export type RefillLog = (logId: LogId) => Promise<unknown>;
  * step.
  */
 export async function refillLogs<Item>(
-  { cluster, repository, point, goal = 'open', as }: RefillRequest,
+  { cluster, repository, point, goal = 'open', as, assertWanted }: RefillRequest,
   items: readonly Item[],
   run: (item: Item, refill: RefillLog) => Promise<unknown>,
 ): Promise<void> {
@@ -88,7 +94,16 @@ export async function refillLogs<Item>(
     const log = point.logs.find((one) => one.logId === source);
     if (log === undefined) return undefined;
     const owner = as === undefined ? source : nameRenamed(source, as);
-    const request = { cluster, archive, pointId: point.id, owner, log, logId: as ?? source, progress };
+    const request = {
+      cluster,
+      archive,
+      pointId: point.id,
+      owner,
+      log,
+      logId: as ?? source,
+      progress,
+      assertWanted,
+    };
     return await retry(cluster.clock, RETRYING, () => refillLog(request, goal), mayPass);
   };
   await TaskPool.each(items, AT_A_TIME, async (item) => {
@@ -119,6 +134,7 @@ async function refillLog(refill: Refill, goal: 'copy' | 'open'): Promise<void> {
     );
     if (copies.length < descriptor.nodeset.length)
       throw await notEverywhere(refill, describeReplies(replies));
+    await refill.assertWanted?.();
     await fill(refill, descriptor, copies);
     if (goal === 'copy') return;
     const first = firstChain(descriptor);
@@ -157,6 +173,7 @@ async function begin(refill: Refill, ctx: LogContext): Promise<Descriptor> {
     const restored = { point: pointId, end: log.end };
     const request = { clusterId, retired, start: log.from, logletId, restored };
     const descriptor = held ?? firstDescriptor(ctx, live, request);
+    await refill.assertWanted?.();
     await provisionFirst(ctx, descriptor, log.gaps);
     return descriptor;
   }

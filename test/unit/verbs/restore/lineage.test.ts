@@ -1,9 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
 import { clusterId } from '../../../../src/core/ids.ts';
+import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts';
 import { AmbiguousHistory } from '../../../../src/engines/native/load/chooseHistory.ts';
 import { declareProduction } from '../../../../src/engines/native/load/recordRestore.ts';
 import { listRecords } from '../../../../src/repository/native/origins.ts';
+import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { RestoredSite } from '../../../support/restoredSite.ts';
 
@@ -164,14 +166,50 @@ test('a copy stays a copy if the record of its end is damaged', async () => {
 });
 
 describe('origins that 0.6.0 recorded', () => {
-  test('a cluster with another name is a copy, although its source has stopped', async () => {
+  async function renamed() {
     const { site, time } = await production();
+    const other = await site.beside(STAGING);
+    await other.restore(time);
+    await other.forgetIntent();
+    await other.archive('t');
+    return { site, other };
+  }
+
+  test('a cluster with another name is a copy if its source has gained entries', async () => {
+    const { site } = await renamed();
+    await site.archive('c');
     site.lose();
-    const copy = await site.beside(STAGING);
-    await copy.restore(time);
-    await copy.forgetIntent();
-    await copy.archive('t');
-    expect(await site.restore()).toBe('ab');
+    expect(await site.restore()).toBe('abc');
+  });
+
+  test.each([
+    ['source', 'ab'],
+    ['restored cluster', 'at'],
+  ])(
+    'if only the renamed cluster has continued, the operator chooses the %s once',
+    async (chosen, entries) => {
+      const { site, other } = await renamed();
+      site.lose();
+      await expect(site.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
+      const { repository, clock } = site.world;
+      for (const one of [site, other]) await one.open().cluster.snapshots.saveConfig('');
+      expect(await listClusters(new SetBackups({ repository, clock, writtenBy: 'a test' }))).toHaveLength(2);
+      const from = (chosen === 'source' ? site : other).configured;
+      expect(await site.restore('latest', { from })).toBe(entries);
+      await site.archive('n');
+      site.lose();
+      expect(await site.restore()).toBe(`${entries}n`);
+    },
+  );
+
+  test.each([
+    ['source', 'ab'],
+    ['restored cluster', 'at'],
+  ])('--as-production on the %s settles that question', async (chosen, entries) => {
+    const { site, other } = await renamed();
+    await declareProduction((chosen === 'source' ? site : other).open().cluster);
+    site.lose();
+    expect(await site.restore()).toBe(entries);
   });
 
   test.each([
@@ -208,6 +246,7 @@ describe('origins that 0.6.0 recorded', () => {
     await rehearsal.forgetIntent();
     await rehearsal.archive('t');
     await site.archive('c');
+    expect(await site.codes()).toEqual(['RESTORED_ELSEWHERE']);
     site.lose();
     await expect(site.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
   });

@@ -209,3 +209,74 @@ test.each([
   expect(finding.message).toContain('No server holds an entry of the backed-up');
   expect(await site.advice()).toBe(advice);
 });
+
+test.each([
+  ['status', 6],
+  ['provision', 0],
+  ['seal', 0],
+  ['repair', 0],
+])('a run that stalls at %s %i leaves nothing in the restore that has replaced it', async (method, after) => {
+  const site = await RestoredSite.start();
+  const time = await site.archive('a');
+  await site.log(SECOND).create({ clusterId: CLUSTER_ID });
+  await site.log(SECOND).append(payloads('garbage'));
+  await site.archive('b');
+  site.lose();
+  let calls = 0;
+  let replacing: Promise<string> | undefined;
+  const stall = (port) =>
+    'repair' in port
+      ? withMethods(port, {
+          [method]: async (...args) => {
+            if (site.configured !== CLUSTER_ID && calls++ >= after)
+              replacing ??= site.restore(time, { abandon: true });
+            await replacing;
+            return await port[method](...args);
+          },
+        })
+      : port;
+  await expect(site.apply(await site.plan(), stall)).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
+  await site.world.clock.sleep(20_000);
+  expect([await replacing, await site.codes()]).toEqual(['a', []]);
+  const { logs } = await planned({ ...site.open().cluster, metaStore: new MemoryMetaStore() });
+  expect(logs.map((log) => log.logId)).toEqual([LOG]);
+});
+
+test('the configuration from before a restore is told the new id', async () => {
+  const { site } = await lostSite();
+  await site.killRestore('latest', 'repair');
+  const id = site.configured;
+  site.configured = CLUSTER_ID;
+  await expect(site.plan()).rejects.toMatchObject({ hint: expect.stringContaining(id) });
+});
+
+test('a restored cluster without backups would lose only its new entries', async () => {
+  const { site } = await lostSite();
+  await site.restore();
+  await site.log().append(payloads('c'));
+  expect((await assess(site.open().cluster)).ifAllLost).toMatchObject({ lostEntries: 1n });
+});
+
+test.each([false, true])(
+  'the entries of a replaced cluster are never advised (with a new log: %s)',
+  async (hasNewLog) => {
+    const site = await RestoredSite.start();
+    const time = await site.archive('a');
+    await site.archive('garbage', 'garbage');
+    await site.compact();
+    site.lose();
+    await site.restore(time);
+    await site.archive('n');
+    site.lose();
+    site.configured = CLUSTER_ID;
+    if (hasNewLog) {
+      for (const server of site.world.servers.keys()) await admit(site.open().cluster, server);
+      await site.log(SECOND).create({ clusterId: CLUSTER_ID });
+    }
+    const { findings, next } = await assess(site.open().cluster);
+    expect(findings[0].code).toBe('CLUSTER_LOST');
+    expect(JSON.stringify([findings.map(({ message }) => message), next])).not.toContain('restore-in-place');
+    site.lose();
+    expect(await site.restore()).toBe('an');
+  },
+);

@@ -81,6 +81,8 @@ export interface LossWithNewLogs {
   readonly lost: readonly LogId[];
   /** The logs on the new disks. Some may have the name of a lost one. */
   readonly created: readonly LogId[];
+  /** A restore had replaced the configured cluster, so its own backups may not be the wanted ones. */
+  readonly isReplaced?: boolean;
 }
 
 /**
@@ -113,7 +115,7 @@ export function findLossWithNewLogs(
 
 /** `newest` describes the newest restore point or archived moment. */
 export function reportLossWithNewLogs(
-  { lost, created }: LossWithNewLogs,
+  { lost, created, isReplaced }: LossWithNewLogs,
   newest: string | undefined,
 ): Finding {
   const loss =
@@ -122,10 +124,13 @@ export function reportLossWithNewLogs(
   const startOver =
     `stop what creates logs, save the new entries with \`vlog-dr log read ${created[0]}\`${created.length > 1 ? ' and likewise for the other new logs' : ''}, ` +
     'start the MetaStore and the LogServers on empty directories, and run `vlog-dr guide`';
-  if (created.some((logId) => lost.includes(logId)))
+  const obstacle = isReplaced
+    ? 'the configuration has the id from before an earlier restore'
+    : created.some((logId) => lost.includes(logId)) && 'a new log has taken the name of an old one';
+  if (obstacle)
     return {
       code: 'CLUSTER_LOST',
-      message: `${loss} The repository has ${newest ?? 'the backed-up entries'}, but a new log has taken the name of an old one. To restore, ${startOver}.`,
+      message: `${loss} The repository has ${newest ?? 'the backed-up entries'}, but ${obstacle}. To restore, ${startOver}.`,
       next: null,
       playbook: null,
     };

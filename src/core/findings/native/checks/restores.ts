@@ -5,7 +5,7 @@ import { serverId } from '../../../ids.ts';
 import type { Restore } from '../../../lineage.ts';
 import type { LogletState } from '../../../logletState.ts';
 import { formatTime } from '../../../moment.ts';
-import { isRestoredFrom } from '../../../restorePoint.ts';
+import { isRestoredAs } from '../../../restorePoint.ts';
 import type { RestoreState } from '../../../restoreState.ts';
 import { describeRestoring } from '../../../restoreState.ts';
 import { momentText } from '../../../text.ts';
@@ -78,8 +78,7 @@ export function withUnopenedLogs(
   findings: readonly Finding[],
 ): { readonly state: ClusterState; readonly findings: readonly Finding[] } {
   const { observation } = state;
-  const isRenamed = ({ descriptor: { restored, logId, logletId } }: LogletState): boolean =>
-    restored !== undefined && !isRestoredFrom(restored.point, logId, logletId);
+  const isRenamed = ({ descriptor }: LogletState): boolean => isRestoredAs(descriptor);
   const loglets = grouped(listLoglets(observation), ({ descriptor }) => descriptor.logId);
   const isUnopened = ({ logId, register, snapshot }: LogState): boolean =>
     register === undefined && snapshot === undefined && loglets.get(logId)?.every(isRenamed) === true;

@@ -17,7 +17,12 @@ import { admitStores, observeEmptyServers } from '../../../../engines/native/loa
 import { proveMayRestore } from '../../../../engines/native/load/placeRestored.ts';
 import { withoutPositions } from '../../../../engines/native/load/pointDamage.ts';
 import type { PlannedRestore, Restoring } from '../../../../engines/native/load/recordRestore.ts';
-import { beginRestore, enterStage, finishRestore } from '../../../../engines/native/load/recordRestore.ts';
+import {
+  beginRestore,
+  enterStage,
+  finishRestore,
+  withdrawIfAbandoned,
+} from '../../../../engines/native/load/recordRestore.ts';
 import type { RefillRequest } from '../../../../engines/native/load/refillLog.ts';
 import { type RefillLog, refillLogs } from '../../../../engines/native/load/refillLog.ts';
 import { readAllRegisters } from '../../../../engines/native/observe/observePoint.ts';
@@ -165,10 +170,16 @@ function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointApply, void
     return { ...input, cluster: toRestoring(input).cluster, point: { ...input.point, logs: readable }, goal };
   };
   const copy = async (input: PointApply): Promise<void> => {
-    await enterStage(toRestoring(input), 'copying');
-    await refillLogs(toRefill(input, 'copy'), copySteps, (step, refill) =>
-      runSteps([step], { ...input, refill }),
-    );
+    const assertWanted = () => enterStage(toRestoring(input), 'copying');
+    try {
+      await assertWanted();
+      await refillLogs({ ...toRefill(input, 'copy'), assertWanted }, copySteps, (step, refill) =>
+        runSteps([step], { ...input, refill }),
+      );
+    } catch (error) {
+      await withdrawIfAbandoned(toRestoring(input));
+      throw error;
+    }
   };
   const open: Step<PointApply> = {
     name: 'open the logs',

@@ -1,6 +1,7 @@
 import { refusal } from '../../../../core/errors.ts';
 import type { ClusterProgress } from '../../../../core/lineage.ts';
 import { formatTime } from '../../../../core/moment.ts';
+import { describeRestoring, isUnfinished } from '../../../../core/restoreState.ts';
 import { listOf } from '../../../../core/text.ts';
 import type { Cluster } from '../../../../engines/native/cluster.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
@@ -16,7 +17,7 @@ import { countLaterEntries } from '../../../../engines/native/load/laterEntries.
 import { findPlacementProblems } from '../../../../engines/native/load/placeRestored.ts';
 import { findUnreadablePositions } from '../../../../engines/native/load/pointDamage.ts';
 import { observePoint } from '../../../../engines/native/observe/observePoint.ts';
-import { storesRestoreState } from '../../../../log/restoreState.ts';
+import { readRestoreOfFormerId, storesRestoreState } from '../../../../log/restoreState.ts';
 import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { planRestorePoint } from './apply.ts';
@@ -39,6 +40,7 @@ export async function observeAndPlanPoint(
 ): Promise<RestorePointPlan> {
   const { wanted, typed = wanted, acceptLoss } = request;
   const empty = await observeEmptyServers(cluster, points.repository);
+  if (empty.joining.length === 0) await assertCurrentId(cluster);
   const earlier = empty.isLost ? undefined : await observeEarlierRestore(cluster, points.repository);
   const unfinished = earlier?.stage === 'finished' ? undefined : earlier;
   const shared = new RestorePoints(withSharedBatches(points.repository));
@@ -71,6 +73,7 @@ export async function observeAndPlanPoint(
       ...chosen.notes,
       isEarlier && asCopy && unfinished === undefined && earlier.replaces?.length !== 0 && TOO_LATE_FOR_COPY,
       !(await storesRestoreState(cluster.metaStore)) && OLD_METASTORE,
+      points.repository.signed?.lacksKey && NO_KEY,
     ),
     later: await countLaterEntries(repository, state),
   };
@@ -80,9 +83,21 @@ export async function observeAndPlanPoint(
   return planRestorePoint({ ...observed, unreadable, acceptLoss });
 }
 
+async function assertCurrentId(cluster: Cluster): Promise<void> {
+  const restore = await readRestoreOfFormerId(cluster);
+  if (restore === undefined || !isUnfinished(restore)) return;
+  throw refusal('E_WRONG_CLUSTER', {
+    message: `${describeRestoring(restore)} That run has given the cluster a new id, which this configuration lacks.`,
+    hint: `Set \`cluster.id\` to ${restore.clusterId}, and run the command again.`,
+  });
+}
+
 const OLD_METASTORE =
   'The MetaStore server runs 0.6.0 or earlier, so clients cannot see that a restore is running. ' +
   'Upgrade it, or keep the applications and the follower stopped until the restore has finished.';
+
+const NO_KEY =
+  'This machine has no private key, so the repository learns of this restore only from the first backup of the restored cluster.';
 
 const TOO_LATE_FOR_COPY =
   '--as-copy has no effect, because this restore has finished. ' +
