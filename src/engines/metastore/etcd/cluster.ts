@@ -16,7 +16,7 @@ import type { Gateway } from './options.ts';
 const ADD = {
   path: '/v3/cluster/member/add',
   request: z.strictObject({ peerURLs: z.array(z.string()).length(1), isLearner: z.literal(true) }),
-  reply: MEMBERS.reply,
+  reply: z.object({}),
 };
 const PROMOTE = {
   path: '/v3/cluster/member/promote',

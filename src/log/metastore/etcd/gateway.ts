@@ -365,11 +365,12 @@ export const statusReply = z.object({
   version: z.string(),
   leader: z.string().default('0'),
   isLearner: z.boolean().default(false),
+  // The remaining fields only warn of a full database. A value that we cannot parse counts as unknown.
   /** Active alarms, such as `memberID:1 alarm:NOSPACE`. */
-  errors: z.array(z.string()).default([]),
-  dbSize: number,
-  /** Since 3.6. */
-  dbSizeQuota: number,
+  errors: z.array(z.string()).catch([]),
+  dbSize: number.catch(0n),
+  /** Since 3.6. It is negative if the quota is disabled. */
+  dbSizeQuota: number.catch(0n),
 });
 export type Status = z.infer<typeof statusReply>;
 export const STATUS = { path: '/v3/maintenance/status', request: emptyRequest, reply: statusReply };

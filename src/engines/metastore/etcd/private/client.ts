@@ -132,7 +132,7 @@ export class PrivateEtcd {
   }
 
   async status(): Promise<{ clusterId: string; revision: bigint }> {
-    const { header } = await this.#ask(STATUS.path, {}, STATUS.reply);
+    const { header } = await this.#ask(STATUS.path, {}, STATUS.reply.pick({ header: true }));
     return { clusterId: header.cluster_id, revision: header.revision };
   }
 
