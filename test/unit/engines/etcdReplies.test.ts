@@ -1,9 +1,15 @@
 import { once } from 'node:events';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { EtcdCalls } from '../../../src/engines/metastore/etcd/cluster.ts';
+import { EtcdAdmin } from '../../../src/engines/metastore/etcd/etcdAdmin.ts';
+import { chainsIn } from '../../../src/engines/metastore/etcd/options.ts';
 import { PrivateEtcd } from '../../../src/engines/metastore/etcd/private/client.ts';
+import { readSurvivor } from '../../../src/engines/metastore/survivors.ts';
 import { EtcdMetaStore } from '../../../src/log/metastore/etcd/etcdMetaStore.ts';
 import { EtcdGateway } from '../../../src/log/metastore/etcd/gateway.ts';
 
@@ -56,5 +62,41 @@ describe('the status of an etcd member', () => {
   test('needs only a header if it comes from a copy', async () => {
     const { copy } = await imitate({ [STATUS]: { header, version: 4 } });
     expect(await copy.status()).toEqual({ clusterId: '7', revision: 5n });
+  });
+});
+
+describe('a reply that cannot be parsed', () => {
+  const STOPS = { code: 'E_UNEXPECTED', message: expect.stringContaining('vlog-dr cannot parse the reply') };
+
+  test.each([
+    [STATUS, { header, version: 4 }],
+    ['/v3/kv/range', { count: {} }],
+    ['/v3/cluster/member/list', { members: {} }],
+  ])('to %s stops a recovery, which does not take the member for lost', async (path, reply) => {
+    const { observe } = await imitate({ [path]: reply });
+    await expect(observe()).rejects.toMatchObject(STOPS);
+  });
+
+  test('is not taken for a private etcd that is still starting', async () => {
+    const { copy } = await imitate({ '/v3/maintenance/alarm': [] });
+    await expect(copy.connect()).rejects.toMatchObject(STOPS);
+  });
+
+  test('does not make a survivor unusable', async () => {
+    const { store } = await imitate({ '/v3/kv/range': { header, kvs: {} } });
+    const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-replies-'));
+    onTestFinished(() => rm(dir, { recursive: true }));
+    await mkdir(join(dir, 'old'));
+    await writeFile(join(dir, 'old', 'metastore.json'), '');
+    // Only the survivor of a file MetaStore can be opened without starting etcd.
+    const engine = { openFile: async () => store, read: chainsIn };
+    const admin = new EtcdAdmin(
+      { members: [], workDir: join(dir, 'work') } as never,
+      engine as never,
+      'file',
+    );
+    const reading = readSurvivor(admin, { origin: 'data directory', name: join(dir, 'old') });
+    await expect(reading).rejects.toMatchObject(STOPS);
+    await admin.close();
   });
 });

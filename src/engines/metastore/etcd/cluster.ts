@@ -9,6 +9,7 @@ import {
   MEMBERS,
   STATUS,
 } from '../../../log/metastore/etcd/gateway.ts';
+import { throwIfUnparsed } from '../../../log/metastore/etcd/unparsedReply.ts';
 import type { Listing, MemberStatus } from '../admin.ts';
 import type { Gateway } from './options.ts';
 
@@ -72,6 +73,7 @@ export class EtcdCalls {
         ...(this.#unprotected.has(member.clientUrl) && { lacksLogin: true }),
       };
     } catch (error) {
+      throwIfUnparsed(error);
       throwIfDenied(error, member.clientUrl);
       if (isFromLearner(error)) return asLearner(member);
       return { ...member, state: 'silent', peers: [], detail: messageOf(error) };
@@ -86,6 +88,7 @@ export class EtcdCalls {
     try {
       return { keyCount: await this.countAll(member) };
     } catch (error) {
+      throwIfUnparsed(error);
       // A user who may not read all keys must not take a healthy cluster for a lost one.
       if (isDenied(error)) throw error;
       return { problem: `linearizable reads fail: ${messageOf(error)}` };

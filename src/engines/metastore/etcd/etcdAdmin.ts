@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
 import { PortError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
+import { throwIfUnparsed } from '../../../log/metastore/etcd/unparsedReply.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type {
   Isolated,
@@ -121,9 +122,14 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
       if (digest !== undefined) this.#contents.set(digest, contents);
       return contents;
     };
-    if (keep === undefined) return await this.#work.withScratch(directoryName(source), read);
-    await this.#work.sweepOnce();
-    return await read(this.#copyDir(keep.runId, source));
+    try {
+      if (keep === undefined) return await this.#work.withScratch(directoryName(source), read);
+      await this.#work.sweepOnce();
+      return await read(this.#copyDir(keep.runId, source));
+    } catch (error) {
+      throwIfUnparsed(error);
+      throw error;
+    }
   }
 
   /** A member answers no request if it was restarted without a majority, or if it must check a password. */

@@ -9,6 +9,7 @@ import { type Credentials, createConnector } from '../../http/connection.ts';
 import { type Identity, nameClusters, toIdentity } from './clusterNames.ts';
 import { EtcdError, noAnswer, refusal } from './failures.ts';
 import { SplitGuard } from './split.ts';
+import { UnparsedReply } from './unparsedReply.ts';
 
 export interface GatewayOptions {
   readonly endpoints: readonly string[];
@@ -274,8 +275,7 @@ export class EtcdGateway {
       }
       const decoded = decodeJson(reply, text);
       if (decoded.ok) return decoded.value;
-      const problem = `the reply to ${path} is not a valid etcd reply. ${decoded.problem}`;
-      throw new EtcdError('lost', 'unreachable', problem);
+      throw new UnparsedReply(endpoint, path, decoded.problem);
     } catch (error) {
       throw error instanceof EtcdError
         ? error

@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { PortError } from '../../../../core/errors.ts';
 import { EtcdError, isLoginDisabled, translated } from '../../../../log/metastore/etcd/failures.ts';
 import { encodeText, STATUS } from '../../../../log/metastore/etcd/gateway.ts';
+import { throwIfUnparsed } from '../../../../log/metastore/etcd/unparsedReply.ts';
 import { TaskPool } from '../../../../system/concurrency.ts';
 import { rest } from '../../../../system/retry.ts';
 import type { EtcdAdminOptions, Gateway } from '../options.ts';
@@ -46,6 +47,7 @@ export class PrivateEtcd {
       await this.#call(ALARM, { action: 'GET' });
       return true;
     } catch (error) {
+      throwIfUnparsed(error);
       const cause = error instanceof PortError ? error.cause : undefined;
       if (!(cause instanceof EtcdError) || cause.reason !== 'denied') return false;
       if (!isLoginDisabled(cause))
