@@ -88,6 +88,7 @@ const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = 
   METASTORE_ACCESS_FAILED: 'risk',
   METASTORE_STARTED_EMPTY: 'risk',
   METASTORE_SPLIT: 'risk',
+  METASTORE_DIVERGED: 'risk',
   ENSEMBLE_SPLIT: 'risk',
   REGISTER_UNREADABLE: 'risk',
   REGISTERS_DIFFER: 'risk',

@@ -16,6 +16,10 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     "The MetaStore's endpoints belong to different clusters.",
     'Do not rebuild the MetaStore, and do not restart clients.',
   ],
+  METASTORE_DIVERGED: [
+    'The members of etcd hold different data.',
+    'Do not rebuild the MetaStore, do not reconfigure a log, and do not restart clients.',
+  ],
   ENSEMBLE_SPLIT: [
     'The members of the ZooKeeper ensemble do not share their data.',
     'Do not accept a loss, and do not delete the data of any member.',

@@ -5,6 +5,11 @@ import type { RegisterLimit } from '../core/registerSize.ts';
 
 export type { MetaStoreHealth };
 
+export interface HealthOptions {
+  /** etcd only: also compares the members' data, which lists all our keys on every member. */
+  readonly comparesMembers?: boolean;
+}
+
 export type CompareAndSetOutcome =
   | { readonly outcome: 'installed' }
   /** The register held something else; nothing was written. */
@@ -78,7 +83,7 @@ export interface MetaStore {
   /** Writes that record if and only if it holds `expected`, and returns whether it did. */
   compareAndSetRestore(expected: string | undefined, text: string): Promise<boolean>;
 
-  health(): Promise<MetaStoreHealth>;
+  health(options?: HealthOptions): Promise<MetaStoreHealth>;
 
   close(): Promise<void>;
 }

@@ -1,6 +1,6 @@
 import { PortError } from '../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameSet } from '../core/registerSet.ts';
-import type { MetaStoreHealth } from './metaStore.ts';
+import type { HealthOptions, MetaStoreHealth } from './metaStore.ts';
 
 export type PutOutcome =
   | { readonly outcome: 'installed' }
@@ -56,7 +56,7 @@ export interface RegisterStore {
    */
   proveWritable(): Promise<void>;
 
-  health(): Promise<MetaStoreHealth>;
+  health(options?: HealthOptions): Promise<MetaStoreHealth>;
 
   close(): Promise<void>;
 }

@@ -311,6 +311,11 @@ export const metaStoreHealthSchema = z.strictObject({
       obstacle: z.string().exactOptional(),
       /** etcd learners only: the id that `etcdctl member promote` takes. */
       learnerId: z.string().exactOptional(),
+      /**
+       * etcd only: set if the member's data differs from that of a majority that agrees, or from that of other
+       * members while no majority is known to agree.
+       */
+      differsFrom: z.enum(['majority', 'others']).exactOptional(),
     }),
   ),
 });

@@ -71,6 +71,7 @@ const CODES = {
     playbook: 'metastore-split',
     next: nextCommand('force-new-cluster'),
   },
+  METASTORE_DIVERGED: { severity: 'critical' },
   ENSEMBLE_SPLIT: { severity: 'critical' },
   CLUSTER_LOST: { severity: 'critical', playbook: 'all-disks-lost', next: nextCommand('restore-point list') },
   ENTRIES_ONLY_IN_REPOSITORY: { severity: 'critical', playbook: 'restore-in-place' },

@@ -21,6 +21,9 @@ const REMEDIES: Readonly<Partial<Record<FindingCode, string>>> = {
     "Bring back production's follower and its repository. If production is lost, promote the standby.",
   METASTORE_SPLIT:
     'Stop the members of the outdated clusters. `vlog-dr guide` then adds them to the current one.',
+  METASTORE_DIVERGED:
+    'Start the missing members, so that a majority can agree. If none does, stop all members, and run ' +
+    '`vlog-dr force-new-cluster`.',
   ENSEMBLE_SPLIT:
     'Stop the members that run without the majority, move their data aside, and start them with the ' +
     "ensemble's configuration.",

@@ -1,4 +1,5 @@
 import { ignorePortError, isPortError } from '../../core/errors.ts';
+import { findDivergence } from '../../core/findings/divergence.ts';
 import { findFilling } from '../../core/findings/metaStore.ts';
 import { listAnswered, type NodeEvidence } from '../../core/restate/evidence.ts';
 import { describeSign, type SignOfLife } from '../../core/restate/nodes/signsOfLife.ts';
@@ -145,9 +146,11 @@ async function checkStore({ cluster }: RestateContext): Promise<DoctorCheck> {
   const { registers } = cluster;
   const check = `Metadata store (${registers.description.kind})`;
   try {
-    const { health, members } = await registers.health();
+    const { health, members } = await registers.health({ comparesMembers: true });
     const down = members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
     if (health === 'lost') return failed(check, 'it has no working majority');
+    const [diverged] = findDivergence({ members });
+    if (diverged !== undefined) return failed(check, diverged.message);
     const [filling] = findFilling({ kind: registers.description.kind, members });
     if (filling !== undefined) return warned(check, filling.message);
     const nonVoters = describeNonVoters({ kind: registers.description.kind, members });

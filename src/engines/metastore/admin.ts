@@ -41,6 +41,11 @@ export interface MemberStatus extends MemberConfig {
   readonly keyCount?: number;
   /** Set if the configuration has a user, but the member has authentication disabled. */
   readonly lacksLogin?: true;
+  /**
+   * etcd only: set if the member's data differs from that of the majority, or from that of other members while
+   * no majority agrees. Its state is then `alone`, because its answers cannot be trusted.
+   */
+  readonly differsFrom?: 'majority' | 'others';
   /** Set for a ZooKeeper server that runs without the other configured members. */
   readonly isStandalone?: true;
   /** Present if the member runs on this machine and its process is known to have exited. */

@@ -8,6 +8,7 @@ import {
   type SurvivorCopy,
   type SurvivorSource,
 } from './admin.ts';
+import { assertMajorityAgrees, describeDiverged } from './etcd/diverged.ts';
 import type { Closable } from './etcd/options.ts';
 import { digestData } from './hosts/digests.ts';
 import { findDefect, isReplica, listClusters, type ServingCluster } from './newCluster/clusters.ts';
@@ -59,6 +60,7 @@ export async function inspectRemains<Registers extends Closable, Contents extend
   context: Context<Registers, Contents>,
 ): Promise<MetaStoreRemains<Contents>> {
   const { admin, rules, members, replace } = context;
+  assertMajorityAgrees(members);
   const clusters = listClusters(members);
   const eligible = clusters.filter((cluster) => findDefect(cluster, members.length) === undefined);
   const filled = await findFilled(context, eligible);
@@ -101,7 +103,10 @@ export async function inspectRemains<Registers extends Closable, Contents extend
     hosts,
     survivors: survivors.map((one) => (isLeftOut(one) ? { ...one, isNotRestored: true } : one)),
     chosen,
-    caveats: serving.length > 0 || admin.kind === 'file' ? [] : await admin.checkRestore(chosen?.contents),
+    caveats:
+      serving.length > 0 || admin.kind === 'file'
+        ? describeDiverged(members, replace)
+        : await admin.checkRestore(chosen?.contents),
     data: new Map(members.map((member) => [member.name, inventory.describe(member, isUnique)])),
     digests: await inventory.digest((one) => (one.contents === undefined ? hasData : !isUnique(one))),
   };

@@ -65,6 +65,7 @@ const METASTORE_STATES: Readonly<Record<string, string>> = {
   METASTORE_UNREACHABLE: ', does not answer',
   METASTORE_ACCESS_FAILED: ', no access',
   METASTORE_SPLIT: ', split into several clusters',
+  METASTORE_DIVERGED: ', its members hold different data',
   METASTORE_STALE: ', out of date',
   METASTORE_FILLING: ', full or almost full',
 };

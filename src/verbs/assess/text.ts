@@ -154,7 +154,9 @@ export function nextAfterAssess(assessment: Assessment): string {
   // Making more copies of the surviving data helps, but does not fix a problem that needs the unreachable
   // servers back.
   const isSecond =
-    next.command.args.includes('--replace') && findings.some(({ severity }) => severity === 'critical');
+    next.because !== 'METASTORE_DIVERGED' &&
+    next.command.args.includes('--replace') &&
+    findings.some(({ severity }) => severity === 'critical');
   return isSecond ? `bring back the servers named above. Meanwhile: ${command}` : command;
 }
 

@@ -12,6 +12,9 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'Clients do not use the ensemble until its members have rejoined.',
   METASTORE_SPLIT:
     "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters, so vlog-dr writes to none of them.",
+  METASTORE_DIVERGED:
+    'Members of one etcd cluster hold different data. If a majority agrees, the finding names the members ' +
+    'to replace with `force-new-cluster --replace`.',
   CLUSTER_REPLACED:
     'A standby was promoted in place of the configured cluster, whose nodes must stay stopped.',
   RESTORED_ELSEWHERE:

@@ -1,3 +1,4 @@
+import { deferToDivergence, findDivergence } from '../divergence.ts';
 import { type Finding, type FindingCode, worstFirst } from '../finding.ts';
 import { isSplit } from '../metaStore.ts';
 import { accessChecks } from './checks/access.ts';
@@ -16,6 +17,7 @@ import type { ClusterState, LogState } from './clusterState.ts';
 
 const CHECKS = [
   ...metaStoreChecks,
+  ({ metaStore }: ClusterState) => findDivergence(metaStore),
   metaStoreStartedEmpty,
   ...missingLogChecks,
   ...accessChecks,
@@ -31,7 +33,7 @@ const CHECKS = [
 
 /** Returns all findings, worst first. It is pure: the same state gives the same list. */
 export function runChecks(state: ClusterState): Finding[] {
-  const findings = CHECKS.flatMap((check) => check(state)).sort(worstFirst);
+  const findings = deferToDivergence(CHECKS.flatMap((check) => check(state))).sort(worstFirst);
   if (findings.some(({ code }) => code === 'METASTORE_STARTED_EMPTY'))
     return findings.flatMap(deferToNewCluster);
   return isSplit(state.metaStore) ? findings.filter(({ code }) => !DEPEND_ON_ENDPOINT.has(code)) : findings;
@@ -67,9 +69,12 @@ const BARRING: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'BACKUP_DIFFERS',
 ]);
 
+/** These findings bar every log, because the chain depends on the member that is asked. */
+const BARRING_ALL: ReadonlySet<FindingCode> = new Set<FindingCode>(['METASTORE_SPLIT', 'METASTORE_DIVERGED']);
+
 export function isUsable(log: LogState, findings: readonly Finding[]): boolean {
   const isBarred = findings.some(
-    ({ code, logId }) => code === 'METASTORE_SPLIT' || (BARRING.has(code) && logId === log.logId),
+    ({ code, logId }) => BARRING_ALL.has(code) || (BARRING.has(code) && logId === log.logId),
   );
   return log.register !== undefined && !isBarred;
 }
@@ -78,7 +83,5 @@ export function isUsable(log: LogState, findings: readonly Finding[]): boolean {
 export function barred({ observation }: ClusterState, findings: readonly Finding[]): string[] {
   if (!observation.registerReadable)
     return ['The MetaStore does not answer, so the ends of the segments are not certain.'];
-  return findings
-    .filter(({ code }) => BARRING.has(code) || code === 'METASTORE_SPLIT')
-    .map((one) => one.message);
+  return findings.filter(({ code }) => BARRING.has(code) || BARRING_ALL.has(code)).map((one) => one.message);
 }

@@ -1,5 +1,6 @@
 import type { Assessment } from '../assessment.ts';
 import { groupByCause, reportFinding } from '../causes.ts';
+import { deferToDivergence, findDivergence } from '../divergence.ts';
 import { type Finding, hasProblem, worstFirst } from '../finding.ts';
 import { backupChecks } from './checks/backups.ts';
 import { copyChecks } from './checks/copies.ts';
@@ -12,7 +13,8 @@ const CHECKS = [...metaStoreChecks, ...nodeChecks, ...logChecks, ...copyChecks, 
 
 /** Returns all findings, worst first. It is pure: the same state gives the same list. */
 export function runRestateChecks(state: RestateState): Finding[] {
-  return CHECKS.flatMap((check) => check(state)).sort(worstFirst);
+  const findings = [...findDivergence(state.metaStore), ...CHECKS.flatMap((check) => check(state))];
+  return deferToDivergence(findings).sort(worstFirst);
 }
 
 /** Converts the findings to the part of the report that lists them and advises the operator. */

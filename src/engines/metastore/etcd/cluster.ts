@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { MemberConfig } from '../../../config/members.ts';
 import { messageOf, PortError } from '../../../core/errors.ts';
+import { type Comparison, compareMembers } from '../../../log/metastore/etcd/divergence.ts';
 import { isFromLearner, isLoginDisabled, isUnusable } from '../../../log/metastore/etcd/failures.ts';
 import {
   type Call,
@@ -11,6 +12,7 @@ import {
 } from '../../../log/metastore/etcd/gateway.ts';
 import { throwIfUnparsed } from '../../../log/metastore/etcd/unparsedReply.ts';
 import type { Listing, MemberStatus } from '../admin.ts';
+import { listMembership } from '../newCluster/clusters.ts';
 import type { Gateway } from './options.ts';
 
 /** Calls to etcd's management API, each sent to a single member. */
@@ -111,6 +113,16 @@ export class EtcdCalls {
         'it is a learner, and serves no snapshot. To use its data, ' +
         'stop it and give `--snapshot DIR/member/snap/db`, where DIR is its data directory',
       isTransient: false,
+    });
+  }
+
+  /** Compares the keys of the members that serve one cluster. */
+  compare(cluster: readonly MemberStatus[], prefix: string | undefined): Promise<Comparison> {
+    return compareMembers({
+      members: cluster.map(({ clientUrl, memberId = '' }) => ({ endpoint: clientUrl, memberId })),
+      voters: listMembership(cluster).filter(({ isLearner }) => !isLearner).length,
+      prefix,
+      ask: (clientUrl, call, request) => this.#ask({ clientUrl }, call, request),
     });
   }
 

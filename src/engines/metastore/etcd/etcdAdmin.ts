@@ -21,6 +21,7 @@ import { findMember, listMembersWithData, type MemberHosts } from '../hosts/memb
 import { assertSound, type RehearsedRestore } from '../privateRestore.ts';
 import { markOpened, WorkDir } from '../workDir.ts';
 import { EtcdCalls, isElecting } from './cluster.ts';
+import { markDiverged } from './diverged.ts';
 import { computeClusterId } from './identity.ts';
 import { LocalControl } from './localControl.ts';
 import { Membership } from './membership.ts';
@@ -101,7 +102,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     const { clock } = this.#options;
     const schedule = { forMs: ELECTION_MS, everyMs: ASK_AGAIN_MS };
     const observeAll = () => Promise.all(this.members.map((member) => this.#observe(member)));
-    return await pollUntil(clock, schedule, observeAll, (observed) => !isElecting(observed));
+    const members = await pollUntil(clock, schedule, observeAll, (observed) => !isElecting(observed));
+    return await markDiverged(members, (cluster) => this.#calls.compare(cluster, this.#engine.prefix));
   }
 
   async #observe(member: MemberConfig): Promise<MemberStatus> {

@@ -128,7 +128,7 @@ function isTrimmedBeyondTail({ servers, registers }: Observation): boolean {
 
 async function checkHealth(metaStore: MetaStore): Promise<MetaStoreStatus> {
   const { kind } = metaStore.description;
-  const health = await attempt(() => metaStore.health());
+  const health = await attempt(() => metaStore.health({ comparesMembers: true }));
   if (isPortError(health)) return { kind, health: 'lost', members: [], problem: health.message };
   return { kind, ...health };
 }

@@ -176,7 +176,7 @@ export function detectStoreKind({ description: { kind } }: RegisterStore): Store
 
 async function observeStore({ registers }: RestateCluster): Promise<RestateObservation['store']> {
   const kind = detectStoreKind(registers);
-  const health = await registers.health();
+  const health = await registers.health({ comparesMembers: true });
   const set = await attempt(() => registers.readAll());
   if (isPortError(set)) {
     const isRefused = kind === 'etcd' && set.failure === 'denied';

@@ -9,7 +9,7 @@ import {
   requiredRoom,
   tooLarge,
 } from '../../../core/registerSize.ts';
-import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../metaStore.ts';
+import type { CompareAndSetOutcome, HealthOptions, MetaStore, MetaStoreHealth } from '../../metaStore.ts';
 import { holds } from '../sameCluster.ts';
 import { EtcdError, translate, translated } from './failures.ts';
 import { EtcdGateway, type GatewayOptions, MAX_REQUEST_BYTES } from './gateway.ts';
@@ -38,12 +38,14 @@ export class EtcdMetaStore implements MetaStore {
   readonly description;
   readonly #limit: RegisterLimit;
   readonly #members: GatewayOptions['members'];
+  readonly #prefix: string;
   readonly #gateway: EtcdGateway;
   readonly #registers: EtcdRegisters;
 
   constructor(options: EtcdMetaStoreOptions) {
     this.#limit = { of: 'etcd', bytes: (options.maxRequestBytes ?? MAX_REQUEST_BYTES) - AROUND_BYTES };
     this.#members = options.members;
+    this.#prefix = options.prefix;
     this.description = { kind: 'etcd', endpoints: options.endpoints, registerLimit: this.#limit };
     this.#gateway = new EtcdGateway(options);
     this.#registers = new EtcdRegisters(this.#gateway, options.prefix, options.clusterId);
@@ -134,8 +136,9 @@ export class EtcdMetaStore implements MetaStore {
     }
   }
 
-  health(): Promise<MetaStoreHealth> {
-    return checkHealth(this.#gateway, this.description.endpoints, () => this.list(), this.#members);
+  health({ comparesMembers }: HealthOptions = {}): Promise<MetaStoreHealth> {
+    const compared = comparesMembers ? { prefix: this.#prefix } : undefined;
+    return checkHealth(this.#gateway, this.description.endpoints, () => this.list(), this.#members, compared);
   }
 
   async close(): Promise<void> {

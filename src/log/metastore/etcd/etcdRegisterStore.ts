@@ -3,7 +3,7 @@ import { chunked, takeBatch } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
 import { inFillOrder } from '../../../core/restate/values.ts';
-import type { MetaStoreHealth } from '../../metaStore.ts';
+import type { HealthOptions, MetaStoreHealth } from '../../metaStore.ts';
 import { type PutOutcome, type RegisterStore, readUntilStable } from '../../registerStore.ts';
 import { put, RANGE, TXN } from './batching.ts';
 import { EtcdError, translate, translated } from './failures.ts';
@@ -151,8 +151,10 @@ export class EtcdRegisterStore implements RegisterStore {
     });
   }
 
-  health(): Promise<MetaStoreHealth> {
-    return checkHealth(this.#gateway, this.#options.endpoints, () => this.#names(), this.#options.members);
+  health({ comparesMembers }: HealthOptions = {}): Promise<MetaStoreHealth> {
+    const { endpoints, members } = this.#options;
+    const compared = comparesMembers ? { prefix: undefined } : undefined;
+    return checkHealth(this.#gateway, endpoints, () => this.#names(), members, compared);
   }
 
   async close(): Promise<void> {

@@ -4,6 +4,7 @@ import { lacksVoters } from '../../../core/voters.ts';
 import { roomIn } from '../../../system/files.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
 import { type Identity, nameClusters, toIdentity } from './clusterNames.ts';
+import { type Comparison, type ComparisonRequest, compareMembers } from './divergence.ts';
 import { isFromLearner, isLoginDisabled, isUnusable } from './failures.ts';
 import {
   type EtcdGateway,
@@ -25,12 +26,14 @@ interface Answer extends Omit<Member, 'id'> {
 
 /**
  * Asks every member that etcd or the configuration names, and checks whether a linearizable read succeeds.
+ * With `compared`, it also compares the members' keys.
  */
 export async function checkHealth(
   gateway: EtcdGateway,
   endpoints: readonly string[],
   read: () => Promise<unknown>,
   known: GatewayOptions['members'] = [],
+  compared?: Pick<ComparisonRequest, 'prefix'>,
 ): Promise<MetaStoreHealth> {
   const [configured, problem] = await Promise.all([
     askAll(gateway, endpoints),
@@ -48,8 +51,13 @@ export async function checkHealth(
         return { endpoint: '', memberId: ID, state: 'unreachable', detail: 'it never started' };
       }),
   );
-  const members = [...configured, ...others].map((answer): Member => {
-    const { memberId: _, identity: __, detail, ...rest } = answer;
+  const answers = [...configured, ...others];
+  const comparison =
+    compared && problem === undefined ? await compareVoters(gateway, answers, listed, compared) : undefined;
+  const members = answers.map((answer): Member => {
+    const { memberId = '', identity: _, detail, ...rest } = answer;
+    const differsFrom = comparison?.differences.get(memberId);
+    const notCompared = comparison?.failures.get(memberId);
     // Separate clusters may use the same member id.
     const matches = listed.filter((one) => isAnswerOf(one, answer));
     const member = matches.find(({ clientURLs }) => clientURLs.includes(answer.endpoint)) ?? matches[0];
@@ -60,11 +68,13 @@ export async function checkHealth(
       ...rest,
       ...(isStray && { isMember: false }),
       ...(learnerId !== undefined && { isVoter: false, learnerId }),
+      ...(differsFrom && { differsFrom }),
       detail: [
         detail,
         ...(learnerId !== undefined || answer.isVoter === false ? ['it is a learner, and has no vote'] : []),
         ...(isStray ? ["it is not in etcd's member list"] : []),
         ...(problem !== undefined && answer.state === 'ok' ? [problem] : []),
+        ...(notCompared === undefined ? [] : [`its data could not be compared: ${notCompared}`]),
       ].join('; '),
     };
   });
@@ -75,6 +85,21 @@ export async function checkHealth(
       isVoter === false ? !endpoints.includes(endpoint) : state === 'ok',
     );
   return { health: problem !== undefined ? 'lost' : isWhole ? 'ok' : 'degraded', members };
+}
+
+/** The members of separate clusters are not compared, because the split is reported instead. */
+async function compareVoters(
+  gateway: EtcdGateway,
+  answers: readonly Answer[],
+  listed: readonly ListedMember[],
+  { prefix }: Pick<ComparisonRequest, 'prefix'>,
+): Promise<Comparison | undefined> {
+  if (new Set(answers.flatMap(({ clusterId }) => clusterId ?? [])).size > 1) return undefined;
+  const voters = listed.filter(({ isLearner }) => !isLearner);
+  const members = answers.flatMap(({ endpoint, memberId = '', state }) =>
+    state === 'ok' && voters.some(({ ID }) => ID === memberId) ? { endpoint, memberId } : [],
+  );
+  return await compareMembers({ members, voters: voters.length, prefix, ask: gateway.ask.bind(gateway) });
 }
 
 /** A member that is down cannot report its id, and may have advertised another address than its endpoint. */

@@ -46,6 +46,28 @@ describe('the MetaStore', () => {
     expect(wrong(world)).toContain('METASTORE_STALE');
   });
 
+  test('is diverged instead of lost if the member that answers differs from the others', () => {
+    const world = healthyWorld();
+    world.register = undefined;
+    const find = (...differences: readonly ('majority' | 'others' | undefined)[]) => {
+      const members = differences.map((differsFrom, index) => ({
+        id: `m${index + 1}`,
+        endpoint: '',
+        state: 'ok' as const,
+        ...(differsFrom && { differsFrom }),
+      }));
+      const findings = found(world, { metaStore: { kind: 'etcd', health: 'ok', members } });
+      return findings.filter(({ code }) => code.startsWith('METASTORE'));
+    };
+    expect(find(undefined, undefined, undefined)).toMatchObject([{ code: 'METASTORE_LOST' }]);
+    expect(find('majority', undefined, undefined)).toMatchObject([
+      { code: 'METASTORE_DIVERGED', next: { verb: 'force-new-cluster', args: ['--replace', 'm1'] } },
+    ]);
+    expect(find('others', 'others', 'others')).toEqual([
+      { code: 'METASTORE_DIVERGED', message: expect.stringContaining('no majority') },
+    ]);
+  });
+
   test('is not stale, and the chain is not shortened, when the repository lags behind the register', () => {
     const world = healthyWorld({ snapshots: REQUIRED, size: 6 });
     world.repository = FENCEABLE;

@@ -1,0 +1,50 @@
+import type { MetaStoreHealth } from '../codec/chain.ts';
+import { nextCommand } from '../commandLine.ts';
+import { inflect, listed } from '../text.ts';
+import type { Finding, FindingCode } from './finding.ts';
+
+type Members = Pick<MetaStoreHealth, 'members'>;
+
+/** The way out if it is unknown which members have the right data. */
+export const WITHOUT_MAJORITY =
+  'If a member is down and has its data, start it, so that it can be compared too. Otherwise stop all ' +
+  'members, and run `vlog-dr force-new-cluster`, which starts from the data with the newest registers.';
+
+/** Reports etcd members whose data differs. Every engine that keeps its registers in etcd uses this check. */
+export function findDivergence({ members }: Members): Finding[] {
+  const differing = members.filter(({ differsFrom }) => differsFrom !== undefined);
+  if (differing.length === 0) return [];
+  const names = differing.map(({ id }) => id);
+  const effect = 'Clients see different data depending on the member that they ask.';
+  if (differing.some(({ differsFrom }) => differsFrom === 'others')) {
+    const message =
+      `The etcd members ${listed(names)} hold different data, and no majority of the members is known to ` +
+      `agree. ${effect} Do not replace a single member, because it may receive the wrong data. ${WITHOUT_MAJORITY}`;
+    return [{ code: 'METASTORE_DIVERGED', message }];
+  }
+  const message =
+    `The etcd ${inflect(names.length, 'member', 'members')} ${listed(names)} ` +
+    `${inflect(names.length, 'holds', 'hold')} different data than the majority, which etcd does not repair. ` +
+    `${effect} Replace ${listed(names)} while the other members keep serving.`;
+  const next = nextCommand('force-new-cluster', '--replace', names.join(','));
+  return [{ code: 'METASTORE_DIVERGED', message, next }];
+}
+
+/**
+ * These findings describe only the member that happened to answer. Their remedies would rewrite the registers
+ * of that member, which hides the difference without ending it.
+ */
+const DEPEND_ON_MEMBER: ReadonlySet<FindingCode> = new Set<FindingCode>([
+  'METASTORE_STARTED_EMPTY',
+  'METASTORE_LOST',
+  'METASTORE_STALE',
+  'REGISTER_UNREADABLE',
+  'BACKUP_MISSING',
+  'BACKUP_BEHIND',
+]);
+
+/** Removes the findings that are unreliable while the members' data differs. */
+export function deferToDivergence(findings: Finding[]): Finding[] {
+  if (!findings.some(({ code }) => code === 'METASTORE_DIVERGED')) return findings;
+  return findings.filter(({ code }) => !DEPEND_ON_MEMBER.has(code));
+}
