@@ -1,7 +1,11 @@
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { compareDatabases, summarizeDatabase } from '../../../src/engines/metastore/etcd/private/database.ts';
+import {
+  compareDatabases,
+  databaseFile,
+  summarizeDatabase,
+} from '../../../src/engines/metastore/etcd/private/database.ts';
 import { openMetaStoreAdmin } from '../../../src/engines/metastore/openAdmin.ts';
 import { systemClock } from '../../../src/system/machine.ts';
 import { base64, Etcd } from '../../support/etcd.ts';
@@ -119,6 +123,28 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
     },
     120_000,
   );
+
+  it('says that a snapshot or a database is truncated, wherever it was cut', async () => {
+    const site = await startSite();
+    const admin = await site.openAdmin();
+    await Promise.all(Array.from({ length: 300 }, (_, n) => site.put(`/key/${n}`, 'x'.repeat(2_000))));
+    const name = await site.save('cut.db');
+    const bytes = await readFile(name);
+    const digestBytes = 32;
+    const refusal = { code: 'E_BAD_SNAPSHOT', message: expect.stringContaining('truncated') };
+    for (const missing of [100, digestBytes + 512, digestBytes + 4_096, digestBytes + 65_536, 65_536]) {
+      await writeFile(name, bytes.subarray(0, -missing));
+      const reading = admin.read({ origin: 'snapshot', name });
+      await expect(reading, `${missing} bytes`).rejects.toMatchObject({
+        ...refusal,
+        context: { path: name },
+      });
+    }
+    await site.etcd.kill('m1');
+    const dataDir = site.etcd.dataDirOf('m1');
+    await truncate(databaseFile(dataDir), 65_536);
+    await expect(admin.read({ origin: 'data directory', name: dataDir })).rejects.toMatchObject(refusal);
+  }, 120_000);
 
   it('notices a key that is missing, older or damaged in the result', async () => {
     const site = await startSite();

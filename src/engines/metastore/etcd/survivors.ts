@@ -9,10 +9,12 @@ import { exists, makeDirectory, orMissing } from '../../../system/durableFile.ts
 import { replaceFile } from '../../../system/files.ts';
 import type { SurvivorCopy, SurvivorSource } from '../admin.ts';
 import { findMember } from '../hosts/memberHosts.ts';
+import { RejectedCopy } from '../privateProcess.ts';
 import type { EtcdCalls } from './cluster.ts';
 import type { Closable, Engine, EtcdAdminOptions } from './options.ts';
+import { damagedSnapshot } from './private/boltFile.ts';
 import type { SurvivorState } from './private/carryOver.ts';
-import { databaseFile, summarizeDatabase } from './private/database.ts';
+import { type DatabaseSummary, databaseFile, summarizeDatabase } from './private/database.ts';
 import { type PrivateContext, withIsolated } from './private/server.ts';
 import { checkSnapshotFile, hasChecksum, restoreSnapshot, saveSnapshot } from './private/snapshots.ts';
 
@@ -70,6 +72,8 @@ export async function copySurvivor(
   }
   await assertReadable(name);
   if (origin === 'snapshot') {
+    // A truncated file also has a wrong checksum, but only its contents show the cause.
+    await summarizeDatabase(name);
     const checksum = await checkSnapshotFile(name);
     await copyDirectory(name, join(dir, 'survivor.db'));
     return checksum;
@@ -92,13 +96,22 @@ async function saveDirectory(
   dir: string,
 ): Promise<string | undefined> {
   // etcd may be able to replace an unreadable database with a snapshot that the member had received.
-  const summary = await summarizeDatabase(databaseFile(dataDir)).catch((error) => void asFailure(error));
-  const context = await options.chooseEtcd(summary?.version);
+  const summary = await summarizeDatabase(databaseFile(dataDir)).catch(asFailure);
+  const version = summary instanceof Error ? undefined : summary.version;
+  const context = await options.chooseEtcd(version);
   const checksum = await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
-    saveServer(context, clientUrl, dir, summary?.version),
-  );
+    saveServer(context, clientUrl, dir, version),
+  ).catch((error: unknown) => Promise.reject(explainRejection(error, summary)));
   await rm(dataDir, { recursive: true, force: true });
   return checksum;
+}
+
+/** etcd reports a damaged database only with a stack trace. */
+function explainRejection(error: unknown, summary: DatabaseSummary | Error): unknown {
+  if (!(error instanceof RejectedCopy)) return error;
+  if (summary instanceof DrError && summary.code === 'E_BAD_SNAPSHOT')
+    return damagedSnapshot(databaseFile(''), String(summary.context.reason));
+  return error;
 }
 
 async function saveServer(

@@ -10,7 +10,7 @@ const MAGIC = 0xed0cdaed;
 /** The size of a page's header, of an element in a page's table, and of a bucket's header. */
 const HEADER_BYTES = 16;
 const PAGE = { flags: 8, count: 10, overflow: 12 } as const;
-const META = { magic: 16, pageSize: 24, root: 32, transaction: 64, end: 80 } as const;
+const META = { magic: 16, pageSize: 24, root: 32, pages: 56, transaction: 64, end: 80 } as const;
 const BRANCH = 1;
 const LEAF = 2;
 /** A deeper tree has a cycle. */
@@ -88,7 +88,11 @@ export class BoltFile {
     const isLater =
       second.readUInt32LE(META.magic) === MAGIC &&
       second.readBigUInt64LE(META.transaction) > first.readBigUInt64LE(META.transaction);
-    const root = await this.#readPage((isLater ? second : first).readBigUInt64LE(META.root));
+    const meta = isLater ? second : first;
+    // etcd's programs crash on a missing page, and we may never read that page ourselves.
+    if (Number(meta.readBigUInt64LE(META.pages)) * this.#pageSize > this.sizeBytes)
+      throw damagedSnapshot(this.#path, 'it is truncated');
+    const root = await this.#readPage(meta.readBigUInt64LE(META.root));
     for await (const leaf of this.#leaves(root, 0))
       for (const { key, value } of listEntries(leaf)) this.#buckets.set(key.toString(), value);
   }
@@ -139,6 +143,6 @@ export function damagedSnapshot(path: string, reason: string): DrError {
   return refusal('E_BAD_SNAPSHOT', {
     message: `${path} is not a valid etcd snapshot: ${reason}.`,
     hint: 'Use another snapshot, or omit it: the chain can also be rebuilt from the loglets.',
-    context: { path },
+    context: { path, reason },
   });
 }
