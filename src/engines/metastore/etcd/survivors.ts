@@ -2,7 +2,7 @@ import { cp, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { tryDecodeJson } from '../../../core/codec/chain.ts';
-import { asFailure, DrError, NOTHING_CHANGED } from '../../../core/errors.ts';
+import { asFailure, DrError, NOTHING_CHANGED, PortError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import { translated } from '../../../log/metastore/etcd/failures.ts';
 import { exists, makeDirectory, orMissing } from '../../../system/durableFile.ts';
@@ -106,9 +106,18 @@ async function saveDirectory(
   return checksum;
 }
 
-/** etcd reports a damaged database only with a stack trace. */
 function explainRejection(error: unknown, summary: DatabaseSummary | Error): unknown {
   if (!(error instanceof RejectedCopy)) return error;
+  // The data is intact, so it must not count as damaged.
+  if (error.message.includes('disallowed custom content in v2store'))
+    return new PortError('unavailable', {
+      subject: error.subject,
+      message:
+        'etcd 3.6 cannot open this data directory, because it has keys of the v2 API. ' +
+        'Add a directory with etcd 3.5 to PATH, or give `--snapshot DIR/member/snap/db`',
+      isTransient: false,
+    });
+  // etcd reports a damaged database only with a stack trace.
   if (summary instanceof DrError && summary.code === 'E_BAD_SNAPSHOT')
     return damagedSnapshot(databaseFile(''), String(summary.context.reason));
   return error;

@@ -1,0 +1,54 @@
+import { spawnSync } from 'node:child_process';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { ETCD_ON_HOST } from '../../../src/engines/metastore/etcd/onHost.ts';
+import { copySurvivor } from '../../../src/engines/metastore/etcd/survivors.ts';
+import { readSurvivor } from '../../../src/engines/metastore/survivors.ts';
+import { EtcdGateway } from '../../../src/log/metastore/etcd/gateway.ts';
+import { systemClock } from '../../../src/system/machine.ts';
+
+/** Returns a directory with these shell scripts, which imitate etcd's programs. */
+async function install(scripts: Readonly<Record<string, string>>): Promise<string> {
+  const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-release-'));
+  onTestFinished(() => rm(dir, { recursive: true }));
+  for (const [name, script] of Object.entries(scripts))
+    await writeFile(join(dir, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  return dir;
+}
+
+test.each([
+  ['3.4.23', {}, ''],
+  ['3.5.30', {}, ''],
+  ['3.6.14', {}, 'etcdutl is not installed'],
+  ['3.7.1', {}, 'etcdutl is not installed'],
+  ['3.7.1', { etcdutl: '' }, ''],
+])('a host with etcdctl %s and %j gets the obstacle "%s"', async (version, others, obstacle) => {
+  const dir = await install({ etcdctl: `echo "etcdctl version: ${version}"`, ...others });
+  const script = ['fail() { echo "$*"; exit 1; }', ...ETCD_ON_HOST.toolChecks].join('\n');
+  const { status, stdout } = spawnSync('/bin/sh', ['-c', script], { env: { PATH: dir }, encoding: 'utf8' });
+  expect([status, stdout]).toEqual([obstacle === '' ? 0 : 1, expect.stringContaining(obstacle)]);
+});
+
+test('does not call a data directory damaged if etcd 3.6 refuses its keys of the v2 API', async () => {
+  const error = 'detected disallowed custom content in v2store for stage --v2-deprecation=write-only';
+  const fatal = JSON.stringify({ level: 'fatal', msg: 'discovery failed', error });
+  const dir = await install({ etcd: `echo '${fatal}' >&2; exit 1` });
+  const name = join(dir, 'data');
+  for (const part of ['snap', 'wal']) await mkdir(join(name, 'member', part), { recursive: true });
+  await writeFile(join(name, 'member', 'snap', 'db'), '');
+  const context = {
+    clock: systemClock,
+    installation: { dir, version: '3.6.14' },
+    openGateway: (endpoint: string) => new EtcdGateway({ endpoints: [endpoint], requestTimeoutMs: 5_000 }),
+    chooseEtcd: async () => context,
+  };
+  const source = { origin: 'data directory', name } as const;
+  const read = () =>
+    copySurvivor(context as never, {} as never, { ...source, mayBeFile: false }, join(dir, 'copy'));
+  expect(await readSurvivor({ read }, source)).toEqual({
+    ...source,
+    problem: expect.stringContaining('etcd 3.5'),
+  });
+});
