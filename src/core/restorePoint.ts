@@ -133,12 +133,14 @@ interface PointEvidence {
   readonly strangers: readonly { readonly serverId: ServerId; readonly logId: LogId }[];
   readonly servers: readonly ServerId[];
   readonly complaints: string;
+  /** The cluster would keep an id that the point's cluster has replaced, and that has backups of its own. */
+  readonly keepsReplacedId?: boolean;
 }
 
 /** The reasons why a point cannot be restored into a cluster. Pure. */
 export function findPointObstacles(observed: PointEvidence): string[] {
   const { cluster, point, logs, registers, strangers, servers, complaints } = observed;
-  if (cluster.clusterId === point.cluster.id)
+  if (cluster.clusterId === point.cluster.id || observed.keepsReplacedId)
     return [
       'The MetaStore or a server still holds data of the cluster that was backed up. ' +
         'A restored cluster needs a new id, and only empty servers with an empty MetaStore can take one. ' +

@@ -120,12 +120,22 @@ async function isPastRecovery(app: App, runId: string): Promise<boolean> {
   return open?.phase === 'reconstitution';
 }
 
+function isTotalLoss({ code }: { readonly code: string }): boolean {
+  return code === 'CLUSTER_LOST';
+}
+
+/** New logs are in the way of the restore, and the finding says how to remove them. */
+function needsEmptyServers({ cluster, findings }: Assessment): boolean {
+  return cluster.engine !== 'restate' && findings.some((one) => isTotalLoss(one) && one.playbook === null);
+}
+
 async function guidanceFor({ app, playbooks }: Guide, assessment: Assessment): Promise<Guidance> {
   const { verdict } = assessment;
   // A planned playbook is proposed only if it is meant for a current finding, and that finding recommends it.
   const isAskedFor = (one: Playbook) =>
     reasonsFor(one, assessment).some(({ playbook }) => playbook === one.id);
   const proposals = fitting(playbooks, assessment)
+    .filter((one) => !needsEmptyServers(assessment) || !reasonsFor(one, assessment).some(isTotalLoss))
     .filter((one) => (one.severity !== 'planned' || isAskedFor(one)) && verdict !== 'unreachable')
     .map((playbook) => {
       const { id, title, severity, minutes } = playbook;

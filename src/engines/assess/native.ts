@@ -75,8 +75,8 @@ export async function assessNative(
     ignorePortError(() => assessReplacement(cluster, state, !isRoutine)),
   ]);
   const findings = [
+    ...(restore.some(({ code }) => code === 'CLUSTER_LOST') ? [] : replaced),
     ...restore,
-    ...replaced,
     ...dropLogFindings(found, restore),
     ...findUnrestorable({ ...point, ...tested }),
   ];

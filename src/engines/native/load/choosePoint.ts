@@ -20,6 +20,8 @@ export interface ChosenPoint extends OpenCut {
   readonly leftBehind: readonly LaterEntries[];
   /** The clusters that a restore of the point replaces. Empty if it makes a copy. */
   readonly replaces: readonly ClusterProgress[];
+  /** The point belongs to a cluster that has replaced the configured one. */
+  readonly isOfSuccessor?: boolean;
   /** Remarks on the choice, for the operator. */
   readonly notes: readonly string[];
 }
@@ -50,6 +52,7 @@ export async function findPointToRestore(
   return {
     ...(await openCut(points.repository, found.cut)),
     leftBehind,
+    isOfSuccessor: histories.lineage.listSuccessors(target).includes(found.cut.cluster.id),
     replaces: await listReplaced(histories, destination, choices, found.history),
     notes: await describeChoice(histories, destination, choices, found),
   };

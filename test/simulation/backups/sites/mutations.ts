@@ -6,11 +6,7 @@ function mutation(name: string, code: string, instead: string): Mutation {
 
 /** Bugs with which a restore returns another history than the one that was asked for. Most are rules of 0.6.0. */
 export const SITE_MUTATIONS: readonly Mutation[] = [
-  mutation(
-    'a restore under another name replaces its source',
-    '(await histories.findName(history)) === destination.name;',
-    'true;',
-  ),
+  mutation('a restore under another name replaces its source', 'names.includes(destination.name);', 'true;'),
   mutation('--as-copy is ignored', 'if (destination.asCopy) return [];', ''),
   mutation(
     'a source with a later moment turns its replacement into a copy',
@@ -48,6 +44,7 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     'if (state === undefined || !isUnfinished(state)) return;',
     'return;',
   ),
+  mutation('an abandoned run keeps its loglets', 'await withdrawIfAbandoned(toRestoring(input));', ''),
   mutation('an unfinished restore counts as finished', "isFinished: kind !== 'begun'", 'isFinished: true'),
   mutation(
     'any request finishes the unfinished restore',

@@ -31,7 +31,7 @@ function emptySite({ world, bucket, production }: Estate, { name, clusterId: id 
 }
 
 /**
- * Restores production's history onto empty servers, and checks the result. The first attempt may be killed, and
+ * Restores production's history onto empty servers, and checks the result. The first attempt may be killed or suspended, and
  * may have asked for another moment. A service and a follower may start at any step.
  */
 export async function restore(
@@ -46,6 +46,7 @@ export async function restore(
   let wanted = request.mark === undefined ? 'latest' : formatTime(request.mark.at);
 
   const interruption = rng.pick(['none', 'none', 'repeated', 'other moment']);
+  let wake: (() => Promise<unknown>) | undefined;
   if (interruption === 'repeated') {
     const relative = request.mark && `${scheduler.now - request.mark.at}ms ago`;
     await runKilled(estate, site, relative ?? wanted, request);
@@ -56,7 +57,9 @@ export async function restore(
     }
   } else if (interruption === 'other moment') {
     const [mark] = rng.some(estate.marks, 1);
-    await runKilled(estate, site, mark ? formatTime(mark.at) : 'latest', request);
+    const other = mark ? formatTime(mark.at) : 'latest';
+    if (rng.chance(0.4)) wake = await runStalled(estate, site, other, request);
+    else await runKilled(estate, site, other, request);
     await world.sleep(20);
   }
 
@@ -68,6 +71,8 @@ export async function restore(
     if (plan !== undefined) world.note('restore abandoned');
   }
   await bystanders.stop();
+  await wake?.();
+  if (wake && plan) await requireNoLeftovers(site, plan.point.id);
   if (plan === undefined && interruption === 'other moment') {
     const isOpening = (await readRestoreState(site.open()))?.stage === 'opening';
     world.require('a restore can be abandoned until it opens its logs', isOpening, 'it was refused');
@@ -108,6 +113,7 @@ async function runKilled(estate: Estate, site: Site, wanted: string, request: Re
   const step = world.rng.pick([
     /^putIfAbsent/,
     /^admit/,
+    /^state/,
     /^provision/,
     /^repair/,
     /^repair/,
@@ -121,6 +127,37 @@ async function runKilled(estate: Estate, site: Site, wanted: string, request: Re
   };
   await process.whileAlive(world.attempt(runRestore(estate, site, wanted, request, process)));
   world.note(process.dead ? 'restore killed' : 'restore ended before the kill');
+}
+
+/** Suspends a restore while it copies. The result lets it continue, and waits for its end. */
+async function runStalled(estate: Estate, site: Site, wanted: string, request: Request) {
+  const { world } = estate;
+  const process = world.process('restore');
+  const step = world.rng.pick([/^provision/, /^seal/, /^repair/]);
+  let resume = () => {};
+  const stalled = new Promise<void>((resolve) => {
+    process.beforeCall = (what) => {
+      if (!step.test(what)) return;
+      process.beforeCall = undefined;
+      process.stallUntil(new Promise((done) => (resume = done)));
+      world.note('restore stalled');
+      resolve();
+    };
+  });
+  const run = world.attempt(runRestore(estate, site, wanted, request, process));
+  await Promise.race([stalled, run]);
+  return () => {
+    resume();
+    return run;
+  };
+}
+
+async function requireNoLeftovers(site: Site, point: string): Promise<void> {
+  for (const server of site.open().logServers.values())
+    for await (const { state } of server.inventory()) {
+      const { point: of = point } = state?.descriptor.restored ?? {};
+      site.world.require('an abandoned restore leaves no loglet', of === point, server.serverId);
+    }
 }
 
 /** A service that creates its log at each start, and a follower. Both read the configuration that the restore edits. */

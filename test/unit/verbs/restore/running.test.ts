@@ -276,6 +276,7 @@ test.each([false, true])(
     const { findings, next } = await assess(site.open().cluster);
     expect(findings[0].code).toBe('CLUSTER_LOST');
     expect(JSON.stringify([findings.map(({ message }) => message), next])).not.toContain('restore-in-place');
+    expect((await site.plan()).decision).toBe(hasNewLog ? 'refuse' : 'apply');
     site.lose();
     expect(await site.restore()).toBe('an');
   },

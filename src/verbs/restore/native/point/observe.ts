@@ -64,6 +64,7 @@ export async function observeAndPlanPoint(
     // The read finds the missing objects again, as positions that the operator can give up.
     logs: state.logs.map((log) => ({ ...log, problems: [] })),
     empty,
+    keepsReplacedId: chosen.isOfSuccessor === true && !empty.isLost,
     unfinished,
     mayAbandon: request.abandon,
     requested: (isEarlier && earlier.requested) || typed,
