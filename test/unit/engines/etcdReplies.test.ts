@@ -11,6 +11,7 @@ import { chainsIn } from '../../../src/engines/metastore/etcd/options.ts';
 import { PrivateEtcd } from '../../../src/engines/metastore/etcd/private/client.ts';
 import { readSurvivor } from '../../../src/engines/metastore/survivors.ts';
 import { EtcdMetaStore } from '../../../src/log/metastore/etcd/etcdMetaStore.ts';
+import { EtcdError, refusal } from '../../../src/log/metastore/etcd/failures.ts';
 import { EtcdGateway } from '../../../src/log/metastore/etcd/gateway.ts';
 
 const STATUS = '/v3/maintenance/status';
@@ -100,3 +101,12 @@ describe('a reply that cannot be parsed', () => {
     await admin.close();
   });
 });
+
+test.each([408, 499])(
+  'a call that the gateway reports as cancelled with %i may have been applied',
+  (status) => {
+    expect(refusal(status, 'context canceled')).toEqual(
+      new EtcdError('lost', 'unreachable', 'context canceled'),
+    );
+  },
+);

@@ -175,6 +175,7 @@ export function describeMember(member: MemberStatus, serving: readonly MemberSta
       current !== undefined &&
       (state === 'serves' ? !serving.includes(member) : (clusterId ?? current) !== current),
     ...omitUndefined({ clusterId, memberId, revision, ended, isVoter, detail }),
+    ...(member.differsFrom && { isDiverged: true }),
     ...(peers.length > 0 && { peers }),
   };
 }

@@ -105,6 +105,8 @@ function describeUnchanged(made: NewMetaStore, { name, state, oldData, isListed 
     ).join(' ');
   if (!isListed || state === 'learner' || postponed.includes(name)) return undefined;
   const member = members.find((one) => one.name === name);
+  // A caveat of the plan describes such a member.
+  if (member?.isDiverged) return undefined;
   return listOf(
     `${name} at ${member?.clientUrl} ${member?.state === 'silent' ? 'is unreachable' : 'does not serve the MetaStore'}.`,
     'The other members have a majority.',

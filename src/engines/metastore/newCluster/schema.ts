@@ -15,6 +15,8 @@ export const plannedMemberSchema = z.strictObject({
   ended: z.literal(true).exactOptional(),
   /** `false` for a learner. */
   isVoter: z.literal(false).exactOptional(),
+  /** Set if the member's data differs from that of the majority. */
+  isDiverged: z.literal(true).exactOptional(),
   clusterId: z.string().exactOptional(),
   memberId: z.string().exactOptional(),
   revision: z.string().exactOptional(),

@@ -10,7 +10,12 @@ const STATES: Readonly<Record<PlannedMember['state'], string>> = {
   silent: 'unreachable',
 };
 
-export function describeState({ state, old }: Pick<PlannedMember, 'state' | 'old'>): string {
+export function describeState({
+  state,
+  old,
+  isDiverged,
+}: Pick<PlannedMember, 'state' | 'old' | 'isDiverged'>): string {
+  if (isDiverged) return 'running with other data than the majority';
   return old ? 'OLD, in another cluster' : STATES[state];
 }
 

@@ -67,7 +67,9 @@ export function refusal(status: number, message: string): EtcdError {
   if (WITHOUT_LEADER.test(message)) return new EtcdError('lost', 'noLeader', message);
   if (status === 401 || status === 403) return new EtcdError('notDone', 'denied', message);
   if (status === 404) return new EtcdError('notDone', 'noGateway', withMeaning('noGateway', message));
-  return new EtcdError(status < 500 ? 'notDone' : 'lost', 'unreachable', message);
+  // The gateway reports a cancelled call with 408 or 499, and etcd may have applied that call.
+  const mayBeDone = status >= 500 || status === 408 || status === 499;
+  return new EtcdError(mayBeDone ? 'lost' : 'notDone', 'unreachable', message);
 }
 
 function withMeaning(reason: Reason, message: string): string {
