@@ -13,7 +13,7 @@ const SDKS = {
   '@google-cloud/storage': 'google-storage.cjs',
   '@kubernetes/client-node': 'kubernetes.cjs',
   fastify: 'fastify.cjs',
-  'kafka-ts': 'kafka.cjs',
+  kafkajs: 'kafka.cjs',
   'node-zookeeper-client': 'zookeeper.cjs',
 };
 

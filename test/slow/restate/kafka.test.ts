@@ -1,20 +1,9 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { inspect } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { readCommittedOffsets } from '../../../src/engines/restate/client/kafka.ts';
 import type { RestateContext } from '../../../src/engines/restate/context.ts';
 import { completeOffsets } from '../../../src/engines/restate/load/kafkaOffsets.ts';
 import { GrpcRestateCluster } from '../../../src/engines/restate/restateCluster.ts';
-import { makeCertificates } from '../../support/etcdTls.ts';
-import { secureBroker } from '../../support/restate/securedBroker.ts';
-import {
-  readItems,
-  rewindAsPrinted,
-  startBroker,
-  startSubscribed,
-} from '../../support/restate/subscribedShop.ts';
+import { readItems, rewindAsPrinted, startSubscribed } from '../../support/restate/subscribedShop.ts';
 import { eventually } from '../../support/restate.ts';
 
 const APPLY = ['--apply', '--yes'];
@@ -63,35 +52,3 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
   expect(await readItems(shop)).toEqual(sent.sort());
   expect(await shop.json(0, 'restore', '--resume-subscriptions')).toMatchObject({ subscriptions: [] });
 });
-
-test.each(['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'])(
-  'a group is read over mutual TLS with %s',
-  async (mechanism) => {
-    const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-kafka-'));
-    onTestFinished(() => rm(dir, { recursive: true }));
-    const tls = await makeCertificates(dir);
-    const brokers = await secureBroker(await startBroker(), tls, 'sesame');
-    const read = (changed = {}) =>
-      readCommittedOffsets(
-        { brokers, group: 'billing', topic: 'orders' },
-        {
-          'security.protocol': 'SASL_SSL',
-          'sasl.mechanisms': mechanism,
-          'sasl.username': 'shop',
-          'sasl.password': 'sesame',
-          'ssl.ca.location': tls.files.ca,
-          'ssl.certificate.pem': tls.client.cert,
-          'ssl.key.pem': tls.client.key,
-          ...changed,
-        },
-      );
-    expect(await read()).toEqual([]);
-    await expect(read({ 'ssl.ca.location': 'probe' })).rejects.toThrow('certificate');
-    await expect(read({ 'sasl.mechanisms': 'GSSAPI' })).rejects.toThrow('does not support');
-    const refusal = inspect(await read({ 'sasl.password': 'barley' }).catch((error) => error), {
-      depth: null,
-    });
-    expect(refusal).toContain('SASL_AUTHENTICATION_FAILED');
-    expect(refusal).not.toContain('barley');
-  },
-);

@@ -23,6 +23,8 @@ const OFFERED = [
   [KEY.authenticate, 0],
 ];
 const AUTHENTICATION_FAILED = 58;
+/** Redpanda generates random bytes, which are not valid UTF-8. */
+const SALT = Buffer.of(0xff, 0x00, 0xc3, 0x28, 0x80, 0xfe);
 
 function int(bytes: number, value: number): Buffer {
   const buffer = Buffer.alloc(bytes);
@@ -87,7 +89,7 @@ class Login {
     }
     if (key === KEY.handshake) {
       this.#mechanism = body.subarray(2).toString();
-      return [int(2, 0), int(4, 0)];
+      return [int(2, 0), int(4, 1), body];
     }
     if (key !== KEY.authenticate) return undefined;
     const challenge = this.#authenticate(body.subarray(4).toString());
@@ -102,20 +104,19 @@ class Login {
       return '';
     }
     if (message.startsWith('n,,n=shop,')) {
-      const challenge = `${message.split(',')[3]}server,s=${btoa('salt')},i=4096`;
+      const challenge = `${message.split(',')[3]}server,s=${SALT.toString('base64')},i=4096`;
       this.#transcript = `${message.slice(3)},${challenge}`;
       return challenge;
     }
     const bits = Number(this.#mechanism.slice(-3));
     const hash = `sha${bits}`;
     const [final, proof] = message.split(',p=');
-    const key = createHmac(hash, pbkdf2Sync(this.#password, 'salt', 4096, bits / 8, hash))
-      .update('Client Key')
-      .digest();
-    const signature = createHmac(hash, createHash(hash).update(key).digest())
-      .update(`${this.#transcript},${final}`)
-      .digest();
+    const sign = (secret: Buffer, text: string) => createHmac(hash, secret).update(text).digest();
+    const salted = pbkdf2Sync(this.#password, SALT, 4096, bits / 8, hash);
+    const transcript = `${this.#transcript},${final}`;
+    const key = sign(salted, 'Client Key');
+    const signature = sign(createHash(hash).update(key).digest(), transcript);
     this.isDone = Buffer.from(proof, 'base64').equals(key.map((byte, index) => byte ^ signature[index]));
-    return '';
+    return this.isDone ? `v=${sign(sign(salted, 'Server Key'), transcript).toString('base64')}` : '';
   }
 }

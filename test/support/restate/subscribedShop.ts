@@ -1,5 +1,6 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
 import { eventually } from '../restate.ts';
@@ -60,7 +61,10 @@ export async function startSubscribed() {
 /** Runs the printed command that writes the offsets, and gives its file to Kafka. */
 export async function rewindAsPrinted(stdout: string, brokers: string, cwd: string): Promise<void> {
   await run('sh', ['-c', /printf .*/.exec(stdout)?.[0] ?? 'false'], { cwd });
-  await run(PYTHON, [KAFKA, 'reset', brokers, 'billing', /--from-file (\S+)/.exec(stdout)?.[1] ?? ''], {
-    cwd,
-  });
+  await commitOffsets(brokers, join(cwd, /--from-file (\S+)/.exec(stdout)?.[1] ?? ''));
+}
+
+/** Sets the offsets of the group `billing`. Each line of the file is `TOPIC,PARTITION,OFFSET`. */
+export async function commitOffsets(brokers: string, file: string): Promise<void> {
+  await run(PYTHON, [KAFKA, 'reset', brokers, 'billing', file]);
 }

@@ -1,19 +1,14 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { readFile } from 'node:fs/promises';
-import type { ConnectionOptions } from 'node:tls';
-import {
-  API,
-  type Client,
-  createKafkaClient,
-  type SASLProvider,
-  saslPlain,
-  saslScramSha256,
-  saslScramSha512,
-  setLogger,
-} from 'kafka-ts';
+import { connect, isIP } from 'node:net';
+import { type ConnectionOptions, connect as connectTls } from 'node:tls';
+import { type ISocketFactory, Kafka, type KafkaConfig, logLevel, type SASLOptions } from 'kafkajs';
 import { omitUndefined } from '../../../core/compare.ts';
-import { messageOf, PortError } from '../../../core/errors.ts';
+import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import type { Offsets } from '../../../core/restate/application/subscriptions.ts';
+import { systemClock } from '../../../system/machine.ts';
+import type { Clock } from '../../../system/ports.ts';
+import { backOffMs, retry, type Schedule } from '../../../system/retry.ts';
+import { explainFailure, type Security } from './kafkaFailures.ts';
 
 /** Reads the offsets that a consumer group has committed. It changes nothing, and does not join the group. */
 
@@ -28,97 +23,111 @@ interface Group {
 }
 
 const TIMEOUT_MS = 5_000;
-const GROUP_COORDINATOR = 0;
-const MECHANISMS = new Map([
-  ['PLAIN', saslPlain],
-  ['SCRAM-SHA-256', saslScramSha256],
-  ['SCRAM-SHA-512', saslScramSha512],
-]);
+/** A group's coordinator usually moves within a few seconds. */
+const RETRYING: Schedule = {
+  forMs: 10_000,
+  everyMs: (sleeps) => backOffMs({ firstMs: 100, mostMs: 1_000 }, sleeps),
+};
 
-/** The library reports why a connection failed only to its global logger, and by default prints to stdout. */
-const reasons = new AsyncLocalStorage<Set<string>>();
-setLogger({
-  debug: () => {},
-  info: () => {},
-  error: () => {},
-  warn: (message, details) =>
-    reasons.getStore()?.add((details as { reason?: string } | undefined)?.reason ?? message),
-});
+// After each reply, the library sets a timer for a time in the past. That is harmless, but newer versions of
+// Node would print a warning about it in the middle of a recovery.
+const { emitWarning } = process;
+process.emitWarning = (...args: unknown[]) => {
+  if (args[1] !== 'TimeoutNegativeWarning') Reflect.apply(emitWarning, process, args);
+};
 
-// Every broker supports the first version of this request. The library would begin with the newest, and cannot
-// parse the rejection that librdkafka's mock broker sends.
-while (API.API_VERSIONS.fallback !== undefined) API.API_VERSIONS = API.API_VERSIONS.fallback;
-
-/** Throws `PortError` if no broker gives a complete answer. */
-export async function readCommittedOffsets(group: Group, properties: Properties = {}): Promise<Offsets> {
-  const logged = new Set<string>();
-  try {
-    const protocol = properties['security.protocol']?.toLowerCase() ?? 'plaintext';
-    const client = createKafkaClient({
-      clientId: 'vlog-dr',
-      bootstrapServers: parseBrokers(group.brokers),
-      sasl: protocol.startsWith('sasl') ? chooseMechanism(properties) : null,
-      ssl: protocol.endsWith('ssl') ? await readTlsOptions(properties) : null,
-      connectTimeout: TIMEOUT_MS,
-      requestTimeout: TIMEOUT_MS,
+/** Retries the errors that Kafka calls retriable. Throws `PortError` if no broker gives a complete answer. */
+export async function readCommittedOffsets(
+  group: Group,
+  properties: Properties = {},
+  clock: Clock = systemClock,
+): Promise<Offsets> {
+  const subject = `Kafka at ${group.brokers}`;
+  const security = await readSecurity(properties).catch((error: unknown) => {
+    throw new PortError('unavailable', { subject, message: messageOf(error), isTransient: false });
+  });
+  // Each attempt has a new client, and so looks for the coordinator again.
+  const fetchOnce = () =>
+    fetchOffsets(group, security).catch((error: unknown) => {
+      // The library's errors are not kept as a cause, so that no part of a login can reach a log.
+      throw new PortError('unavailable', { subject, ...explainFailure(error, security) });
     });
-    return await reasons.run(logged, () => fetchOffsets(client, group));
-  } catch (error) {
-    // The library's errors hold the request, which may contain the password, so they are not kept as a cause.
-    const message = [...logged, messageOf(error)].join('; ');
-    throw new PortError('unavailable', { subject: `Kafka at ${group.brokers}`, message });
-  }
+  return await retry(clock, RETRYING, fetchOnce, (error) => isPortError(error) && error.isTransient);
 }
 
-async function fetchOffsets(client: Client, { group, topic }: Group): Promise<Offsets> {
-  const cluster = client.createCluster();
+async function fetchOffsets({ brokers, group, topic }: Group, security: Security): Promise<Offsets> {
+  const addresses = parseBrokers(brokers);
+  // The library reports why it found no coordinator only in its debug log.
+  let coordinatorError: unknown;
+  const config: KafkaConfig = {
+    ...security,
+    clientId: 'vlog-dr',
+    brokers: addresses,
+    socketFactory: openSocket,
+    connectionTimeout: TIMEOUT_MS,
+    requestTimeout: TIMEOUT_MS,
+    // The library moves to the next bootstrap server with each of its own retries.
+    retry: { retries: addresses.length - 1, initialRetryTime: 10, maxRetryTime: 10 },
+    logLevel: logLevel.DEBUG,
+    logCreator: () => (entry) => {
+      if (entry.log.error instanceof Error) coordinatorError = entry.log.error;
+    },
+  };
+  const admin = new Kafka(config).admin();
   try {
-    await cluster.connect();
-    const metadata = await cluster.sendRequest(API.METADATA, {
-      topics: [{ id: null, name: topic }],
-      allowTopicAutoCreation: false,
-    });
-    const topics = metadata.topics.map(({ name, topicId, partitions }) => ({
-      name,
-      topicId,
-      partitionIndexes: partitions.map(({ partitionIndex }) => partitionIndex),
-    }));
-    const { coordinators } = await cluster.sendRequest(API.FIND_COORDINATOR, {
-      keyType: GROUP_COORDINATOR,
-      keys: [group],
-    });
-    const [coordinator] = coordinators;
-    if (coordinator === undefined) throw new Error('the group has no coordinator');
-    await cluster.setSeedBroker(coordinator.nodeId);
-    const { groups } = await cluster.sendRequest(API.OFFSET_FETCH, {
-      groups: [{ groupId: group, topics }],
-      requireStable: false,
-    });
-    return groups
-      .flatMap((one) => one.topics.flatMap(({ partitions }) => partitions))
-      .map(({ partitionIndex, committedOffset }) => ({ partition: partitionIndex, offset: committedOffset }))
+    await admin.connect();
+    // The library would otherwise learn the brokers from the metadata of all topics, and fail on any of them.
+    await admin.fetchTopicMetadata({ topics: [topic] });
+    // Without the name of the topic, Kafka would silently leave it out if the account may not read it.
+    const topics = await admin.fetchOffsets({ groupId: group, topics: [topic] });
+    const partitions = topics.flatMap((one) => one.partitions);
+    if (partitions.length === 0) throw new Error(`the reply lists no partition of the topic ${topic}`);
+    return partitions
+      .map(({ partition, offset }) => ({ partition, offset: BigInt(offset) }))
       .filter(({ offset }) => offset >= 0n)
       .sort((a, b) => a.partition - b.partition);
+  } catch (error) {
+    const hasNoCoordinator = messageOf(error) === 'Failed to find group coordinator';
+    throw hasNoCoordinator ? (coordinatorError ?? error) : error;
   } finally {
-    await cluster.disconnect();
+    await admin.disconnect();
   }
 }
 
-function parseBrokers(brokers: string): { host: string; port: number }[] {
+/** The library splits an address at its first colon, so this replaces the colons within an IPv6 address. */
+const COLON = '|';
+
+const openSocket: ISocketFactory = ({ host: escaped, port, ssl, onConnect }) => {
+  const host = escaped.replaceAll(COLON, ':');
+  if (!ssl) return connect({ host, port }, onConnect);
+  return connectTls({ host, port, servername: isIP(host) ? undefined : host, ...ssl }, onConnect);
+};
+
+function parseBrokers(brokers: string): string[] {
   return brokers.split(',').flatMap((broker) => {
     const [, host, port = '9092'] = /^\s*(?:\w+:\/\/)?\[?(.+?)\]?(?::(\d+))?\s*$/.exec(broker) ?? [];
-    return host === undefined ? [] : [{ host, port: Number(port) }];
+    return host === undefined ? [] : [`${host.replaceAll(':', COLON)}:${port}`];
   });
 }
 
-function chooseMechanism(properties: Properties): SASLProvider {
+async function readSecurity(properties: Properties): Promise<Security> {
+  const protocol = properties['security.protocol']?.toLowerCase() ?? 'plaintext';
+  return omitUndefined({
+    sasl: protocol.startsWith('sasl') ? readLogin(properties) : undefined,
+    ssl: protocol.endsWith('ssl') ? await readTlsOptions(properties) : undefined,
+  });
+}
+
+function readLogin(properties: Properties): SASLOptions {
   const name = properties['sasl.mechanism'] ?? properties['sasl.mechanisms'] ?? 'GSSAPI';
-  const mechanism = MECHANISMS.get(name.toUpperCase());
-  if (mechanism === undefined) throw new Error(`vlog-dr does not support the SASL mechanism ${name}`);
-  return mechanism({
+  const mechanism = name.toLowerCase();
+  if (mechanism !== 'plain' && mechanism !== 'scram-sha-256' && mechanism !== 'scram-sha-512')
+    throw new Error(`vlog-dr does not support the SASL mechanism ${name}`);
+  return {
+    mechanism,
     username: properties['sasl.username'] ?? '',
     password: properties['sasl.password'] ?? '',
-  });
+  };
 }
 
 /** A file that the properties name must have the same path on this machine as on the nodes. */

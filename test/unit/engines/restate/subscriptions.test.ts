@@ -13,6 +13,7 @@ import {
   withPaused,
   withResumed,
 } from '../../../../src/engines/restate/format/subscriptions.ts';
+import { hurriedClock } from '../../../support/restate/faultyBroker.ts';
 
 const CUT = 1_000_000;
 const at = (...offsets: number[]) =>
@@ -98,6 +99,7 @@ test.each(['', 'HTTP/1.1 400 Bad Request\r\n\r\n', '\0\0\0\x08\0\0\0\x01\0\0\0\0
     onTestFinished(() => void server.close());
     await once(server, 'listening');
     const brokers = `PLAINTEXT://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    await expect(readCommittedOffsets({ ...SUBSCRIPTION, brokers })).rejects.toThrow('Kafka at');
+    const reading = readCommittedOffsets({ ...SUBSCRIPTION, brokers }, {}, hurriedClock());
+    await expect(reading).rejects.toThrow('Kafka at');
   },
 );
