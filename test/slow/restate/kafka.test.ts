@@ -9,7 +9,7 @@ import { eventually } from '../../support/restate.ts';
 const APPLY = ['--apply', '--yes'];
 
 test('subscriptions stay paused until their group is rewound, and then deliver every event once', async () => {
-  const { shop, brokers, group, sent, send, awaitDelivery } = await startSubscribed();
+  const { shop, brokers, proxy, group, sent, send, awaitDelivery } = await startSubscribed();
   await shop.follow();
   await send(0, 'a1', 'b1', 'c1');
   await send(2, 'd1');
@@ -41,6 +41,13 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
   await shop.deploy('second');
   const { stderr } = await shop.must(4, 'restore', '--resume-subscriptions', ...APPLY);
   expect(stderr).toContain('--accept-loss billing');
+  proxy.inject({ field: 'coordinator', answer: 15, times: 1 });
+  expect((await shop.must(4, 'restore', '--resume-subscriptions', ...APPLY)).stderr).toContain('not rewound');
+  proxy.inject({ field: 'coordinator', answer: 30 });
+  const denied = await shop.must(4, 'restore', '--resume-subscriptions', ...APPLY);
+  expect(denied.stdout + denied.stderr).toContain('GROUP_AUTHORIZATION_FAILED');
+  expect(denied.stderr).toContain('--accept-loss billing');
+  proxy.inject(undefined);
   expect(await readItems(shop)).toEqual(['a1', 'b1', 'c1', 'd1']);
 
   const { stdout } = await shop.must(3, 'restore', '--resume-subscriptions');

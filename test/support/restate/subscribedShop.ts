@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
 import { eventually } from '../restate.ts';
+import { startFaultyBroker } from './faultyBroker.ts';
 import { Shop } from './shop.ts';
 
 const run = promisify(execFile);
@@ -36,7 +37,8 @@ export async function readItems(shop: Shop): Promise<string[]> {
 /** Starts a shop whose carts receive the events of a topic. */
 export async function startSubscribed() {
   const [shop, brokers] = await Promise.all([startShop(), startBroker()]);
-  const group = { brokers, group: 'billing', topic: 'orders' };
+  const proxy = await startFaultyBroker(brokers);
+  const group = { brokers: proxy.brokers, group: 'billing', topic: 'orders' };
   const sent: string[] = [];
   const send = async (partition: number, ...items: string[]) => {
     await sendEvents(brokers, partition, ...items);
@@ -44,7 +46,7 @@ export async function startSubscribed() {
   };
   const awaitDelivery = (to = shop) =>
     eventually('the events', async () => (await readItems(to)).length >= sent.length);
-  await shop.admin('/kafka-clusters', { name: 'events', properties: { 'bootstrap.servers': brokers } });
+  await shop.admin('/kafka-clusters', { name: 'events', properties: { 'bootstrap.servers': proxy.brokers } });
   await shop.admin('/subscriptions', {
     source: 'kafka://events/orders',
     sink: 'service://cart/add',
@@ -55,7 +57,7 @@ export async function startSubscribed() {
       'session.timeout.ms': '6000',
     },
   });
-  return { shop, brokers, group, sent, send, awaitDelivery };
+  return { shop, brokers, proxy, group, sent, send, awaitDelivery };
 }
 
 /** Runs the printed command that writes the offsets, and gives its file to Kafka. */

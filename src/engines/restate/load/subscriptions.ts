@@ -1,4 +1,4 @@
-import { attempt, causeOf, isPortError } from '../../../core/errors.ts';
+import { attempt, causeOf, isPortError, PortError } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import {
   judgeGroup,
@@ -7,6 +7,7 @@ import {
   type Subscription,
 } from '../../../core/restate/application/subscriptions.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
+import { listOf } from '../../../core/text.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
 import { withSchemaVersion } from '../format/schemaRegister.ts';
@@ -34,23 +35,40 @@ export function pauseSubscriptions(
 /** Lists the paused subscriptions, and compares their offsets with those in Kafka. Changes nothing. */
 export async function inspectSubscriptions(context: RestateContext): Promise<PausedSubscription[]> {
   const register = await retry(context.clock, RETRYING, () => context.cluster.registers.get(SCHEMA));
-  const stored = (register && listSubscriptions(register.bytes)) ?? [];
+  const stored = register === undefined ? [] : listSubscriptions(register.bytes);
+  if (stored === undefined)
+    throw new PortError('unavailable', {
+      subject: 'restate subscriptions',
+      message: 'they are in an unknown encoding, so vlog-dr cannot tell which of them are paused',
+      isTransient: false,
+      hint: 'Upgrade vlog-dr to a release that supports this version of Restate.',
+    });
   return await Promise.all(stored.filter(({ isPaused }) => isPaused).map((one) => inspect(context, one)));
 }
+
+/** The partitions of a restored cluster may still be changing their leaders. */
+const ASKING_LEADERS = { forMs: 10_000, everyMs: 500 };
 
 async function inspect(context: RestateContext, stored: StoredSubscription): Promise<PausedSubscription> {
   const { subscription } = stored;
   const committed = await askKafka(stored);
   const partitions = typeof committed === 'string' ? [] : committed.map(({ partition }) => partition);
-  const completed = await attempt(() => completeOffsets(context, subscription, partitions));
+  const completed = await attempt(() =>
+    retry(context.clock, ASKING_LEADERS, () => completeOffsets(context, subscription, partitions)),
+  );
   const offsets = isPortError(completed) ? subscription.offsets : completed;
   const head = { ...subscription, offsets, isResumed: false };
-  const incomplete = isPortError(completed) ? ` The offsets may be incomplete: ${causeOf(completed)}` : '';
   const { position, reason } =
     typeof committed === 'string'
       ? ({ position: 'unchecked', reason: committed } as const)
       : judgeGroup(offsets, committed);
-  return { ...head, position, ...(reason !== undefined && { reason: `${reason}${incomplete}` }) };
+  if (!isPortError(completed)) return { ...head, position, ...(reason !== undefined && { reason }) };
+  // The group may skip events of a Kafka partition whose offset is missing.
+  return {
+    ...head,
+    position: position === 'ahead' ? 'ahead' : 'unchecked',
+    reason: listOf(reason, `The offsets may be incomplete: ${causeOf(completed)}`).join(' '),
+  };
 }
 
 /** Returns the reason if the group's offsets cannot be read. */

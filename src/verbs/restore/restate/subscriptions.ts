@@ -7,8 +7,10 @@ import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import {
   describeSubscriptions,
+  type PausedSubscription,
   pausedSubscriptionSchema,
 } from '../../../core/restate/application/subscriptions.ts';
+import { listOf } from '../../../core/text.ts';
 import { takeSet } from '../../../engines/restate/backup/registerSets.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
 import { inspectSubscriptions, resumeSubscriptions } from '../../../engines/restate/load/subscriptions.ts';
@@ -18,10 +20,7 @@ export const resumedSubscriptionsSchema = z.object({
   subscriptions: z.array(pausedSubscriptionSchema),
 });
 
-/**
- * `restore --resume-subscriptions`. It needs no journal, because its only change is one compare-and-set. If
- * Kafka cannot be asked, the operator's confirmation is the evidence that the groups are rewound.
- */
+/** `restore --resume-subscriptions`. It needs no journal, because its only change is one compare-and-set. */
 export async function resumePausedSubscriptions(
   app: Cli,
   connection: RestateConnection,
@@ -38,16 +37,7 @@ export async function resumePausedSubscriptions(
     return paused.every(({ position }) => position === 'rewound') ? EXIT.done : EXIT.attention;
   }
   app.reporter.text(text);
-  const ahead = paused
-    .filter(({ position, group }) => position === 'ahead' && !options.texts('acceptLoss').includes(group))
-    .map(({ group }) => group);
-  const needs = [...new Set(ahead)].map((subject) => encodeConsent({ kind: 'accept-loss', subject }));
-  if (needs.length > 0)
-    throw refusal('E_CONSENT_MISSING', {
-      message: `These consumer groups are not rewound, and would lose events permanently: ${ahead.join(', ')}.`,
-      hint: `Rewind them and repeat the command, or give up the events with ${needs.join(' ')}.`,
-      context: { needs },
-    });
+  assertRewound(paused.filter(({ group }) => !options.texts('acceptLoss').includes(group)));
   await confirmApply(
     app,
     connection.config.cluster,
@@ -56,4 +46,30 @@ export async function resumePausedSubscriptions(
   const subscriptions = await resumeSubscriptions(connection, paused, () => true);
   app.out.result({ applied: true, subscriptions }, () => describeSubscriptions(subscriptions).join('\n'));
   return EXIT.done;
+}
+
+/** A group that could not be checked may be ahead, so it needs the same consent as one that is. */
+function assertRewound(subscriptions: readonly PausedSubscription[]): void {
+  const listGroups = (wanted: PausedSubscription['position']): string[] => [
+    ...new Set(subscriptions.filter(({ position }) => position === wanted).map(({ group }) => group)),
+  ];
+  const ahead = listGroups('ahead');
+  const unchecked = listGroups('unchecked').filter((group) => !ahead.includes(group));
+  const needs = [...ahead, ...unchecked].map((subject) => encodeConsent({ kind: 'accept-loss', subject }));
+  if (needs.length === 0) return;
+  throw refusal('E_CONSENT_MISSING', {
+    message: listOf(
+      ahead.length > 0 &&
+        `These consumer groups are not rewound, and would lose events permanently: ${ahead.join(', ')}.`,
+      unchecked.length > 0 &&
+        'These consumer groups could not be checked, and would lose events permanently unless they are ' +
+          `rewound: ${unchecked.join(', ')}.`,
+    ).join(' '),
+    hint:
+      unchecked.length === 0
+        ? `Rewind them and repeat the command, or give up the events with ${needs.join(' ')}.`
+        : 'Rewind them and repeat the command. If the check cannot succeed, compare their offsets with ' +
+          `\`kafka-consumer-groups.sh --describe\`, and accept the risk with ${needs.join(' ')}.`,
+    context: { needs },
+  });
 }
