@@ -9,6 +9,7 @@ import type { FoundSet } from '../../../core/restate/sets.ts';
 import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import { pickPoint } from '../../../repository/restorePoints.ts';
+import { retry } from '../../../system/retry.ts';
 import type { NodeLocation } from '../cluster.ts';
 import type { RestateConnection } from '../connection.ts';
 import type { RestateContext } from '../context.ts';
@@ -121,10 +122,15 @@ async function classifyStopped(
 }
 
 const NEWEST_SEGMENTS = 4;
+/** A node answers for its identity before its log-server has opened its store. */
+const STARTING = { forMs: 10_000, everyMs: 250 };
 
-/** Looks for the old cluster's newest loglets, and for the ones that the restore is going to write. */
+/**
+ * Looks for the old cluster's newest loglets, and for the ones that the restore is going to write. Throws
+ * `PortError` if the log-server does not answer, because it may hold them.
+ */
 async function hasLoglets(
-  { cluster }: RestateContext,
+  { cluster, clock }: RestateContext,
   address: string,
   { chains }: FoundSet,
 ): Promise<boolean> {
@@ -132,7 +138,7 @@ async function hasLoglets(
     makeLogletId(logId, 0),
     ...segments.slice(-NEWEST_SEGMENTS).flatMap((one) => (one.kind === 'replicated' ? [one.logletId] : [])),
   ]);
-  return ((await ignorePortError(() => cluster.copies(address, ids))) ?? []).some(showsExistence);
+  return (await retry(clock, STARTING, () => cluster.copies(address, ids))).some(showsExistence);
 }
 
 /**
