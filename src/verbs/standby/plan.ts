@@ -7,7 +7,10 @@ import {
   NO_PRODUCERS,
   PRODUCERS_WOULD_SKIP,
 } from '../../core/restate/application/producers.ts';
-import type { Subscription } from '../../core/restate/application/subscriptions.ts';
+import {
+  type FoundSubscriptions,
+  listSubscriptionAssumptions,
+} from '../../core/restate/application/subscriptions.ts';
 import type { ClusterSign } from '../../core/restate/nodes/clusterSigns.ts';
 import { hasReached, type StandbyState } from '../../core/restate/standby/standby.ts';
 import {
@@ -38,7 +41,7 @@ interface FailoverRequest {
   readonly life: { readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks } | undefined;
   readonly isFenced: boolean;
   readonly acceptsLoss: boolean;
-  readonly subscriptions?: readonly Subscription[];
+  readonly subscriptions?: FoundSubscriptions;
   readonly ingestion?: FoundProducers;
   readonly areProducersStopped?: boolean;
 }
@@ -89,7 +92,7 @@ export function draftFailover(
   return complete(evidence, obstacles.length > 0 || needs.length > given.length, {
     command: 'standby promote',
     loss: preview.loss,
-    ...(subscriptions.length > 0 && { subscriptions }),
+    ...(subscriptions !== 'unreadable' && subscriptions.length > 0 && { subscriptions }),
     ...(producers.length > 0 && { producers }),
     ...(until !== undefined && { archiveAgeMs: Math.max(0, Math.round(observation.now - until)) }),
     ...(life && { archiveMarks: life.marks }),
@@ -113,6 +116,7 @@ export function draftFailover(
     assumptions: [
       REACHES_DEPLOYMENTS,
       SIGNING_KEY_ASSUMPTION,
+      ...listSubscriptionAssumptions(subscriptions),
       ...listProducerAssumptions(ingestion),
       isFenced
         ? 'Production is fenced: it cannot reach its clients, its deployments or Kafka. This was not checked.'

@@ -150,6 +150,21 @@ export function describeRewind({ id, group, topic, brokers, offsets }: Subscript
   ];
 }
 
+/** `unreadable` if the deployments are in an encoding that hides the subscriptions. */
+export type FoundSubscriptions = readonly Subscription[] | 'unreadable';
+
+export function listKnownSubscriptions(found: FoundSubscriptions): readonly Subscription[] {
+  return found === 'unreadable' ? [] : found;
+}
+
+export function listSubscriptionAssumptions(found: FoundSubscriptions): string[] {
+  return listOf(
+    found === 'unreadable' &&
+      'The cluster has no Kafka subscription, or its consumer groups are already rewound to before this ' +
+        'moment. The deployments are in an unknown encoding, in which subscriptions cannot be paused.',
+  );
+}
+
 /** For a plan. */
 export function describePlannedPause(subscriptions: readonly Subscription[]): string[] {
   if (subscriptions.length === 0) return [];

@@ -4,6 +4,7 @@ import {
   NO_PRODUCERS,
   UNKNOWN_PRODUCER,
 } from '../../../core/restate/application/producers.ts';
+import { listKnownSubscriptions } from '../../../core/restate/application/subscriptions.ts';
 import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import type { StandbyCut, StandbyState } from '../../../core/restate/standby/standby.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
@@ -71,7 +72,8 @@ async function search(
   state: Pick<StandbyState, 'source' | 'cut'>,
 ): Promise<FoundProducers> {
   const records = await openRecords(context, state.source, state.cut);
-  return await findProducers(records, state.cut, await findSubscriptions(context, state, false));
+  const subscriptions = await findSubscriptions(context, state, false);
+  return await findProducers(records, state.cut, listKnownSubscriptions(subscriptions));
 }
 
 /** Opens the archive, with the newest base that precedes the cut. */

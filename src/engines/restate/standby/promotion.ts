@@ -2,6 +2,7 @@ import { largest } from '../../../core/compare.ts';
 import { causeOf, DrError, isFailure, PortError } from '../../../core/errors.ts';
 import { describeMissingJsonSchemas } from '../../../core/restate/application/services.ts';
 import type { Subscription } from '../../../core/restate/application/subscriptions.ts';
+import { listKnownSubscriptions } from '../../../core/restate/application/subscriptions.ts';
 import {
   hasOwnSegment,
   hasReached,
@@ -184,7 +185,7 @@ export async function activateServices(
   const paused = plan.subscriptions ? await findSubscriptions(context, state, plan.isRepositoryReadable) : [];
   await writeServices(
     context,
-    { name: 'the standby', registers: pauseSubscriptions(registers, paused) },
+    { name: 'the standby', registers: pauseSubscriptions(registers, listKnownSubscriptions(paused)) },
     plan.plannedAt,
   );
   const wanted = (await cluster.registers.get(SCHEMA))?.version ?? 0;

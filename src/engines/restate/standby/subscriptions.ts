@@ -1,5 +1,5 @@
 import { isFailure } from '../../../core/errors.ts';
-import type { Subscription } from '../../../core/restate/application/subscriptions.ts';
+import type { FoundSubscriptions } from '../../../core/restate/application/subscriptions.ts';
 import type { StandbyCut, StandbyState } from '../../../core/restate/standby/standby.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
@@ -16,10 +16,12 @@ export async function findSubscriptions(
   { cluster, backups }: Standby,
   { source, cut }: { readonly source: StandbyState['source']; readonly cut: StandbyCut },
   readsArchive: boolean,
-): Promise<Subscription[]> {
+): Promise<FoundSubscriptions> {
   const registers = await loadServices(cluster);
   const schema = registers.get(SCHEMA);
-  if (schema === undefined || !listSubscriptions(schema.bytes)?.length) return [];
+  const stored = schema === undefined ? [] : listSubscriptions(schema.bytes);
+  if (stored === undefined) return 'unreadable';
+  if (stored.length === 0) return [];
   if (readsArchive)
     try {
       const archive = await new RecordArchive(backups.repository, BigInt(source.fingerprint)).open(

@@ -6,6 +6,7 @@ import { Alarms } from '../../../../src/engines/common/follow/alarms.ts';
 import { listStandbyMetrics } from '../../../../src/engines/restate/standby/metrics.ts';
 import { observeArchive } from '../../../../src/engines/restate/standby/observe.ts';
 import { stopProduction } from '../../../../src/engines/restate/standby/stopProduction.ts';
+import { findSubscriptions } from '../../../../src/engines/restate/standby/subscriptions.ts';
 import { writePromotion } from '../../../../src/repository/restate/bases/promotions.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { draftFailover, draftSwitchover } from '../../../../src/verbs/standby/plan.ts';
@@ -200,4 +201,11 @@ test('a failover needs a consent for older nodes, and another for producers', ()
     needs: ['--accept-loss cluster', '--producers-stopped'],
     given: ['--accept-loss cluster'],
   });
+});
+
+test('a failover says that it cannot pause subscriptions that are in an unknown encoding', async () => {
+  const cluster = { registers: { get: async () => ({ version: 1, bytes: Uint8Array.of(8, 1) }) } };
+  const subscriptions = await findSubscriptions({ cluster }, state, false);
+  const { assumptions } = draftFailover(toEvidence({}), { ...NO_CONSENT, subscriptions });
+  expect(assumptions.join()).toContain('subscriptions cannot be paused');
 });

@@ -16,8 +16,9 @@ import {
 } from '../../../../core/restate/application/producers.ts';
 import { servicesSchema } from '../../../../core/restate/application/services.ts';
 import {
+  type FoundSubscriptions,
+  listSubscriptionAssumptions,
   pausedSubscriptionSchema,
-  type Subscription,
   subscriptionSchema,
 } from '../../../../core/restate/application/subscriptions.ts';
 import { copiesIn } from '../../../../core/restate/logs/endLog.ts';
@@ -141,8 +142,7 @@ interface Request {
   readonly requirements: Requirements;
   /** The settings without which the application fails. */
   readonly requiredSettings?: readonly string[];
-  /** `unreadable` if the deployments are in an encoding that hides them. */
-  readonly subscriptions?: readonly Subscription[] | 'unreadable';
+  readonly subscriptions?: FoundSubscriptions;
   readonly ingestion?: FoundProducers;
   readonly areProducersStopped?: boolean;
   readonly replayedEdits?: readonly ReplayedEdit[];
@@ -304,9 +304,7 @@ function listAssumptions(selection: Selection, target: Target, request: Request)
     [...(request.copy?.deployments ?? []), ...(request.copy?.kafkaClusters ?? [])].some(({ to }) => to) &&
       'The mapped addresses do not lead to production. The copy resumes its unfinished invocations there.',
     request.copy === undefined && SIGNING_KEY_ASSUMPTION,
-    request.subscriptions === 'unreadable' &&
-      'The cluster has no Kafka subscription, or its consumer groups are already rewound to before this ' +
-        'moment. The deployments are in an unknown encoding, in which subscriptions cannot be paused.',
+    ...listSubscriptionAssumptions(request.subscriptions ?? []),
     ...listProducerAssumptions(request.ingestion ?? NO_PRODUCERS),
     ...listVersionAssumptions(request.requirements, listEmptyNodes(target)),
     ...(request.requiredSettings ?? []).map((setting) => `Like the old nodes, the new ones have ${setting}.`),

@@ -2,6 +2,7 @@ import type { Options } from '../../../../cli/options.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
 import { ignorePortError } from '../../../../core/errors.ts';
 import { NO_PRODUCERS } from '../../../../core/restate/application/producers.ts';
+import { listKnownSubscriptions } from '../../../../core/restate/application/subscriptions.ts';
 import { hasIngestionApi } from '../../../../core/restate/nodes/compatibility.ts';
 import { observeForRestore } from '../../../../engines/restate/backup/pointVolumes.ts';
 import { type RestateConnection, requireBackups } from '../../../../engines/restate/connection.ts';
@@ -26,13 +27,13 @@ export async function restoreOntoVolumes(
   const observed = await observeForRestore(connection, found, options.list('lost'));
   const { point, set } = observed;
   const records = await openRecords(connection, point);
-  const subscriptions = (await planSubscriptions(set.registers, records, point)) ?? [];
+  const subscriptions = (await planSubscriptions(set.registers, records, point)) ?? 'unreadable';
   const plan = planRestore(observed, {
     plannedAt: Math.floor(app.clock.now() / 1_000),
     acceptLoss: new Set(options.list('acceptLoss')),
     subscriptions,
     ingestion: hasIngestionApi(readRequirements(set))
-      ? await findProducers(records, point, subscriptions)
+      ? await findProducers(records, point, listKnownSubscriptions(subscriptions))
       : NO_PRODUCERS,
     areProducersStopped: options.flag('producersStopped'),
   });

@@ -15,8 +15,9 @@ import {
   producerSchema,
 } from '../../../../core/restate/application/producers.ts';
 import {
+  type FoundSubscriptions,
+  listSubscriptionAssumptions,
   type PausedSubscription,
-  type Subscription,
   subscriptionSchema,
 } from '../../../../core/restate/application/subscriptions.ts';
 import { STORE_KINDS } from '../../../../core/restate/evidence.ts';
@@ -103,7 +104,7 @@ export type PlannedNode = RestoreRegistersPlan['nodes'][number];
 interface Request {
   readonly plannedAt: number;
   readonly acceptLoss: ReadonlySet<string>;
-  readonly subscriptions?: readonly Subscription[];
+  readonly subscriptions?: FoundSubscriptions;
   readonly ingestion?: FoundProducers;
   readonly areProducersStopped?: boolean;
 }
@@ -155,7 +156,7 @@ export function draftRestore(
     })),
     logs: observed.logs,
     hasSnapshots: observed.hasSnapshots,
-    ...(subscriptions.length > 0 && { subscriptions }),
+    ...(subscriptions !== 'unreadable' && subscriptions.length > 0 && { subscriptions }),
     ...(producers.length > 0 && { producers }),
     decision: problems.length > 0 || needs.length > given.length ? 'refuse' : 'apply',
     problems: listOf(
@@ -165,7 +166,11 @@ export function draftRestore(
           'Everything that the cluster has accepted since the restore point would be lost.',
       producers.length > 0 && PRODUCERS_WOULD_SKIP,
     ),
-    assumptions: [...listAssumptions(observed), ...listProducerAssumptions(ingestion)],
+    assumptions: [
+      ...listAssumptions(observed),
+      ...listSubscriptionAssumptions(subscriptions),
+      ...listProducerAssumptions(ingestion),
+    ],
   };
 }
 
