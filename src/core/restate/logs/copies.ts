@@ -44,6 +44,8 @@ export interface CopiesState {
   /** The last trimmed LSN of each log. This and the following fields are observed only for a plan. */
   readonly trimmed?: ReadonlyMap<number, bigint>;
   readonly snapshotDefects?: readonly SnapshotDefect[];
+  /** Why the partition snapshots could not be checked. */
+  readonly snapshotFailure?: string;
   readonly shortLoglets?: readonly ShortLoglet[];
   readonly settings?: readonly NodeSettings[];
   /**

@@ -1,6 +1,7 @@
 import {
   asFailure,
   attempt,
+  causeOf,
   DrError,
   ignorePortError,
   isFailure,
@@ -106,9 +107,11 @@ export async function examineCopies(context: RestateContext): Promise<CopiesStat
     findTrimPoints(cluster, state),
     cluster.settings(),
   ]);
-  const snapshotDefects =
-    repository && (await ignorePortError(() => findSnapshotDefects(repository, trimmed)));
-  return { ...state, stalled, trimmed, settings, snapshotDefects: snapshotDefects ?? [] };
+  const examined = { ...state, stalled, trimmed, settings };
+  const defects = repository && (await attempt(() => findSnapshotDefects(repository, trimmed)));
+  return isPortError(defects)
+    ? { ...examined, snapshotFailure: causeOf(defects) }
+    : { ...examined, snapshotDefects: defects ?? [] };
 }
 
 export function findStalled(

@@ -144,7 +144,12 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
     command: 'repair',
     cluster,
     decision: problems.length > 0 ? 'refuse' : isDone ? 'nothing to do' : 'apply',
-    problems: [...problems, ...describeUnrepairable(listShort('none'), snapshots)],
+    problems: listOf(
+      ...problems,
+      ...describeUnrepairable(listShort('none'), snapshots),
+      state.snapshotFailure !== undefined &&
+        `The partition snapshots were not checked: ${state.snapshotFailure}`,
+    ),
     needs: [],
     given: [],
     assumptions: readmit.map(
