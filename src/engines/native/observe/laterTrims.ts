@@ -1,7 +1,7 @@
 import { union } from '../../../core/archive.ts';
 import { type Chain, findSegment, lastSegment } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
-import { ignorePortError } from '../../../core/errors.ts';
+import { attempt, isPortError, reasonOf } from '../../../core/errors.ts';
 import type { ChainEvidence, Observation } from '../../../core/evidence.ts';
 import { sameGeneration } from '../../../core/generation.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
@@ -29,6 +29,7 @@ export async function withTrimsUndone(
   const trimmed = chains.filter(({ source, chain }) => source === 'snapshot' && chain.trimPoint > 0n);
   if (trimmed.length === 0) return observation;
   const surviving = listSurvivingLogs(observation);
+  const rejected = [...observation.rejected];
   let view: Promise<Backups['archive']> | undefined;
   const found = await TaskPool.each(trimmed, LOGS_AT_A_TIME, async ({ chain }) => {
     if (surviving.has(chain.logId)) return [];
@@ -39,12 +40,19 @@ export async function withTrimsUndone(
       view ??= viewWithBatches(archive);
       return await undoTrims({ snapshots, archive: await view }, chain, loglets);
     };
-    return (await ignorePortError(undo)) ?? [];
+    const undone = await attempt(undo);
+    if (!isPortError(undone)) return undone ?? [];
+    const problem =
+      `${reasonOf(undone)} The latest trims of log ${chain.logId} are not undone, ` +
+      'so a rebuild now may leave out entries that the repository holds.';
+    rejected.push({ source: 'snapshot', name: archive.repository.url, problem });
+    return [];
   });
   const undone = found.flat();
-  if (undone.length === 0) return observation;
+  if (undone.length === 0) return { ...observation, rejected };
   return {
     ...observation,
+    rejected,
     chains: [...chains, ...undone.flatMap(({ earlier }) => earlier)],
     restorable: undone.map(({ logId, from }) => ({ logId, from })),
   };

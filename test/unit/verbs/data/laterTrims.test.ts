@@ -1,5 +1,7 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { PortError } from '../../../../src/core/errors.ts';
 import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
+import { observe } from '../../../../src/engines/native/observe/observe.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRestore, observeAndPlan } from '../../../../src/verbs/restore/native/log/apply.ts';
@@ -53,3 +55,22 @@ test.each([
     expect((await texts(world.client({ archive }), { from, to })).join('')).toBe(expected);
   },
 );
+
+test('a rebuild says so if the repository fails while it looks for trims to undo', async () => {
+  const world = await TestCluster.start({ servers: 3, snapshots: 'best-effort' });
+  const archive = new LogArchive({ repository: world.repository, clusterId: world.clusterId });
+  const cluster = operationsOn(world, { archive });
+  await world.client().append(payloads('a', 'b', 'c'));
+  await backupData({ cluster, archive }, [LOG]);
+  await world.client().trim(2n);
+  await world.client().reconfigure();
+  for (const id of world.servers.keys()) await replaceDisk(world, cluster, id);
+  world.metaStore.lose();
+  const observation = await observe(cluster);
+  expect(observation.restorable).toHaveLength(1);
+
+  const outage = new PortError('unavailable', { subject: 'list', message: 'the store answered 503' });
+  vi.spyOn(LogArchive.prototype, 'objects').mockRejectedValueOnce(outage);
+  const { rejectedEvidence } = await planned(cluster, { into: world.metaStore });
+  expect(rejectedEvidence).toEqual([expect.stringMatching(/503.*trim/)]);
+});
