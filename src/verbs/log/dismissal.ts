@@ -68,7 +68,7 @@ interface DismissRequest {
 export async function planDismiss(cluster: Cluster, request: DismissRequest): Promise<DismissPlan> {
   const { logId, logletId } = request;
   const chain = await requireRegister(cluster, logId);
-  const { loglets: backedUp } = await readBackedUp(cluster);
+  const { loglets: backedUp, rejected } = await readBackedUp(cluster);
   const observation = await observe(cluster, { useRepository: false });
   const rebuilt = reconstructLog(observation, logId, NO_CONSENT);
   const isForked = rebuilt.branching.forks.length > 0;
@@ -92,7 +92,10 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
   const setAside = differences.length > 0 && {
     setAside: differences.map((one) => ({ logletId: one.logletId, objects: one.objects })),
   };
-  const decision = isForked ? 'refuse' : loglets.length === 0 ? 'nothing to do' : 'apply';
+  // The entries to dismiss may exist only in the repository. Those on the servers can be dismissed without it.
+  const unread = loglets.length === 0 ? rejected : [];
+  const isRefused = isForked || unread.length > 0;
+  const decision = isRefused ? 'refuse' : loglets.length === 0 ? 'nothing to do' : 'apply';
   const draft: Draft<DismissPlan> = {
     schemaVersion: 1,
     kind: 'dismiss',
@@ -102,6 +105,7 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
       isForked &&
         `Log ${logId} is forked. ` +
           'Choose one side of the fork first with `vlog-dr rebuild-metastore --from-loglets`.',
+      ...unread.map(({ name, problem }) => `The repository ${name} cannot be read: ${problem}`),
     ),
     needs: [],
     given: [],

@@ -134,7 +134,9 @@ export async function findDifferences(
       .map((segment) => ({ chain, segment }));
   });
   const found = await TaskPool.each(wanted, SEGMENTS_AT_A_TIME, async ({ chain, segment }) => {
-    const objects = (await ignorePortError(() => archive.objects(chain.logId, segment.logletId))) ?? [];
+    const list = () => archive.objects(chain.logId, segment.logletId);
+    // The full comparison decides a verdict or a plan, so it must not skip a segment.
+    const objects = depth === 'all' ? await list() : ((await ignorePortError(list)) ?? []);
     return (
       (await compareWithBackup({ cluster, archive }, chain, { segment, objects, depth })).difference ?? []
     );

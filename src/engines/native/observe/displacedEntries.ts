@@ -1,5 +1,5 @@
 import { coverageOf, type DataObject, type DisplacedEntries, type Span } from '../../../core/archive.ts';
-import { type Chain, endOfSegment, findSegment } from '../../../core/chain.ts';
+import { endOfSegment, findSegment } from '../../../core/chain.ts';
 import { exportedLine } from '../../../core/codec/exportedEntry.ts';
 import { largest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
@@ -28,23 +28,11 @@ export function toHolding({ logletId, index, from, to }: DisplacedEntries): Hold
  */
 export async function findDisplaced(
   cluster: Cluster,
-  logId: LogId,
-  logletId: LogletId,
-): Promise<DisplacedRange | undefined> {
-  const { archive, metaStore } = cluster;
-  // Entries on servers must remain exportable while the MetaStore or the repository is down.
-  const chain = archive && (await ignorePortError(() => metaStore.get(logId)));
-  if (archive === undefined || chain === undefined) return undefined;
-  return await ignorePortError(() => findIn(cluster, archive, chain, logletId));
-}
-
-async function findIn(
-  cluster: Cluster,
   archive: LogArchive,
-  chain: Chain,
-  logletId: LogletId,
+  { logId, logletId }: { readonly logId: LogId; readonly logletId: LogletId },
 ): Promise<DisplacedRange | undefined> {
-  const { logId } = chain;
+  const chain = await cluster.metaStore.get(logId);
+  if (chain === undefined) return undefined;
   const segment = findSegment(chain, logletId);
   if (segment === undefined) return undefined;
   const objects = await archive.allObjects(logId, logletId);

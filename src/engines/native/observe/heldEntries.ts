@@ -1,6 +1,6 @@
 import type { Entry } from '../../../core/chain.ts';
 import { exportedLine } from '../../../core/codec/exportedEntry.ts';
-import { DrError, ignorePortError, NOTHING_WRITTEN } from '../../../core/errors.ts';
+import { attempt, causeOf, DrError, isPortError, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { NO_CONSENT } from '../../../core/reconstruct/consent.ts';
 import { givenUpIn, type Holding, listHoldings } from '../../../core/reconstruct/holdings.ts';
@@ -104,11 +104,17 @@ export async function openExport(
   written: ExportSummary,
 ): Promise<{ held: Holding; lines: AsyncGenerator<string> }> {
   const stored = request.stopped.length === 0 ? cluster.archive : undefined;
-  const archive = stored && (await ignorePortError(() => viewWithBatches(stored, request.logId)));
-  const displaced = archive
-    ? await findDisplaced({ ...cluster, archive }, request.logId, request.logletId)
-    : undefined;
-  if (archive !== undefined && displaced !== undefined) {
+  const found =
+    stored &&
+    (await attempt(async () => {
+      const archive = await viewWithBatches(stored, request.logId);
+      return { archive, displaced: await findDisplaced({ ...cluster, archive }, archive, request) };
+    }));
+  // Entries on servers must remain exportable while the MetaStore or the repository is down.
+  if (isPortError(found))
+    cluster.reporter.warn(`The repository may hold entries that this export lacks: ${causeOf(found)}`);
+  else if (found?.displaced !== undefined) {
+    const { archive, displaced } = found;
     const { held } = (await lookUpHeld(cluster, request)) ?? {};
     if (held?.from !== displaced.from || held.to < displaced.to || !displaced.isBeyondEnd)
       return { held: toHolding(displaced), lines: displacedLines(archive, displaced, written) };

@@ -2,7 +2,7 @@ import { type Span, union } from '../../../core/archive.ts';
 import type { Segment } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { sumBy } from '../../../core/compare.ts';
-import { isFailure } from '../../../core/errors.ts';
+import { causeOf, isFailure } from '../../../core/errors.ts';
 import { reportFinding } from '../../../core/findings/causes.ts';
 import { isLost } from '../../../core/findings/native/checks/segments.ts';
 import type { ClusterState, LogState } from '../../../core/findings/native/clusterState.ts';
@@ -69,7 +69,7 @@ export async function verify(cluster: Cluster, options: VerifyOptions = {}): Pro
       'copy',
     )}`,
   );
-  const backups = await checkBackups(cluster, state.logs);
+  const backups = await checkBackups(cluster, state);
   const read = [...checks.flatMap((check) => check.problems), ...backups.problems];
   const found = [...findProblems(state), ...read];
   const accepted = options.acceptLoss?.(state.logs.map(({ logId }) => logId)) ?? new Set<LogId>();
@@ -147,7 +147,7 @@ function withNext(problem: VerifyProblem, problems: readonly VerifyProblem[]): V
  */
 async function checkBackups(
   cluster: Cluster,
-  logs: readonly LogState[],
+  { logs, observation }: ClusterState,
 ): Promise<{ problems: VerifyProblem[]; snapshots: number }> {
   const { snapshots, metaStore, reporter } = cluster;
   if (snapshots === undefined) return { problems: [], snapshots: 0 };
@@ -160,9 +160,15 @@ async function checkBackups(
     problems.push(...origins.flat());
     return { problems, snapshots: sumBy(backups.logs, (log) => log.snapshots) };
   } catch (error) {
-    // An unreachable repository is already reported as a finding.
     if (!isFailure(error)) throw error;
-    return { problems: [], snapshots: 0 };
+    // A repository that failed during the observation is already reported as a finding.
+    if (observation.rejected.some(({ name }) => name === snapshots.repository.url))
+      return { problems: [], snapshots: 0 };
+    const message = `The backups of the chains were not checked: ${causeOf(error)}`;
+    return {
+      problems: [{ weighs: 'risk', kind: 'backup', message, next: nextCommand('backups verify') }],
+      snapshots: 0,
+    };
   }
 }
 
