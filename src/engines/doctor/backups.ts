@@ -3,7 +3,7 @@ import { durationText, momentText } from '../../core/text.ts';
 import { type BackendOptions, repositoryScheme } from '../../repository/backends/schemes.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
 import { KnownDamage, withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
-import { findHarmfulRules } from '../../repository/checks/lifecycle.ts';
+import { findHarmfulRules, findMissingRules } from '../../repository/checks/lifecycle.ts';
 import { checkPoint } from '../../repository/checks/points.ts';
 import { describeProblem } from '../../repository/checks/problem.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
@@ -26,6 +26,7 @@ export async function checkStoredBackups(connection: AnyConnection, now: number)
   const restorable = await attempt(() => checkRestorable(connection, now));
   return [
     ...(await checkLifecycle(repository)),
+    ...(await checkDeletedVersions(repository)),
     ...(isPortError(restorable) ? [failed('Restorable backups', restorable.message)] : restorable),
     await checkRestorePoint(connection, now),
   ];
@@ -85,6 +86,23 @@ export async function checkLifecycle(options: BackendOptions): Promise<DoctorChe
   const detail =
     `${named}. New backups keep using old objects, so this breaks even the newest backup. ` +
     `Exclude ${options.url} from the rule, and let \`vlog-dr backups prune\` delete old backups.`;
+  return [warned(check, detail)];
+}
+
+/** Like the other rules, these may be hidden from the account on purpose. */
+export async function checkDeletedVersions(options: BackendOptions): Promise<DoctorCheck[]> {
+  const check = 'Deleted versions';
+  const missing = await attempt(() => findMissingRules(options));
+  if (missing === undefined) return [];
+  if (isPortError(missing)) {
+    const advice = 'If the bucket has versioning, make sure that a rule expires noncurrent versions.';
+    return [passed(check, `not checked. ${reasonOf(missing)} ${advice}`)];
+  }
+  if (missing.length === 0) return [passed(check, `a lifecycle rule removes them from ${options.url}`)];
+  const detail =
+    'the bucket has versioning, so each deleted object leaves a version and a delete marker. A follower ' +
+    'deletes objects all day, so they add to the bill and slow down listings. ' +
+    `Add a lifecycle rule for ${options.url} with ${missing.join(' and ')}.`;
   return [warned(check, detail)];
 }
 

@@ -30,6 +30,16 @@ export async function findHarmfulRules(options: BackendOptions): Promise<Lifecyc
   return rules.filter(({ prefixes }) => prefixes.some((one) => reachesRepository(one, prefix)));
 }
 
+/**
+ * Lists the lifecycle actions that a versioned S3 bucket lacks to remove the repository's deleted objects.
+ * Returns `undefined` for any other bucket. Throws `PortError` if the bucket's settings cannot be read.
+ */
+export async function findMissingRules(options: BackendOptions): Promise<string[] | undefined> {
+  if (repositoryScheme(options.url) !== 's3') return undefined;
+  const { findMissingCleanUp } = await import('../backends/s3/lifecycle.ts');
+  return await findMissingCleanUp(parseBucketAddress('s3', options.url), options);
+}
+
 function reachesRepository(rulePrefix: string, prefix: string): boolean {
   return OWN_NAMES.some(
     (name) => (prefix + name).startsWith(rulePrefix) || rulePrefix.startsWith(prefix + name),

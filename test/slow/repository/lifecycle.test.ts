@@ -1,6 +1,10 @@
-import { type LifecycleRule, PutBucketLifecycleConfigurationCommand } from '@aws-sdk/client-s3';
+import {
+  type LifecycleRule,
+  PutBucketLifecycleConfigurationCommand,
+  PutBucketVersioningCommand,
+} from '@aws-sdk/client-s3';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { checkLifecycle } from '../../../src/engines/doctor/backups.ts';
+import { checkDeletedVersions, checkLifecycle } from '../../../src/engines/doctor/backups.ts';
 import { describeWith } from '../../support/programs.ts';
 import { startS3 } from '../../support/s3/s3.ts';
 
@@ -46,6 +50,51 @@ describeWith('s3', 'the lifecycle rules of a real S3 server', () => {
       'rule all deletes objects after 30 days',
       'rule bases deletes objects after 30 days',
     ]);
+
+    vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'wrong');
+    expect(await check()).toMatchObject([{ detail: expect.stringMatching(/^not checked/) }]);
+  });
+
+  test('doctor names the rule that a versioned bucket lacks to remove deleted objects', async () => {
+    const s3 = await startS3();
+    const [client, Bucket] = [s3.newClient(), await s3.newBucket()];
+    onTestFinished(() => {
+      client.destroy();
+      vi.unstubAllEnvs();
+    });
+    vi.stubEnv('AWS_ACCESS_KEY_ID', s3.accessKeyId);
+    vi.stubEnv('AWS_SECRET_ACCESS_KEY', s3.secretAccessKey);
+    const check = () =>
+      checkDeletedVersions({ url: `s3://${Bucket}/dr`, endpoint: s3.endpoint, region: s3.region });
+    const lacking = (actions: string) => [
+      { state: 'warning', detail: expect.stringContaining(`/dr with ${actions}.`) },
+    ];
+    const both = lacking('NoncurrentVersionExpiration and ExpiredObjectDeleteMarker');
+    expect(await check()).toEqual([]);
+    await client.send(
+      new PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: 'Enabled' } }),
+    );
+    expect(await check()).toMatchObject(both);
+
+    const complete: LifecycleRule = {
+      ID: 'deleted',
+      Status: 'Enabled',
+      Filter: { Prefix: 'dr/' },
+      NoncurrentVersionExpiration: { NoncurrentDays: 7 },
+      Expiration: { ExpiredObjectDeleteMarker: true },
+    };
+    const keepsOne = { NoncurrentDays: 7, NewerNoncurrentVersions: 1 };
+    for (const [change, expected] of [
+      [{}, [{ state: 'ok', detail: expect.stringMatching(/^a lifecycle rule/) }]],
+      [{ Status: 'Disabled' }, both],
+      [{ Filter: { Prefix: 'dr/kept/' } }, both],
+      [{ Expiration: undefined }, lacking('ExpiredObjectDeleteMarker')],
+      [{ NoncurrentVersionExpiration: keepsOne }, lacking('NoncurrentVersionExpiration')],
+    ] as const) {
+      const LifecycleConfiguration = { Rules: [{ ...complete, ...change }] };
+      await client.send(new PutBucketLifecycleConfigurationCommand({ Bucket, LifecycleConfiguration }));
+      expect(await check(), JSON.stringify(change)).toMatchObject(expected);
+    }
 
     vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'wrong');
     expect(await check()).toMatchObject([{ detail: expect.stringMatching(/^not checked/) }]);
