@@ -17,6 +17,7 @@ import { decodeSet } from '../format/decode.ts';
 import { findClusterAt, findPoint } from '../moments/lineage.ts';
 import { openRestatePoints } from '../moments/points.ts';
 import { unknownMoment } from '../moments/relativeTime.ts';
+import { showsNoNode } from '../nodes/dataLayout.ts';
 import { cachedNodes } from '../observe/identity.ts';
 import { detectStoreKind, isOfAnother, observeAllNodes } from '../observe/observe.ts';
 import { CLAIMED_BY_ANOTHER, findHalfRestored, readClaim } from './claim.ts';
@@ -115,7 +116,8 @@ async function classifyStopped(
     if (isOfAnother(marker, location.name, processControl.locations)) return withoutData;
     return (marker.nodeId ?? marker.fingerprint) === undefined ? withoutData : 'old data';
   } catch (error) {
-    if (error instanceof DrError && error.code === 'E_USAGE') return withoutData;
+    if (error instanceof DrError && error.code === 'E_USAGE')
+      return showsNoNode(error) ? withoutData : 'silent';
     if (isPortError(error) || (error instanceof DrError && error.code === 'E_NODE_CONTROL')) return 'silent';
     throw error;
   }

@@ -1,6 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { basename, isAbsolute, join } from 'node:path';
-import { DrError } from '../../../core/errors.ts';
+import { causeOf, DrError } from '../../../core/errors.ts';
+import { isFileError } from '../../../system/durableFile.ts';
 
 /** Finds the stores of a Restate node by looking at its directory. No database is opened. */
 
@@ -23,7 +24,7 @@ export const PARTITION_STORE_PATTERNS = 'db db-[0-9]*';
  */
 export async function nodeDirectory(directory: string, nodeName?: string): Promise<string> {
   const entries = await readdir(directory).catch((cause: unknown) => {
-    throw noNode(directory, cause);
+    throw isMissing(cause) ? noNode(directory, cause) : unreadable(directory, cause);
   });
   const isNode = (names: readonly string[]): boolean =>
     names.includes(CLUSTER_MARK) || names.includes(LOG_STORE);
@@ -33,6 +34,10 @@ export async function nodeDirectory(directory: string, nodeName?: string): Promi
   for (const name of entries) if (isNode(await listOrEmpty(join(directory, name)))) nodes.push(name);
   const chosen = nodes.length === 1 ? nodes[0] : nodes.find((name) => name === nodeName);
   if (chosen !== undefined) return join(directory, chosen);
+  if (nodeName !== undefined && entries.includes(nodeName))
+    await readdir(join(directory, nodeName)).catch((cause: unknown) => {
+      if (!isMissing(cause)) throw unreadable(join(directory, nodeName), cause);
+    });
   if (nodes.length === 0) throw noNode(directory);
   throw new DrError('E_USAGE', {
     message:
@@ -49,6 +54,24 @@ export async function nodeDirectory(directory: string, nodeName?: string): Promi
  */
 export function ownDirectory(dataDir: string, nodeName: string): string {
   return basename(dataDir) === nodeName ? dataDir : join(dataDir, nodeName);
+}
+
+/** Whether an error of `nodeDirectory` shows that the directory lacks the node. An unreadable one may hold it. */
+export function showsNoNode(error: DrError): boolean {
+  return error.code === 'E_USAGE' && error.context.isUnreadable !== true;
+}
+
+function isMissing(error: unknown): boolean {
+  return isFileError(error, 'ENOENT', 'ENOTDIR');
+}
+
+function unreadable(directory: string, cause: unknown): DrError {
+  return new DrError('E_USAGE', {
+    message: `Cannot list ${directory}: ${causeOf(cause)} Nothing was read or changed.`,
+    hint: 'Run the command as a user who may read the data of the node.',
+    context: { directory, isUnreadable: true },
+    cause,
+  });
 }
 
 function noNode(directory: string, cause?: unknown): DrError {

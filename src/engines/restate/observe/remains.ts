@@ -10,6 +10,7 @@ import { listLineage } from '../../../repository/restate/bases/origins.ts';
 import type { NodeLocation } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodeNodes, decodeSet } from '../format/decode.ts';
+import { showsNoNode } from '../nodes/dataLayout.ts';
 import type { BackedUp } from './backedUp.ts';
 import { cachedNodes } from './identity.ts';
 import { detectStoreKind, isOfAnother, observeAllNodes, observeRestate } from './observe.ts';
@@ -111,7 +112,7 @@ async function readMarker(
   } catch (error) {
     // If the operator controls the nodes, the path may simply be one on another machine.
     if (error instanceof DrError && error.code === 'E_USAGE')
-      return processControl.controlledBy === 'tool' ? 'none' : undefined;
+      return processControl.controlledBy === 'tool' && showsNoNode(error) ? 'none' : undefined;
     if (isPortError(error) || (error instanceof DrError && error.code === 'E_NODE_CONTROL')) return undefined;
     throw error;
   }

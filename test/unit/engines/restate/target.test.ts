@@ -1,10 +1,16 @@
-import { expect, test } from 'vitest';
+import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
 import { decodeSet } from '../../../../src/engines/restate/format/decode.ts';
 import { observeTarget } from '../../../../src/engines/restate/load/target.ts';
+import { readMarker } from '../../../../src/engines/restate/nodes/marker.ts';
+import { readBackedUp } from '../../../../src/engines/restate/observe/backedUp.ts';
+import { observeRemains } from '../../../../src/engines/restate/observe/remains.ts';
 import { FINGERPRINT } from '../../../support/restate/evidence.ts';
 import { hurriedClock } from '../../../support/restate/faultyBroker.ts';
-import { clusterRegisters, waitingNodes } from '../../../support/restate/lostCluster.ts';
+import { backUpLab, clusterRegisters, waitingNodes } from '../../../support/restate/lostCluster.ts';
 
 /** Only the first node still has records of the old cluster, and its log-server fails `failures` times. */
 async function observeStates(failures: number): Promise<string[]> {
@@ -30,4 +36,29 @@ test.each([0, 1])('finds the old records of a log-server that fails %d times', a
 
 test('does not call a node empty if its log-server never answers', async () => {
   await expect(observeStates(Infinity)).rejects.toThrow('timed out');
+});
+
+// Root may read everything, so a link to itself stands in for a directory without read permission.
+test.each([
+  ['base', 'silent', 'unknown'],
+  ['base/n1', 'silent', 'unknown'],
+  ['base/lost+found', 'stopped', 'nothing'],
+])('if %s cannot be listed, a stopped node is %s and holds %s', async (path, state, holds) => {
+  const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-target-'));
+  onTestFinished(() => rm(dir, { recursive: true }));
+  const dataDir = join(dir, 'base');
+  if (path !== 'base') await mkdir(dataDir);
+  await symlink(join(dir, path), join(dir, path));
+  const locations = [{ name: 'n1', address: 'http://n1/', dataDir }];
+  const context = {
+    fingerprint: FINGERPRINT,
+    cluster: { ...waitingNodes({ 2: 0n, 3: 0n }), capabilities: async () => undefined },
+    clock: hurriedClock(),
+    processControl: { controlledBy: 'tool', locations, marker: readMarker },
+    backups: await backUpLab(),
+  };
+  const { set } = decodeSet('backup', 'the backup', clusterRegisters(FINGERPRINT));
+  expect((await observeTarget(context, set)).nodes[0]).toMatchObject({ name: 'n1', state });
+  const remains = await observeRemains({ ...context, backedUp: await readBackedUp(context) });
+  expect(remains.nodes[0]).toMatchObject({ holds });
 });
