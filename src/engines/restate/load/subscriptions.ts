@@ -39,7 +39,7 @@ export async function inspectSubscriptions(context: RestateContext): Promise<Pau
   if (stored === undefined)
     throw new PortError('unavailable', {
       subject: 'restate subscriptions',
-      message: 'they are in an unknown encoding, so vlog-dr cannot tell which of them are paused',
+      message: 'they are in an unknown encoding, so vlog-dr cannot determine which of them are paused',
       isTransient: false,
       hint: 'Upgrade vlog-dr to a release that supports this version of Restate.',
     });

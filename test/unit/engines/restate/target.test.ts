@@ -38,7 +38,7 @@ test('does not call a node empty if its log-server never answers', async () => {
   await expect(observeStates(Infinity)).rejects.toThrow('timed out');
 });
 
-// Root may read everything, so a link to itself stands in for a directory without read permission.
+// Root may read everything, so the test uses a link to itself instead of a directory without read permission.
 test.each([
   ['base', 'silent', 'unknown'],
   ['base/n1', 'silent', 'unknown'],
