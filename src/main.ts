@@ -67,9 +67,18 @@ function commandIn(argv: readonly string[]): string {
   return longest === undefined ? '' : ` ${longest}`;
 }
 
+/** The Kafka client sets timers for times in the past. That is harmless, but Node 24 prints a warning about it. */
+function hideTimerWarning(): void {
+  const printers = process.listeners('warning');
+  process.removeAllListeners('warning').on('warning', (warning) => {
+    if (warning.name !== 'TimeoutNegativeWarning') for (const print of printers) print(warning);
+  });
+}
+
 /** The entry point of `bin/vlog-dr.js`. It handles signals and sets the exit code. */
 export async function runAsProcess(argv: readonly string[]): Promise<void> {
   claimProcess();
+  hideTimerWarning();
   const interrupt = new AbortController();
   const onSignal = () => {
     // A second signal exits immediately.

@@ -103,7 +103,8 @@ export async function checkDeletedVersions(options: BackendOptions): Promise<Doc
     'the bucket has versioning, so each deleted object leaves a version and a delete marker. A follower ' +
     'deletes objects all day, so they add to the bill and slow down listings. ' +
     `Add a lifecycle rule for ${options.url} with ${missing.join(' and ')}.`;
-  return [warned(check, detail)];
+  // The cost endangers no recovery, so it does not change the exit code.
+  return [passed(check, detail)];
 }
 
 /**

@@ -67,7 +67,7 @@ describeWith('s3', 'the lifecycle rules of a real S3 server', () => {
     const check = () =>
       checkDeletedVersions({ url: `s3://${Bucket}/dr`, endpoint: s3.endpoint, region: s3.region });
     const lacking = (actions: string) => [
-      { state: 'warning', detail: expect.stringContaining(`/dr with ${actions}.`) },
+      { state: 'ok', detail: expect.stringContaining(`/dr with ${actions}.`) },
     ];
     const both = lacking('NoncurrentVersionExpiration and ExpiredObjectDeleteMarker');
     expect(await check()).toEqual([]);

@@ -29,13 +29,6 @@ const RETRYING: Schedule = {
   everyMs: (sleeps) => backOffMs({ firstMs: 100, mostMs: 1_000 }, sleeps),
 };
 
-// After each reply, the library sets a timer for a time in the past. That is harmless, but newer versions of
-// Node would print a warning about it in the middle of a recovery.
-const { emitWarning } = process;
-process.emitWarning = (...args: unknown[]) => {
-  if (args[1] !== 'TimeoutNegativeWarning') Reflect.apply(emitWarning, process, args);
-};
-
 /** Retries the errors that Kafka calls retriable. Throws `PortError` if no broker gives a complete answer. */
 export async function readCommittedOffsets(
   group: Group,

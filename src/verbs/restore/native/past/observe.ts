@@ -1,7 +1,7 @@
 import type { Chain } from '../../../../core/chain.ts';
 import { lastSegment } from '../../../../core/chain.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
-import { ignoreDrError, refusal } from '../../../../core/errors.ts';
+import { asFailure, refusal } from '../../../../core/errors.ts';
 import type { LogId } from '../../../../core/ids.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { isRestoredFrom, nameRenamed } from '../../../../core/restorePoint.ts';
@@ -38,7 +38,8 @@ export async function observePast(cluster: BackedUpCluster, request: PastRequest
   await assertNotRestoring(cluster);
   const points = new RestorePoints(withSharedBatches(cluster.archive.repository));
   // The running cluster's own past is meant, whichever cluster may have replaced it.
-  const hasCuts = (await ignoreDrError(() => findNewestCut(points, clusterId))) !== undefined;
+  // A cut that cannot be read counts too.
+  const hasCuts = (await findNewestCut(points, clusterId).catch(asFailure)) !== undefined;
   const from = request.from ?? (hasCuts ? clusterId : undefined);
   const { point, repository, isArchived } = await findPointToRestore(points, wanted, clusterId, {
     name,
