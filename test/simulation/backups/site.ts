@@ -4,6 +4,7 @@ import { type ClusterId, clusterId, type LogId, type ServerId, serverId } from '
 import { type BackedUpCluster, clientPorts } from '../../../src/engines/native/cluster.ts';
 import { VirtualLog } from '../../../src/log/client/virtualLog.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
+import { ofCluster } from '../../../src/log/metastore/sameCluster.ts';
 import { LogArchive } from '../../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';
@@ -79,7 +80,7 @@ export class Site {
       name: this.name,
       logServers: from ? new Map([...servers].map(([id, one]) => [id, this.#seenBy(from, one)])) : servers,
       locations: new Map([...servers].map(([id, { disk }]) => [id, disk.server.location])),
-      metaStore: from ? metaStore.seenBy(from, network) : metaStore.registers,
+      metaStore: ofCluster(clusterId, from ? metaStore.seenBy(from, network) : metaStore.registers),
       snapshots: new Snapshots({ repository, clusterId, clock, random, writtenBy: name }),
       archive: new LogArchive({ repository, clusterId, objectBytes, compression: random.below(2) === 0 }),
       policy: {

@@ -15,6 +15,7 @@ export class Deployment {
   /** It was restored with read-only access, so the repository learns of it only from its follower. */
   isUnrecorded = false;
   #follower: SimFollower | undefined;
+  #followedId: string | undefined;
 
   constructor(site: Site) {
     this.site = site;
@@ -30,10 +31,12 @@ export class Deployment {
     await appendToAll(this.#history);
   }
 
-  /** Starts a follower with the configuration as it is now, unless one is running. */
+  /** Starts a follower with the configuration as it is now, unless one is running with that configuration. */
   async follow(): Promise<void> {
-    if (this.#follower !== undefined) return;
     const { snapshots, name, clusterId } = this.site.open();
+    if (this.#follower !== undefined && this.#followedId === clusterId) return;
+    this.stopFollower();
+    this.#followedId = clusterId;
     const config = {
       cluster: { name, id: clusterId },
       metaStore: { kind: 'file', dir: '/metastore' },

@@ -90,8 +90,10 @@ export async function restore(
 }
 
 /** If the command asks which history to restore, the operator recognizes production by its description. */
-async function runRestore(estate: Estate, site: Site, wanted: string, options, process?: SimProcess) {
+async function runRestore(estate: Estate, site: Site, wanted: string, options, given?: SimProcess) {
   const { world, production, isContested } = estate;
+  // The calls of a process take time, so that the bystanders get to run between them.
+  const process = given ?? world.process('restore');
   const { asCopy = false, abandon = false } = options;
   try {
     return await restoreTo(site, wanted, { asCopy, abandon }, process);

@@ -63,7 +63,11 @@ async function recoverConfiguration({ world, bucket, production, former, isConte
   const { clock } = world.process('init');
   const found = await listClusters(new SetBackups({ repository: bucket.open(), clock, writtenBy: 'init' }));
   const ids = found.map(({ id }) => id);
-  world.require('a copy never affects production', ids.length === 1 || isContested, `init offers ${ids}`);
+  world.require(
+    'a copy never affects production',
+    ids.length === 1 || isContested,
+    `init offers: ${found.map(({ description }) => description).join(' ')}`,
+  );
   const id = [production, ...former.toReversed()]
     .map(({ site }) => site.clusterId)
     .find((one) => ids.includes(one));
