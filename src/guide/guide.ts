@@ -6,6 +6,7 @@ import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { ignoreDrError, refusal } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { groupByCause } from '../core/findings/causes.ts';
+import { needsNewStart } from '../core/findings/native/checks/clusterLost.ts';
 import { inflect, listOf, momentText, plural } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
@@ -120,22 +121,15 @@ async function isPastRecovery(app: App, runId: string): Promise<boolean> {
   return open?.phase === 'reconstitution';
 }
 
-function isTotalLoss({ code }: { readonly code: string }): boolean {
-  return code === 'CLUSTER_LOST';
-}
-
-/** New logs are in the way of the restore, and the finding says how to remove them. */
-function needsEmptyServers({ cluster, findings }: Assessment): boolean {
-  return cluster.engine !== 'restate' && findings.some((one) => isTotalLoss(one) && one.playbook === null);
-}
-
 async function guidanceFor({ app, playbooks }: Guide, assessment: Assessment): Promise<Guidance> {
   const { verdict } = assessment;
   // A planned playbook is proposed only if it is meant for a current finding, and that finding recommends it.
   const isAskedFor = (one: Playbook) =>
     reasonsFor(one, assessment).some(({ playbook }) => playbook === one.id);
   const proposals = fitting(playbooks, assessment)
-    .filter((one) => !needsEmptyServers(assessment) || !reasonsFor(one, assessment).some(isTotalLoss))
+    .filter(
+      (one) => assessment.cluster.engine === 'restate' || !reasonsFor(one, assessment).some(needsNewStart),
+    )
     .filter((one) => (one.severity !== 'planned' || isAskedFor(one)) && verdict !== 'unreachable')
     .map((playbook) => {
       const { id, title, severity, minutes } = playbook;

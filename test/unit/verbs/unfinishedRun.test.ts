@@ -13,7 +13,13 @@ const KILLED = { runId: 'R', command: 'seal', state: 'killed', startedAt: DAY_MS
 async function advise(run: Partial<RunSummary> | Error, verb?: string): Promise<string> {
   const list = async () => (run instanceof Error ? Promise.reject(run) : [{ ...KILLED, ...run }]);
   const next = verb === undefined ? null : { command: nextCommand(verb) };
-  const assessment = { takenAt: DAY_MS + 1, verdict: next ? 'attention' : 'ok', next } as Assessment;
+  const assessment = {
+    takenAt: DAY_MS + 1,
+    verdict: next ? 'attention' : 'ok',
+    next,
+    cluster: { engine: 'native' },
+    findings: [],
+  } as Assessment;
   return adviseResuming(await withUnfinishedRun(assessment, { list } as unknown as RunStore), OWN);
 }
 

@@ -170,13 +170,23 @@ export function reportPredecessor(backup: {
   return { code: 'RESTORE_AVAILABLE', message, next: nextCommand('restore', '--to', wanted) };
 }
 
+/** Whether new logs are in the way of the restore, so that no playbook helps until the servers are emptied. */
+export function needsNewStart({
+  code,
+  playbook,
+}: {
+  readonly code: string;
+  readonly playbook?: string | null;
+}): boolean {
+  return code === 'CLUSTER_LOST' && playbook === null;
+}
+
 /** If only a new start leads back to the backups, the remedies for single logs would lead away from them. */
 export function dropLogFindings(
   findings: readonly Finding[],
   ofLoss: readonly Finding[],
 ): readonly Finding[] {
-  const needsNewStart = ofLoss.some(({ code, next }) => code === 'CLUSTER_LOST' && next === null);
-  return needsNewStart ? findings.filter(({ logId }) => logId === undefined) : findings;
+  return ofLoss.some(needsNewStart) ? findings.filter(({ logId }) => logId === undefined) : findings;
 }
 
 /** Recommends `restore` for the lost positions of these logs, before the operator gives them up. */
