@@ -16,6 +16,9 @@ export async function withUnfinishedRun(assessment: Assessment, runs: RunStore):
   const { runId, command, state, startedAt } = run;
   // An unfinished move between sites is a finding, because both sites must see it.
   if (command.startsWith('standby ')) return assessment;
+  // A native restore is a finding too. A healthy cluster only shares its configuration with that of a rehearsal.
+  if (command === 'restore' && assessment.cluster.engine !== 'restate' && assessment.verdict === 'ok')
+    return assessment;
   return { ...assessment, unfinishedRun: { runId, command, state, startedAt } };
 }
 

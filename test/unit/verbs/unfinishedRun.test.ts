@@ -38,6 +38,7 @@ test.each([
   ['is still running', { state: 'running' }],
   ['is done', { state: 'done' }],
   ['is out of date', { state: 'failed', outOfDate: true }],
+  ['has restored another cluster with this configuration', { command: 'restore' }],
   ['is more than a day old', { startedAt: 0 }],
   ['cannot be read', new Error('EACCES')],
 ] as const)('does not propose a run that %s', async (_, run) => {

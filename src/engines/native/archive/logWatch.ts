@@ -7,6 +7,7 @@ import { readRestoreState } from '../../../log/restoreState.ts';
 import type { Moment } from '../../../repository/native/moments/moment.ts';
 import { readOrigin } from '../../../repository/native/origins.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
+import { isRecreated, sharesLoglet } from '../backup/recreatedLog.ts';
 import type { DataBackup } from '../cluster.ts';
 import { prepareRestoredBackup } from '../load/recordRestore.ts';
 import { observe } from '../observe/observe.ts';
@@ -92,6 +93,8 @@ export class LogWatch {
     const log = this.logs.get(logId);
     const state = registerState(chain, log?.chain);
     if (log === undefined) {
+      const isKnown = sharesLoglet(chain, this.#previous?.logs.get(logId)?.layout.segments ?? []);
+      if (!isKnown && (await isRecreated(this.#deps.cluster, chain))) return false;
       const predatesArchive = this.#previous === undefined && this.#expected === undefined;
       // A restored log may never have had its first positions.
       const start = chain.segments.find(({ index }) => index === 0)?.start ?? 0n;

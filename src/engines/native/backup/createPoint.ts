@@ -20,6 +20,7 @@ import { mapLimit } from '../observe/observePoint.ts';
 import { assertCurrent } from '../registers/currentRegister.ts';
 import { backupData } from './backupData.ts';
 import { findMoment, type LogAtMoment } from './moment.ts';
+import { assertNoneRecreated } from './recreatedLog.ts';
 
 interface PointSource extends DataBackup {
   readonly points: RestorePoints;
@@ -56,6 +57,10 @@ export async function createNativePoint(deps: PointSource, name?: string): Promi
   const seen = await observe(cluster, { useRepository: false });
   await assertCurrent(cluster, { seen });
   assertAllRegisters(seen);
+  await assertNoneRecreated(
+    cluster,
+    seen.registers.map(({ chain }) => chain),
+  );
   for (let moments = 1; ; moments += 1) {
     const outcome = await saveMoment(deps, name);
     if ('point' in outcome) return outcome;

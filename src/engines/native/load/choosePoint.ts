@@ -1,5 +1,5 @@
 import { positionsIn } from '../../../core/archive.ts';
-import { type DrError, refusal } from '../../../core/errors.ts';
+import { type DrError, ignoreDrError, refusal } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import type { ClusterProgress } from '../../../core/lineage.ts';
 import { formatTime, parseTime } from '../../../core/moment.ts';
@@ -54,7 +54,10 @@ export async function findPointToRestore(
     leftBehind,
     isOfSuccessor: histories.lineage.listSuccessors(target).includes(found.cut.cluster.id),
     replaces: await listReplaced(histories, destination, choices, found.history),
-    notes: await describeChoice(histories, destination, choices, found),
+    notes: [
+      ...(await describeChoice(histories, destination, choices, found)),
+      ...(await describeNamesakes(histories, destination, choices)),
+    ],
   };
 }
 
@@ -85,10 +88,11 @@ export async function previewLatest(
 
 async function chooseCut(
   histories: ClusterHistories,
-  { from, isLost }: Destination,
+  destination: Destination,
   choices: Choices,
   wanted: string,
 ): Promise<Found> {
+  const { from, isLost } = destination;
   const { points } = histories;
   const offered = from === undefined ? choices.offered : [await findNamedHistory(histories, choices, from)];
   const all = await findInEach(histories, offered, wanted);
@@ -97,7 +101,7 @@ async function chooseCut(
   const possible = wanted === 'latest' || at !== undefined ? offered : all.map(({ history }) => history);
   if (possible.length > 1) throw await ambiguous(histories, wanted, possible);
   if (all[0] !== undefined) return all[0];
-  if (at !== undefined) throw tooEarly(points, at);
+  if (at !== undefined) throw tooEarly(points, at, await describeNamesakes(histories, destination, choices));
   if (wanted === 'latest' && (isLost || offered.length > 0)) throw unknownPoint(points.repository, wanted);
   const cut = requireNative(await points.find(wanted, from && offered[0]));
   return { history: cut.cluster.id, cut };
@@ -209,6 +213,27 @@ async function describeChoice(
   return [...notes, `${note} If it is production, pass --from ${newest.clusterId}.`];
 }
 
+/** Describes the unrelated clusters with the configured name, as after automation has provisioned a lost cluster anew. */
+async function describeNamesakes(
+  histories: ClusterHistories,
+  { name, from }: Destination,
+  { offered, stored }: Choices,
+): Promise<string[]> {
+  if (from !== undefined || name === undefined) return [];
+  const { lineage } = histories;
+  const related = offered.flatMap((id) => lineage.listFamily(lineage.findOriginal(id) ?? id));
+  const others = [...stored].filter((id) => !related.includes(id) && !lineage.isCopy(id));
+  const notes: string[] = [];
+  for (const id of await histories.filterContenders(others)) {
+    if ((await ignoreDrError(() => histories.findName(id))) !== name) continue;
+    const { description } = await histories.describe(id);
+    notes.push(
+      `Another cluster has the same name: ${description} To restore its history, pass --from ${id}.`,
+    );
+  }
+  return notes;
+}
+
 /** A point of another engine is restored by that engine's own command. */
 export function requireNative(point: RestorePoint): NativePoint {
   if (point.engine === 'native') return point;
@@ -228,9 +253,10 @@ function ambiguous(
   return askForHistory(histories, problem, clusters);
 }
 
-function tooEarly({ repository }: RestorePoints, at: number): DrError {
+function tooEarly({ repository }: RestorePoints, at: number, namesakes: readonly string[]): DrError {
+  const whose = namesakes.length === 0 ? '' : ' of this cluster';
   return refusal('E_UNKNOWN_POINT', {
-    message: `${repository.url} has no archived moment or restore point at or before ${formatTime(at)}.`,
+    message: `${repository.url} has no archived moment or restore point${whose} at or before ${formatTime(at)}.${namesakes.map((one) => ` ${one}`).join('')}`,
     hint: 'Run `vlog-dr restore-point list` to see which times can be restored.',
   });
 }

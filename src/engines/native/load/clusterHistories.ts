@@ -110,7 +110,7 @@ export class ClusterHistories {
 
   /**
    * Lists the clusters that may have replaced one of these, although they count as copies. Releases up to 0.6.0
-   * did not record the difference, so the operator must decide if only the restored cluster has gained entries.
+   * did not record the difference, so the operator must decide, unless the source has gained entries and has run for longer.
    */
   async listPossibleReplacements(clusters: readonly ClusterId[]): Promise<ClusterId[]> {
     const found = new Set(clusters);
@@ -118,7 +118,10 @@ export class ClusterHistories {
       for (const origin of this.listUndeclared(source)) {
         const heirs = [origin.clusterId, ...this.lineage.listSuccessors(origin.clusterId)];
         const hasOwnEntries = (await this.measure(origin.clusterId)).entries > sumEnds(origin.logs);
-        if ((!hasOwnEntries && heirs.length === 1) || (await this.#hasSourceContinued(origin))) continue;
+        if (!hasOwnEntries && heirs.length === 1) continue;
+        const { lastAt } = await this.measure(source);
+        const hasOutlived = (await this.listProgress(heirs)).some((heir) => heir.lastAt > lastAt);
+        if (!hasOutlived && (await this.#hasSourceContinued(origin))) continue;
         for (const id of await this.filterContenders(heirs)) found.add(id);
       }
     return [...found].filter((id) => !clusters.includes(id));

@@ -7,6 +7,7 @@ import { declareProduction } from '../../../../src/engines/native/load/recordRes
 import { listRecords } from '../../../../src/repository/native/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
+import { admit } from '../../../support/repairs.ts';
 import { RestoredSite } from '../../../support/restoredSite.ts';
 
 const STAGING = { name: 'staging', id: clusterId('00000000-0000-4000-8000-0000000000d1') };
@@ -165,6 +166,20 @@ test('a copy stays a copy if the record of its end is damaged', async () => {
   }
 });
 
+test('a restore names an unrelated cluster with the same name', async () => {
+  const { site, time } = await production();
+  site.lose();
+  const provisioned = await site.beside({ id: STAGING.id });
+  for (const server of provisioned.world.servers.keys()) await admit(provisioned.open().cluster, server);
+  await provisioned.log().create({ clusterId: STAGING.id });
+  await provisioned.archive('new');
+  provisioned.lose();
+  const option = `--from ${site.configured}`;
+  await expect(provisioned.plan(time)).rejects.toMatchObject({ message: expect.stringContaining(option) });
+  expect((await provisioned.plan()).problems).toEqual([expect.stringContaining(option)]);
+  expect(await provisioned.restore('latest', { from: site.configured })).toBe('ab');
+});
+
 describe('origins that 0.6.0 recorded', () => {
   async function renamed() {
     const { site, time } = await production();
@@ -201,6 +216,14 @@ describe('origins that 0.6.0 recorded', () => {
       expect(await site.restore()).toBe(`${entries}n`);
     },
   );
+
+  test('a renamed cluster that has outlived its source competes, although the source got a late entry', async () => {
+    const { site, other } = await renamed();
+    await site.archive('late');
+    site.lose();
+    await other.archive('u');
+    await expect(site.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
+  });
 
   test.each([
     ['source', 'ab'],

@@ -242,7 +242,7 @@ test.each([
   expect(logs.map((log) => log.logId)).toEqual([LOG]);
 });
 
-test('the configuration from before a restore is told the new id', async () => {
+test('a plan with the configuration from before a restore names the new id', async () => {
   const { site } = await lostSite();
   await site.killRestore('latest', 'repair');
   const id = site.configured;
@@ -281,3 +281,20 @@ test.each([false, true])(
     expect(await site.restore()).toBe('an');
   },
 );
+
+test('a log that automation has created again never takes the place of the lost one in the backups', async () => {
+  const { site } = await lostSite();
+  for (const server of site.world.servers.keys()) await admit(site.open().cluster, server);
+  const { snapshots: _s, ...ports } = clientPorts(site.open().cluster);
+  for (const id of [LOG, SECOND]) {
+    const log = new VirtualLog({ ...ports, logId: id });
+    await log.create({ clusterId: CLUSTER_ID, isLossAccepted: true });
+    await log.append(payloads('n', 'e', 'w'));
+  }
+  const archiver = new Archiver(site.open());
+  expect((await runUntilMoment(archiver)).momentAt).toBeUndefined();
+  archiver.abandon();
+  await expect(createNativePoint(site.open())).rejects.toMatchObject({ code: 'E_CONTRADICTION' });
+  site.lose();
+  expect(await site.restore()).toBe('ab');
+});
