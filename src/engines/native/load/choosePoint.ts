@@ -213,7 +213,7 @@ async function describeChoice(
   return [...notes, `${note} If it is production, pass --from ${newest.clusterId}.`];
 }
 
-/** Describes the unrelated clusters with the configured name, as after automation has provisioned a lost cluster anew. */
+/** Describes the unrelated clusters with the configured name, as after automation has provisioned a lost cluster again. */
 async function describeNamesakes(
   histories: ClusterHistories,
   { name, from }: Destination,
