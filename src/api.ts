@@ -26,7 +26,7 @@ export interface Cluster extends AsyncDisposable {
   log(name: string): Log;
   /**
    * Creates a log. Fails if the cluster has any trace of a log with that name. While the cluster is being
-   * restored, this and every call of a log throw `E_RESTORING`, and can be retried.
+   * restored, it throws `E_RESTORING`, and so does a log that is not open yet. Such a call can be retried.
    */
   createLog(name: string): Promise<Log>;
   /** Waits for pending calls, and ends all followers. Later calls are refused. */
