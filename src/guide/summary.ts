@@ -37,6 +37,10 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'This cluster is unused, and the repository holds the data of an earlier one with the same name.',
     'Do not start applications yet.',
   ],
+  CLUSTER_RECREATED: [
+    'This cluster is new, and lacks the entries of an earlier one with the same name.',
+    'Do not let applications rely on its logs until you know that this was intended.',
+  ],
   METASTORE_STARTED_EMPTY: [
     'Members of the MetaStore have started without its data.',
     'Do not start an old member, and do not restart clients.',

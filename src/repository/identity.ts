@@ -117,13 +117,21 @@ export async function clustersIn(repository: Repository): Promise<ClusterId[]> {
   return [...new Set(ids)].map(clusterId);
 }
 
-/** Returns the configuration with the latest `savedAt`. Damaged ones are skipped. */
-export async function loadConfig(store: SnapshotStore): Promise<SavedConfig | undefined> {
-  let newest: SavedConfig | undefined;
-  for await (const key of store.repository.list(configPrefix(store.clusterId))) {
-    const found = await readObject(store.repository, key, (bytes) => decodeSigned(savedConfigSchema, bytes));
-    if (found?.ok && found.value.savedAt >= (newest?.savedAt ?? 0))
-      newest = { text: found.value.text, savedAt: found.value.savedAt };
+/** Damaged configurations are skipped. No prune deletes a configuration. */
+async function listConfigs({ repository, clusterId }: SnapshotStore): Promise<SavedConfig[]> {
+  const configs: SavedConfig[] = [];
+  for await (const key of repository.list(configPrefix(clusterId))) {
+    const found = await readObject(repository, key, (bytes) => decodeSigned(savedConfigSchema, bytes));
+    if (found?.ok) configs.push({ text: found.value.text, savedAt: found.value.savedAt });
   }
-  return newest;
+  return configs.sort((a, b) => a.savedAt - b.savedAt);
+}
+
+export async function loadConfig(store: SnapshotStore): Promise<SavedConfig | undefined> {
+  return (await listConfigs(store)).at(-1);
+}
+
+/** The first backup of a cluster saves its configuration. */
+export async function findFirstBackupTime(store: SnapshotStore): Promise<number | undefined> {
+  return (await listConfigs(store))[0]?.savedAt;
 }

@@ -390,6 +390,7 @@ const CODES = {
     next: nextCommand('doctor'),
   },
   RESTORE_AVAILABLE: { severity: 'warning', playbook: 'cluster-lost' },
+  CLUSTER_RECREATED: { severity: 'warning' },
   BACKUP_MISSING: {
     severity: 'warning',
     next: nextCommand('backup'),

@@ -15,6 +15,8 @@ const REMEDIES: Readonly<Partial<Record<FindingCode, string>>> = {
   CLUSTER_REPLACED: 'Use the configuration of the promoted cluster.',
   RESTORED_ELSEWHERE:
     'Stop the cluster that is not production, and its follower. After a native rehearsal, run `vlog-dr backup --as-production`.',
+  CLUSTER_RECREATED:
+    'Restore the earlier cluster as the finding describes, or confirm that you have started over.',
   SWITCHOVER_UNFINISHED: 'Finish the switchover, with the configuration of the standby.',
   PROMOTION_UNFINISHED: 'Finish the promotion or abandon it, with the configuration of the standby.',
   PRODUCTION_SILENT:

@@ -1,6 +1,7 @@
 import { capital, inflect, logsText } from '../text.ts';
 import type { AssessedLog, Assessment } from './assessment.ts';
 import { NOT_EXAMINED } from './margin.ts';
+import { needsNewStart } from './native/checks/clusterLost.ts';
 
 /** Positions are reported only if the cluster has at most this many logs. */
 const MOST_WITH_POSITIONS = 2;
@@ -20,6 +21,8 @@ export function describeService({ cluster, verdict, logs, findings }: Served): s
   if (logs.length === 0 && (isMoving || has('CLUSTER_REPLACED'))) return 'This cluster takes no calls.';
   if (logs.length === 0 && has('RESTORE_UNFINISHED'))
     return 'The cluster is being restored, and no log is open yet.';
+  if (cluster.engine !== 'restate' && findings.some(needsNewStart))
+    return 'The backed-up logs are lost, and the servers hold only logs that were created afterwards.';
   if (logs.length === 0)
     return findings.some(({ code }) => code === 'METASTORE_ACCESS_FAILED')
       ? 'The logs could not be examined.'
@@ -31,14 +34,18 @@ export function describeService({ cluster, verdict, logs, findings }: Served): s
   const sentences =
     logs.length > MOST_WITH_POSITIONS ? ofMany(logs) : logs.map((log) => ofOne(log, findings));
   const isServed = logs.some((log) => log.writable || isReadable(log));
-  return [...sentences, ...(isServed ? forWhom(findings) : [])].join(' ');
+  return [...sentences, ...(isServed ? forWhom(logs, findings) : [])].join(' ');
 }
 
 /** Running clients keep using the chain that they know, but a new client asks the MetaStore. */
-function forWhom(findings: Served['findings']): string[] {
+function forWhom(logs: Served['logs'], findings: Served['findings']): string[] {
   const has = (...codes: readonly string[]) => findings.some(({ code }) => codes.includes(code));
-  if (has('METASTORE_LOST', 'METASTORE_UNREACHABLE', 'REGISTER_UNREADABLE'))
-    return ['That applies only to running clients. New clients cannot find any log.'];
+  if (has('METASTORE_LOST', 'METASTORE_UNREACHABLE', 'REGISTER_UNREADABLE')) {
+    const hidden = logs.filter(({ chainFrom }) => chainFrom === 'evidence').map(({ logId }) => logId);
+    return hidden.length === 0 || hidden.length === logs.length
+      ? ['That applies only to running clients. New clients cannot find any log.']
+      : [`New clients cannot find ${logsText(hidden)}.`];
+  }
   if (has('METASTORE_STALE'))
     return ['New clients receive an outdated chain, and may not see the newest entries.'];
   return [];

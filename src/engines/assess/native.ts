@@ -13,9 +13,14 @@ import {
 import {
   adviseRestore,
   dropLogFindings,
+  dropLostLogs,
   withUnfinishedRestores,
 } from '../../core/findings/native/checks/clusterLost.ts';
-import { withRunningRestore, withUnopenedLogs } from '../../core/findings/native/checks/restores.ts';
+import {
+  reportRecreation,
+  withRunningRestore,
+  withUnopenedLogs,
+} from '../../core/findings/native/checks/restores.ts';
 import { isLost } from '../../core/findings/native/checks/segments.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import { buildReport, type DataStanding } from '../../core/findings/native/report.ts';
@@ -28,6 +33,7 @@ import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { viewWithBatches } from '../../repository/native/moments/batchedEntries.ts';
 import { sumEnds } from '../../repository/native/succession.ts';
 import type { Cluster } from '../native/cluster.ts';
+import { describeLostNamesakes } from '../native/load/namesakes.ts';
 import { judge } from '../native/observe/clusterState.ts';
 import { lastTestRestore, newestPoint } from './backups.ts';
 import { observeArchive } from './nativeArchive.ts';
@@ -35,7 +41,7 @@ import { assessReplacement, assessRestore, findRestoredCut, readRestoredLogs } f
 
 interface AssessOptions {
   readonly chooseNext?: (state: ClusterState, findings: readonly Finding[]) => Assessment['next'];
-  /** A follower repeats the assessment, and watches for a replacement of the cluster by itself. */
+  /** A follower repeats the assessment, so it leaves out the checks that read other clusters' backups. */
   readonly isRoutine?: boolean;
 }
 
@@ -67,24 +73,27 @@ export async function assessNative(
   const takenAt = cluster.clock.now();
   const point = await newestPoint(repository, cluster.clusterId, takenAt);
   const archived = await observeArchive(cluster, point.restorePoint);
-  const [data, tested, restore = [], replaced = []] = await Promise.all([
+  const isInUse = !running && state.observation.registers.length > 0;
+  const [data, tested, restore = [], replaced = [], namesakes = []] = await Promise.all([
     assessData(cluster, state, archived?.batched ?? []),
     lastTestRestore(repository, cluster.clusterId, takenAt),
     // An unreachable repository is reported as a separate finding.
     running ? [] : ignorePortError(() => assessRestore(cluster, state)),
     ignorePortError(() => assessReplacement(cluster, state, !isRoutine)),
+    isInUse && !isRoutine ? ignorePortError(() => describeLostNamesakes(cluster)) : [],
   ]);
   const findings = [
     ...(restore.some(({ code }) => code === 'CLUSTER_LOST') ? [] : replaced),
     ...restore,
     ...dropLogFindings(found, restore),
+    ...reportRecreation(namesakes),
     ...findUnrestorable({ ...point, ...tested }),
   ];
   findings.push(...findArchiveProblems(archived, findings));
   const report = buildReport({
     cluster: { id: cluster.clusterId, name: cluster.name },
     takenAt,
-    state,
+    state: dropLostLogs(state, restore),
     findings,
     acknowledged: second.sequencers.acknowledged,
     data,

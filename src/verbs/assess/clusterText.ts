@@ -96,7 +96,10 @@ function serverName({ id, node }: AssessedServer): string {
 }
 
 function backupText({ backup, findings }: Assessment): string {
-  if (backup.lastVersion === null) return 'Backup      none';
+  if (backup.lastVersion === null)
+    return findings.some(({ code }) => code === 'RESTORE_UNFINISHED')
+      ? 'Backup      INFO  the restored cluster is backed up after the restore'
+      : 'Backup      none';
   const age = backup.ageSeconds === null ? '' : `, ${ageText(backup.ageSeconds)} old`;
   if (findings.some(({ code }) => code === 'ARCHIVE_MISSING' || code === 'CLUSTER_REPLACED'))
     return `Backup      WARN  version ${backup.lastVersion}${age}; new records are not archived`;

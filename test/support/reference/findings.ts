@@ -35,6 +35,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'such as a cluster that they provisioned themselves.',
   RESTORE_AVAILABLE:
     'The cluster is unused, and the repository holds the data of an earlier cluster with the same name.',
+  CLUSTER_RECREATED:
+    'The backups of a native cluster began within the last week, after those of another cluster with the same name had ended.',
   METASTORE_STARTED_EMPTY:
     'Members of etcd or ZooKeeper have started empty. ' +
     'A plain rebuild is not enough, because another member may return with the old data, or because the user accounts are missing.',

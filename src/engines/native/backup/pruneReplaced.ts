@@ -131,7 +131,8 @@ async function planSource(
     ...data.filter(isObject),
   ];
   if (deleted.length === 0) return { clusterId: source, deleted };
-  if (retention === undefined) return keep(source, 'They expire only with --data and --older-than.');
+  if (retention === undefined)
+    return keep(source, 'They expire only with --data and an --older-than above 0.');
   const { keepFrom, archivedFrom = keepFrom } = retention;
   const replacedAt = lineage.listReplacements(source).map(({ restoredAt }) => restoredAt);
   if (Math.max(...replacedAt, refs.at(-1)?.at ?? 0, newestFirst(periods)[0]?.lastAt ?? 0) >= keepFrom)

@@ -6,6 +6,7 @@ import { isFingerprint } from '../../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { ClusterHistories, DescribedCluster } from './clusterHistories.ts';
 import { listArchiveWindows } from './cuts.ts';
+import { listLostNamesakes } from './namesakes.ts';
 
 /** Decides which cluster's history a restore continues, and which clusters it replaces (protocol §10). */
 
@@ -37,7 +38,19 @@ export async function listChoices(histories: ClusterHistories, destination: Dest
   const { own, offered, stored } = await listRecordedChoices(histories, destination);
   const possible = await histories.listPossibleReplacements(offered);
   const undecided = possible.filter((id) => !own.includes(id));
-  return { own, offered: [...offered, ...undecided], stored, undecided };
+  const lost = await listLostBefore(histories, destination, { own, stored });
+  return { own, offered: [...new Set([...offered, ...undecided, ...lost])], stored, undecided };
+}
+
+/** The configuration may be that of a cluster which automation has set up in place of a lost one. */
+async function listLostBefore(
+  histories: ClusterHistories,
+  { name }: Destination,
+  { own: [clusterId], stored }: Pick<Choices, 'own' | 'stored'>,
+): Promise<ClusterId[]> {
+  if (name === undefined || clusterId === undefined || stored.size === 1) return [];
+  const { lastAt: now } = await histories.measure(clusterId);
+  return await listLostNamesakes(histories, { clusterId, name }, { clusters: [...stored], now });
 }
 
 async function listRecordedChoices(

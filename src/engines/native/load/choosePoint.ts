@@ -1,5 +1,5 @@
 import { positionsIn } from '../../../core/archive.ts';
-import { type DrError, ignoreDrError, refusal } from '../../../core/errors.ts';
+import { type DrError, refusal } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import type { ClusterProgress } from '../../../core/lineage.ts';
 import { formatTime, parseTime } from '../../../core/moment.ts';
@@ -14,6 +14,7 @@ import { askForHistory, findNamedHistory, listChoices, listReplaced } from './ch
 import { ClusterHistories } from './clusterHistories.ts';
 import type { OpenCut, StoredCut } from './cuts.ts';
 import { findExactCut, findNewestCut, openCut, toSelector } from './cuts.ts';
+import { filterNamesakes } from './namesakes.ts';
 
 export interface ChosenPoint extends OpenCut {
   /** Backed-up entries of related clusters that the point lacks. */
@@ -213,7 +214,7 @@ async function describeChoice(
   return [...notes, `${note} If it is production, pass --from ${newest.clusterId}.`];
 }
 
-/** Describes the unrelated clusters with the configured name, as after automation has provisioned a lost cluster again. */
+/** Describes the unrelated clusters with the configured name that are not among the choices. */
 async function describeNamesakes(
   histories: ClusterHistories,
   { name, from }: Destination,
@@ -222,10 +223,9 @@ async function describeNamesakes(
   if (from !== undefined || name === undefined) return [];
   const { lineage } = histories;
   const related = offered.flatMap((id) => lineage.listFamily(lineage.findOriginal(id) ?? id));
-  const others = [...stored].filter((id) => !related.includes(id) && !lineage.isCopy(id));
+  const others = [...stored].filter((id) => !related.includes(id));
   const notes: string[] = [];
-  for (const id of await histories.filterContenders(others)) {
-    if ((await ignoreDrError(() => histories.findName(id))) !== name) continue;
+  for (const id of await filterNamesakes(histories, others, name)) {
     const { description } = await histories.describe(id);
     notes.push(
       `Another cluster has the same name: ${description} To restore its history, pass --from ${id}.`,

@@ -9,6 +9,7 @@ import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import type { RestoreState } from '../../../core/restoreState.ts';
 import { isUnfinished, restoreStateSchema } from '../../../core/restoreState.ts';
 import { assertNotRestoring, readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
+import { recordNewStart } from '../../../repository/native/newStart.ts';
 import { listRecords, readOrigin, toOriginLog, writeOrigin } from '../../../repository/native/origins.ts';
 import { measureBackups } from '../../../repository/native/succession.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
@@ -203,5 +204,6 @@ export async function declareProduction(cluster: Cluster): Promise<Declaration> 
     const all = [...own.replaces, ...(await after.listProgress(replaced))];
     await rewrite(after, own, [...new Map(all.map((one) => [one.clusterId, one])).values()]);
   }
+  if (own === undefined) await recordNewStart({ repository, clusterId });
   return { copies: copies.map((restore) => restore.clusterId), replaced };
 }

@@ -1,7 +1,9 @@
+import { clientPorts } from '../../../../src/engines/native/cluster.ts';
+import { VirtualLog } from '../../../../src/log/client/virtualLog.ts';
 import { SimFollower } from '../archive/follower.ts';
 import type { Bucket } from '../bucket.ts';
 import type { ClientRecord } from '../record.ts';
-import { appendToAll } from '../routine.ts';
+import { append, appendToAll } from '../routine.ts';
 import type { Site } from '../site.ts';
 import type { BackupWorld } from '../world.ts';
 
@@ -29,6 +31,19 @@ export class Deployment {
 
   async append(): Promise<void> {
     await appendToAll(this.#history);
+  }
+
+  /** Creates the logs and appends to them, as an application does that cannot read the repository. */
+  async startWithoutRepository(): Promise<void> {
+    const { clusterId, world } = this.site;
+    const { snapshots: _, ...ports } = clientPorts(this.site.open());
+    for (const logId of world.logIds) {
+      const client = new VirtualLog({ ...ports, logId });
+      await client.create({ clusterId, isLossAccepted: true });
+      // More entries than production has give the new log's moments the higher rank.
+      const texts = Array.from({ length: world.rng.pick([1, 200]) }, (_, n) => `new/${n}`);
+      await append(this.#history, { client, logId }, texts);
+    }
   }
 
   /** Starts a follower with the configuration as it is now, unless one is running with that configuration. */

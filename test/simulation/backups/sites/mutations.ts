@@ -56,5 +56,15 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     'return typed === requested;',
     'return wanted === requested;',
   ),
+  mutation(
+    'a recreated log is archived in place of the lost one',
+    'if (!isKnown && (await isRecreated(this.#deps.cluster, chain))) return false;',
+    '',
+  ),
+  mutation(
+    'a cluster with a new id hides the loss of its namesake',
+    '...undecided, ...lost]',
+    '...undecided]',
+  ),
   mutation('the last moment before the retention expires', 'isNeeded ? earlier[0] : undefined', 'undefined'),
 ];

@@ -193,6 +193,39 @@ const outage: Event = async (estate) => {
   world.note('time in an outage restored');
 };
 
+/**
+ * After a total loss, automation sets up empty servers with the old id or a new one. An application without the
+ * repository creates the logs again, and a follower runs. The operator notices, and restores production.
+ */
+const provisionAgain: Event = async (estate) => {
+  const { world, bucket, production } = estate;
+  production.destroy();
+  await world.sleep(1_000);
+  const site = new Site(world, bucket);
+  site.name = NAME;
+  const hasOldId = world.rng.chance(0.5);
+  if (hasOldId) site.clusterId = production.site.clusterId;
+  for (const id of site.servers.keys()) site.addServer(id, true);
+  const provisioned = new Deployment(site);
+  await provisioned.startWithoutRepository();
+  await provisioned.follow();
+  await world.sleep(3_000);
+  const { findings } = await assess(site.open());
+  const isReported = findings.some(({ code }) => code === (hasOldId ? 'CLUSTER_LOST' : 'CLUSTER_RECREATED'));
+  world.require(
+    'a total loss is reported despite new logs',
+    isReported,
+    `${findings.map(({ code }) => code)}`,
+  );
+  provisioned.destroy();
+  const wasContested = estate.isContested;
+  estate.isContested ||= !hasOldId;
+  const restored = await restore(estate, site, { mark: pickMark(estate) });
+  estate.isContested = wasContested;
+  await takeOver(estate, restored);
+  world.note(hasOldId ? 'logs created again' : 'cluster created again');
+};
+
 /** The clusters that production has replaced expire. Their times can no longer be asked for. */
 const expire: Event = async (estate) => {
   await work(estate);
@@ -208,5 +241,6 @@ const EVENTS: readonly Event[] = [
   loseProduction,
   rehearseWithoutSayingSo,
   outage,
+  provisionAgain,
   expire,
 ];

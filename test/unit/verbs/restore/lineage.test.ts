@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
 import { clusterId } from '../../../../src/core/ids.ts';
+import { DAY_MS } from '../../../../src/core/quantities.ts';
 import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts';
 import { AmbiguousHistory } from '../../../../src/engines/native/load/chooseHistory.ts';
 import { declareProduction } from '../../../../src/engines/native/load/recordRestore.ts';
@@ -166,18 +167,43 @@ test('a copy stays a copy if the record of its end is damaged', async () => {
   }
 });
 
-test('a restore names an unrelated cluster with the same name', async () => {
-  const { site, time } = await production();
-  site.lose();
-  const provisioned = await site.beside({ id: STAGING.id });
-  for (const server of provisioned.world.servers.keys()) await admit(provisioned.open().cluster, server);
-  await provisioned.log().create({ clusterId: STAGING.id });
-  await provisioned.archive('new');
-  provisioned.lose();
-  const option = `--from ${site.configured}`;
-  await expect(provisioned.plan(time)).rejects.toMatchObject({ message: expect.stringContaining(option) });
-  expect((await provisioned.plan()).problems).toEqual([expect.stringContaining(option)]);
-  expect(await provisioned.restore('latest', { from: site.configured })).toBe('ab');
+describe('a cluster that automation has set up with the name of a lost one', () => {
+  async function provisionAgain() {
+    const { site, time } = await production();
+    site.lose();
+    const provisioned = await site.beside({ id: STAGING.id });
+    for (const server of provisioned.world.servers.keys()) await admit(provisioned.open().cluster, server);
+    await provisioned.log().create({ clusterId: STAGING.id });
+    await provisioned.open().cluster.snapshots.saveConfig('{}');
+    await provisioned.archive('new');
+    return { provisioned, lostId: site.configured, time };
+  }
+
+  test('is reported, and its restore asks for the history', async () => {
+    const { provisioned, lostId } = await provisionAgain();
+    expect(await provisioned.codes()).toEqual(['CLUSTER_RECREATED']);
+    provisioned.lose();
+    await expect(provisioned.plan()).rejects.toMatchObject({
+      message: expect.stringContaining(`--from ${lostId}`),
+    });
+    expect(await provisioned.restore('latest', { from: lostId })).toBe('ab');
+    expect(await provisioned.codes()).not.toContain('CLUSTER_RECREATED');
+  });
+
+  test.each([
+    ['the operator has confirmed it', (site) => declareProduction(site.open().cluster)],
+    ['it has run for a week', (site) => site.world.clock.sleep(7 * DAY_MS)],
+  ])('is production once %s', async (_, settle) => {
+    const { provisioned, lostId, time } = await provisionAgain();
+    await settle(provisioned);
+    await provisioned.archive('er');
+    expect(await provisioned.codes()).not.toContain('CLUSTER_RECREATED');
+    provisioned.lose();
+    const option = expect.stringContaining(`--from ${lostId}`);
+    await expect(provisioned.plan(time)).rejects.toMatchObject({ message: option });
+    expect((await provisioned.plan()).problems).toEqual([option]);
+    expect(await provisioned.restore()).toBe('newer');
+  });
 });
 
 describe('origins that 0.6.0 recorded', () => {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
+import { describeService } from '../../../../src/core/findings/service.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import { formatTime } from '../../../../src/core/moment.ts';
 import { Archiver } from '../../../../src/engines/native/archive/archiver.ts';
@@ -208,6 +209,9 @@ test.each([
   const [finding] = (await assess(site.open().cluster)).findings;
   expect(finding.message).toContain('No server holds an entry of the backed-up');
   expect(await site.advice()).toBe(advice);
+  expect(describeService(await assess(site.open().cluster))).not.toMatch(
+    id === LOG ? /takes no appends/ : /any log/,
+  );
 });
 
 test.each([

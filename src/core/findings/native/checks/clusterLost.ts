@@ -189,6 +189,12 @@ export function dropLogFindings(
   return ofLoss.some(needsNewStart) ? findings.filter(({ logId }) => logId === undefined) : findings;
 }
 
+/** A recreated log and the lost one with its name cannot be described as one log. */
+export function dropLostLogs(state: ClusterState, ofLoss: readonly Finding[]): ClusterState {
+  const lost = ofLoss.some(needsNewStart) ? findLossWithNewLogs(state)?.lost : undefined;
+  return lost ? { ...state, logs: state.logs.filter(({ logId }) => !lost.includes(logId)) } : state;
+}
+
 /** Recommends `restore` for the lost positions of these logs, before the operator gives them up. */
 export function adviseRestore(findings: readonly Finding[], restorable: ReadonlySet<LogId>): Finding[] {
   return findings.map((finding) => {

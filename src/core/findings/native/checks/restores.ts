@@ -1,6 +1,7 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { grouped } from '../../../compare.ts';
 import { listLoglets } from '../../../evidence.ts';
+import type { ClusterId } from '../../../ids.ts';
 import { serverId } from '../../../ids.ts';
 import type { Restore } from '../../../lineage.ts';
 import type { LogletState } from '../../../logletState.ts';
@@ -97,4 +98,20 @@ export function withUnopenedLogs(
   const others = findings.filter(({ logId }) => logId === undefined || !unopened.has(logId));
   const logs = state.logs.filter(({ logId }) => !unopened.has(logId));
   return { state: { ...state, logs }, findings: [...others, ...unfinished].sort(worstFirst) };
+}
+
+/** `lost` are the clusters with the same name whose backups ended before those of this cluster began. */
+export function reportRecreation(
+  lost: readonly { readonly clusterId: ClusterId; readonly description: string }[],
+): Finding[] {
+  return lost.map(({ clusterId, description }) => ({
+    code: 'CLUSTER_RECREATED',
+    message:
+      `This cluster has none of the entries of an earlier one with the same name: ${description} ` +
+      'To restore that one, stop the applications, save the new entries with `vlog-dr log read`, start the ' +
+      'MetaStore and the LogServers on empty directories, and run ' +
+      `\`${nextCommand('restore', '--to', 'latest', '--from', clusterId)}\`. ` +
+      'If you have started over on purpose, run `vlog-dr backup --as-production`.',
+    next: null,
+  }));
 }

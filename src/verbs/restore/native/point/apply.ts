@@ -225,6 +225,8 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
     await applyRestorePoint({ ...cut, cluster, target, plan, journal, adoptClusterId });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
     const losses = lossText(plan);
+    // Another run may have made the restore a copy since this plan was made.
+    const { replaces } = (await readRestoreState(target)) ?? plan;
     return {
       results: { restored },
       text: listOf(
@@ -232,7 +234,7 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
           'restored up to that point. Appends are accepted again.',
         timingText(plan),
         ...losses,
-        plan.replaces.length === 0 && roleText(plan),
+        replaces.length === 0 && roleText({ ...plan, replaces }),
         laterText(plan),
         newClusterId &&
           `The cluster's id is now ${newClusterId}. Clients need the changed configuration, and a restart.`,

@@ -1,0 +1,29 @@
+import { z } from 'zod';
+import { clusterIdSchema, digestSchema } from '../../core/codec/common.ts';
+import type { ClusterId } from '../../core/ids.ts';
+import { readUnlessNewer } from '../repository.ts';
+import type { ArchiveLocation } from './moments/periods.ts';
+import { decodeSigned, encodeDocument, withDigest } from './snapshots/format.ts';
+
+/** The operator's statement that a cluster was meant to start without the entries of an earlier one with its name. */
+const newStartSchema = z.strictObject({
+  schemaVersion: z.literal(1),
+  kind: z.literal('new-start'),
+  clusterId: clusterIdSchema,
+  digest: digestSchema,
+});
+
+const newStartKey = (cluster: ClusterId): string => `clusters/${cluster}/new-start.json`;
+
+export async function recordNewStart({ repository, clusterId }: ArchiveLocation): Promise<void> {
+  const document = withDigest({ schemaVersion: 1, kind: 'new-start', clusterId });
+  await repository.put(newStartKey(clusterId), encodeDocument(document));
+}
+
+/** A damaged record counts as absent, so the operator is asked again. */
+export async function isNewStart({ repository, clusterId }: ArchiveLocation): Promise<boolean> {
+  const found = await readUnlessNewer(repository, newStartKey(clusterId), (bytes) =>
+    decodeSigned(newStartSchema, bytes),
+  );
+  return found?.ok === true && found.value.clusterId === clusterId;
+}
