@@ -79,15 +79,17 @@ async function assessNewLogs(
   // A first judgement without the newest cut spares a healthy cluster the requests.
   const suspected = findLossWithNewLogs(state);
   if (suspected === undefined) return [];
-  const cut = await ignoreDrError(() => findNewestCut(points, clusterId));
+  const latest = await ignoreDrError(() => previewLatest(points, { clusterId, name, isLost: true }));
+  // A restored cluster that was lost before its first moment returns to the cut from which it was restored.
+  const cut = (await ignoreDrError(() => findNewestCut(points, clusterId))) ?? latest?.cut;
   const backedUp =
     cut?.logs.map(({ logId }) => logId) ?? suspected.lost.filter((logId) => withEntries.has(logId));
   const loss = findLossWithNewLogs(state, new Set(backedUp));
   if (loss === undefined) return [];
-  const latest = await ignoreDrError(() => previewLatest(points, { clusterId, name, isLost: true }));
-  if (latest === undefined || isOwnHistory(latest, clusterId))
+  if (latest === undefined || (isOwnHistory(latest, clusterId) && cut?.cluster.id === clusterId))
     return [reportLossWithNewLogs(loss, cut && describeCut(cut))];
-  return [reportLossWithNewLogs({ ...loss, isReplaced: true }, describeCut(latest.cut))];
+  const obstacle = isOwnHistory(latest, clusterId) ? 'backups of the source' : 'outdated id';
+  return [reportLossWithNewLogs({ ...loss, obstacle }, describeCut(latest.cut))];
 }
 
 /**

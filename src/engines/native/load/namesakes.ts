@@ -1,5 +1,6 @@
 import { ignoreDrError } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
+import type { ClusterProgress } from '../../../core/lineage.ts';
 import { DAY_MS } from '../../../core/quantities.ts';
 import { clustersIn, findFirstBackupTime } from '../../../repository/identity.ts';
 import type { ArchiveLocation } from '../../../repository/native/moments/periods.ts';
@@ -44,13 +45,20 @@ export async function listLostNamesakes(
   { clusters, now }: { readonly clusters: readonly ClusterId[]; readonly now: number },
 ): Promise<ClusterId[]> {
   const { lineage, points } = histories;
-  const others = clusters.filter((id) => id !== clusterId);
+  const others = clusters
+    .filter((id) => id !== clusterId)
+    .flatMap((id) => [id, ...lineage.listSuccessors(id)]);
   if (others.length === 0 || lineage.findRestore(clusterId) !== undefined) return [];
   const location = { repository: points.repository, clusterId };
   const start = await findRecentStart(location, now);
   if (start === undefined || (await isNewStart(location))) return [];
   const namesakes = await histories.listProgress(await filterNamesakes(histories, others, name));
-  return namesakes.filter(({ lastAt }) => lastAt > 0 && lastAt <= start).map((one) => one.clusterId);
+  const hasEnded = ({ clusterId: id, lastAt }: ClusterProgress): boolean => {
+    // A restored cluster may have been lost before its first moment.
+    const activeUntil = Math.max(lastAt, lineage.findRestore(id)?.restoredAt ?? 0);
+    return activeUntil > 0 && activeUntil <= start;
+  };
+  return namesakes.filter(hasEnded).map((one) => one.clusterId);
 }
 
 /** Describes the clusters that a running one may have been meant to continue. Throws `PortError`. */

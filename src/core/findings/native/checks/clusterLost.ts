@@ -81,9 +81,14 @@ export interface LossWithNewLogs {
   readonly lost: readonly LogId[];
   /** The logs on the new disks. Some may have the name of a lost one. */
   readonly created: readonly LogId[];
-  /** A restore had replaced the configured cluster, so its own backups may not be the wanted ones. */
-  readonly isReplaced?: boolean;
+  /** Why the configured cluster's own backups, which `restore-in-place` reads, may not be the wanted ones. */
+  readonly obstacle?: keyof typeof OBSTACLES;
 }
+
+const OBSTACLES = {
+  'outdated id': 'the configuration has the id from before an earlier restore',
+  'backups of the source': 'that backup belongs to the cluster from which this one was restored',
+};
 
 /**
  * Judges by what the servers hold of the backed-up logs. `backedUp` are the logs of the newest moment or restore
@@ -115,7 +120,7 @@ export function findLossWithNewLogs(
 
 /** `newest` describes the newest restore point or archived moment. */
 export function reportLossWithNewLogs(
-  { lost, created, isReplaced }: LossWithNewLogs,
+  { lost, created, obstacle: known }: LossWithNewLogs,
   newest: string | undefined,
 ): Finding {
   const loss =
@@ -124,8 +129,8 @@ export function reportLossWithNewLogs(
   const startOver =
     `stop what creates logs, save the new entries with \`vlog-dr log read ${created[0]}\`${created.length > 1 ? ' and likewise for the other new logs' : ''}, ` +
     'start the MetaStore and the LogServers on empty directories, and run `vlog-dr guide`';
-  const obstacle = isReplaced
-    ? 'the configuration has the id from before an earlier restore'
+  const obstacle = known
+    ? OBSTACLES[known]
     : created.some((logId) => lost.includes(logId)) && 'a new log has taken the name of an old one';
   if (obstacle)
     return {
