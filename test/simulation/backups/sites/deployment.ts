@@ -1,3 +1,4 @@
+import { backupNow } from '../../../../src/engines/native/backup/backupChains.ts';
 import { clientPorts } from '../../../../src/engines/native/cluster.ts';
 import { VirtualLog } from '../../../../src/log/client/virtualLog.ts';
 import { SimFollower } from '../archive/follower.ts';
@@ -76,6 +77,8 @@ export class Deployment {
     );
     // A follower stores the moments of idle logs only at intervals, and reports them in between.
     this.archivedUntil = began;
+    // A real follower also saves the chains, which a restore with read-only access could not.
+    if (this.isUnrecorded) await backupNow(this.site.open());
   }
 
   async work(): Promise<void> {
