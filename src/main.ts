@@ -32,11 +32,19 @@ async function run(
   const typed = typedIn(argv);
   const { app, cleanUp } = await createApp(invocation.values, { version, typed }, io);
   try {
-    const command = runInvocation({ ...app, typed }, invocation);
+    const command = runCommand({ ...app, typed }, invocation);
     return await (invocation.spec.endsItself ? command : orInterrupted(io, command));
   } finally {
     await cleanUp();
   }
+}
+
+async function runCommand(app: App, invocation: Invocation<App>): Promise<ExitCode> {
+  const { spec, values } = invocation;
+  const isRecovery = spec.options?.some(([flags]) => flags === '--apply');
+  if (!isRecovery) return await runInvocation(app, invocation);
+  const { withUnusableServers } = await import('./verbs/unusableServers.ts');
+  return await withUnusableServers(app, runInvocation(app, invocation), values.apply !== true);
 }
 
 async function reportFailure(error: unknown, argv: readonly string[], io: ProcessIo): Promise<ExitCode> {

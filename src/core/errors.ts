@@ -127,6 +127,9 @@ export class UnknownVersion extends PortError {
   }
 }
 
+/** The server has answered, so it is running. However, the answer is an unknown error, or cannot be decoded. */
+export class UnexpectedReply extends PortError {}
+
 /** The object is in an archive storage class. It is listed, but cannot be read until it is restored there. */
 export class ArchivedObject extends PortError {}
 

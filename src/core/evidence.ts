@@ -9,7 +9,8 @@ import type { StoreKind } from './logletKinds.ts';
 import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from './logletState.ts';
 import type { RegisterLimit } from './registerSize.ts';
 
-export type AccessFailure = 'credentials' | 'tls';
+/** Why this machine cannot use a running server. `reply` stands for an answer that it did not expect. */
+export type AccessFailure = 'credentials' | 'tls' | 'reply';
 
 /** A server that other servers can reach. */
 export interface Sighting {
@@ -34,7 +35,6 @@ export type ServerAnswer =
   | {
       readonly kind: 'silent';
       readonly detail: string;
-      /** The server is running, but it rejected our credentials, or the TLS handshake failed. */
       readonly accessFailure?: AccessFailure;
       /**
        * Present if other servers can reach this one. Only an assessment asks them, and no proof depends on

@@ -107,6 +107,7 @@ const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = 
   SERVER_UNREACHABLE: 'risk',
   SERVER_WAITING: 'risk',
   SERVER_UNREACHABLE_FROM_HERE: 'risk',
+  UNEXPECTED_REPLY: 'risk',
   CREDENTIALS_REFUSED: 'risk',
   TLS_FAILED: 'risk',
   STORAGE_FAILED: 'risk',

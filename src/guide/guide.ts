@@ -334,6 +334,8 @@ function guidanceText(
 function withoutProposal({ verdict, practice }: Guidance, assessment: Assessment, config: AnyConfig): string {
   if (verdict === 'unreachable') return whereNothingAnswers(config);
   if (verdict !== 'ok') return adviseWithoutPlaybook(assessment);
+  const unchecked = assessment.findings.find(({ code }) => code === 'PARTITIONS_NOT_CALLED');
+  if (unchecked !== undefined) return `${unchecked.message}\nNext: \`vlog-dr doctor\``;
   return (
     'Nothing needs to be done. ' +
     `Next: practise on a temporary cluster with \`vlog-dr drill run ${practice}\``

@@ -160,6 +160,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   STORAGE_DATA_LOSS: ['A node is marked as having lost records.', 'Do not delete its directory.'],
   REGISTERS_DIFFER: ['The nodes report contradictory information.', 'Do not change anything yet.'],
   SERVICES_MISSING: ['The metadata store lacks deployments or rules that the partitions use.'],
+  UNEXPECTED_REPLY: ['A server answers, but not as expected.', 'Do not declare it lost.'],
   CREDENTIALS_REFUSED: ['A server refuses the credentials of this machine.', 'Do not declare it lost.'],
   TLS_FAILED: ['The TLS handshake with a server fails.', 'Do not declare it lost.'],
   STORAGE_FAILED: ['A node answers, but has stopped storing records.', 'Do not stop another node.'],
@@ -200,6 +201,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   STANDBY_DEGRADED: ['The standby is behind, or some of its nodes do not work.'],
   STANDBY: ['These nodes are a standby.'],
   SERVICES_NONE: ['No service is registered.'],
+  PARTITIONS_NOT_CALLED: ['The partitions could not be called.'],
   SNAPSHOT_REPOSITORY_NONE: ['The partitions have no snapshot repository.'],
 };
 

@@ -1,4 +1,4 @@
-import { randomInt } from 'node:crypto';
+import { randomInt, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
@@ -56,6 +56,7 @@ const MEANINGS: readonly (readonly [RegExp, string])[] = [
     /^CERT_NOT_YET_VALID$/,
     "its certificate is not valid yet, or this machine's clock is behind: correct the clock",
   ],
+  [/^CLIENT_CERT_EXPIRED$/, 'renew the certificate, or correct the clock'],
   [/ALERT_CERTIFICATE_EXPIRED/, 'it reports that the client certificate has expired: renew the certificate'],
   [
     /ALERT_(BAD_CERTIFICATE|CERTIFICATE_UNKNOWN|UNKNOWN_CA|CERTIFICATE_REQUIRED|HANDSHAKE_FAILURE)/,
@@ -75,6 +76,33 @@ const MEANINGS: readonly (readonly [RegExp, string])[] = [
 export function tlsFailure(codes: readonly string[]): string | undefined {
   for (const [pattern, meaning] of MEANINGS) if (codes.some((code) => pattern.test(code))) return meaning;
   return undefined;
+}
+
+/** Returns the end of a certificate's validity, if that has passed. The certificate is in PEM format. */
+export function findExpiry(certificate: string | undefined): string | undefined {
+  if (!certificate) return undefined;
+  const { validTo } = new X509Certificate(certificate);
+  return Date.parse(validTo) < Date.now() ? validTo : undefined;
+}
+
+/**
+ * Many servers reject a client certificate by closing the connection without a reason. Returns the error for
+ * such a connection if ours has expired. It counts as a TLS failure, so do not use it if a change may have been sent.
+ */
+export function explainClosedConnection(certificate: string | undefined): Error | undefined {
+  const expiry = findExpiry(certificate);
+  if (expiry === undefined) return undefined;
+  const message = `the server closed the connection, and the client certificate expired on ${expiry}`;
+  return Object.assign(new Error(message), { code: 'CLIENT_CERT_EXPIRED' });
+}
+
+export function isClosedConnection(error: unknown): boolean {
+  return errorCodes(error).some((code) => ['UND_ERR_SOCKET', 'ECONNRESET', 'EPIPE'].includes(code));
+}
+
+/** A proxy sends these statuses if the server behind it is down. Any other status shows that something runs. */
+export function isBackendDown(status: number): boolean {
+  return status >= 502 && status <= 504;
 }
 
 /**

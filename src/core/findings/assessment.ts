@@ -115,7 +115,7 @@ const restateNodeSchema = z.object({
    */
   signOfLife: z.string().exactOptional(),
   /** Present if the node rejected our credentials, or the TLS handshake failed. */
-  accessFailure: z.enum(['credentials', 'tls']).exactOptional(),
+  accessFailure: z.enum(['credentials', 'tls', 'reply']).exactOptional(),
   /** Present if its log-server has stopped storing records after a write error. */
   isStorageFailed: z.literal(true).exactOptional(),
 });

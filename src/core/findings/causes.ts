@@ -61,7 +61,7 @@ function toCause(first: GroupedFinding, group: readonly GroupedFinding[]): Cause
     group.length > 1 ? ` \`vlog-dr assess --verbose\` shows ${group.length - 1} more of this kind.` : '';
   const message =
     isOfMany && many !== undefined
-      ? many({ logs: logsText(logs), servers: listed(servers) })
+      ? many({ logs: logsText(logs), servers: listed(servers), first: first.message })
       : `${first.message}${more}`;
   const { severity, code, playbook } = first;
   return { severity, code, message, logs, servers, playbook, next: commandForAll(group) };

@@ -1,4 +1,5 @@
 import { type NextCommand, nextCommand } from '../commandLine.ts';
+import type { AccessFailure } from '../evidence.ts';
 import type { LogId, LogletId } from '../ids.ts';
 import { capital } from '../text.ts';
 
@@ -48,6 +49,8 @@ interface Explanation {
     /** The affected logs as text, such as `logs 1–60`. */
     readonly logs: string;
     readonly servers: string;
+    /** The message of the first finding. */
+    readonly first: string;
   }) => string;
 }
 
@@ -57,6 +60,12 @@ interface Explanation {
  * `next` is chosen. The playbooks and commands are for native clusters; a finding of a Restate cluster names
  * its own.
  */
+const ACCESS_FAILED: Explanation = {
+  severity: 'warning',
+  next: nextCommand('doctor'),
+  many: ({ servers, first }) => `${servers} are running, but were not examined. ${first}`,
+};
+
 const CODES = {
   // Listed before all findings about missing parts of its logs, because finishing the restore supplies those
   // parts.
@@ -215,20 +224,9 @@ const CODES = {
       `The partitions of ${logs} do not answer calls, although their logs take records. ` +
       '`vlog-dr assess --verbose` shows what is known of the cause.',
   },
-  CREDENTIALS_REFUSED: {
-    severity: 'warning',
-    next: nextCommand('doctor'),
-    many: ({ servers }) =>
-      `${servers} are running, but reject this machine's credentials. They were not examined. ` +
-      'Check the token and its role.',
-  },
-  TLS_FAILED: {
-    severity: 'warning',
-    next: nextCommand('doctor'),
-    many: ({ servers }) =>
-      `The TLS handshakes with ${servers} failed. They were not examined. ` +
-      'Check the CA file, the certificates and the clocks.',
-  },
+  CREDENTIALS_REFUSED: ACCESS_FAILED,
+  UNEXPECTED_REPLY: ACCESS_FAILED,
+  TLS_FAILED: ACCESS_FAILED,
   STORAGE_FAILED: {
     severity: 'warning',
     many: ({ servers }) =>
@@ -408,6 +406,7 @@ const CODES = {
   STANDBY_DEGRADED: { severity: 'warning' },
   STANDBY: { severity: 'info' },
   SERVICES_NONE: { severity: 'info' },
+  PARTITIONS_NOT_CALLED: { severity: 'info' },
   SNAPSHOT_REPOSITORY_NONE: { severity: 'info' },
   PARTITION_SNAPSHOTS_UNCHECKED: { severity: 'info' },
   LOG_NOT_EXAMINED: { severity: 'info' },
@@ -454,3 +453,10 @@ function rankOf({ code }: RankedFinding): number {
 export function hasProblem(findings: readonly Finding[]): boolean {
   return findings.some((finding) => severityOf(finding) !== 'info');
 }
+
+/** The finding for a running server that this machine cannot use. */
+export const ACCESS_CODES: Readonly<Record<AccessFailure, FindingCode>> = {
+  credentials: 'CREDENTIALS_REFUSED',
+  tls: 'TLS_FAILED',
+  reply: 'UNEXPECTED_REPLY',
+};

@@ -56,6 +56,8 @@ const REMEDIES: Readonly<Partial<Record<FindingCode, string>>> = {
   SEGMENTS_WITHHELD: 'Release the logs with `vlog-dr restore-point release`.',
   PARTITION_UNUSABLE: WORKERS,
   PARTITION_UNDER_REPLICATED: WORKERS,
+  UNEXPECTED_REPLY:
+    'Remove the cause that the reply names. If the server cannot be repaired, stop it, and assess again.',
   CREDENTIALS_REFUSED: 'Configure a token or a certificate that the servers accept, with a sufficient role.',
   TLS_FAILED:
     'Correct `caFile`, `certFile` and `keyFile`, renew any expired certificate, and check the clocks.',

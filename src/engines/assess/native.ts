@@ -36,6 +36,7 @@ import type { Cluster } from '../native/cluster.ts';
 import { describeLostNamesakes } from '../native/load/namesakes.ts';
 import { judge } from '../native/observe/clusterState.ts';
 import { lastTestRestore, newestPoint } from './backups.ts';
+import { WatchedReads } from './failedReads.ts';
 import { observeArchive } from './nativeArchive.ts';
 import { assessReplacement, assessRestore, findRestoredCut, readRestoredLogs } from './totalLoss.ts';
 
@@ -51,9 +52,12 @@ interface AssessOptions {
  * are therefore confirmed by a second observation.
  */
 export async function assessNative(
-  cluster: Cluster,
+  given: Cluster,
   { chooseNext = () => null, isRoutine = false }: AssessOptions = {},
 ): Promise<Assessment> {
+  const reads = given.archive && new WatchedReads(given.archive.repository, given.clusterId);
+  const cluster =
+    reads && given.archive ? { ...given, archive: given.archive.withRepository(reads.view) } : given;
   const readRestore = () => ignorePortError(() => readRestoreState(cluster));
   const [restoreBefore, first] = await Promise.all([readRestore(), judge(cluster)]);
   const isDoubtful = first.findings.some((finding) => PASSING.has(finding.code));
@@ -89,6 +93,7 @@ export async function assessNative(
     ...reportRecreation(namesakes),
     ...findUnrestorable({ ...point, ...tested }),
   ];
+  findings.push(...(reads?.report(findings) ?? []));
   findings.push(...findArchiveProblems(archived, findings));
   const report = buildReport({
     cluster: { id: cluster.clusterId, name: cluster.name },
@@ -102,7 +107,8 @@ export async function assessNative(
   const hasBackups = archived?.newest !== undefined || data.size > 0;
   const cut = hasBackups ? undefined : await findRestoredCut(cluster, restoreAfter);
   const newest = cut && { at: cut.at, entries: sumEnds(cut.logs) };
-  const ifAllLost = estimateTotalLoss(newest ? { newest } : archived, report.logs);
+  const isUnread = findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE');
+  const ifAllLost = isUnread ? undefined : estimateTotalLoss(newest ? { newest } : archived, report.logs);
   return { ...report, ...point, ...tested, ...omitUndefined({ archive: archived?.report, ifAllLost }) };
 }
 

@@ -1,4 +1,4 @@
-import { ignorePortError, isPortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, messageOf } from '../../core/errors.ts';
 import { findDivergence } from '../../core/findings/divergence.ts';
 import { findFilling } from '../../core/findings/metaStore.ts';
 import { listAnswered, type NodeEvidence } from '../../core/restate/evidence.ts';
@@ -8,6 +8,7 @@ import { judgeStandby, type StandbyObservation } from '../../core/restate/standb
 import { SCHEMA } from '../../core/restate/values.ts';
 import { momentText, plural } from '../../core/text.ts';
 import { describeNonVoters } from '../../core/voters.ts';
+import { classifyAccessFailure } from '../../system/accessFailure.ts';
 import { pollUntil } from '../../system/retry.ts';
 import { describeUnusable, usableAdmins } from '../restate/client/adminApi.ts';
 import type { NodeControl } from '../restate/cluster.ts';
@@ -137,7 +138,10 @@ async function checkAdminApi({ cluster }: RestateContext): Promise<DoctorCheck> 
   const check = 'Admin API';
   const admins = await cluster.admins();
   const usable = usableAdmins(admins);
-  if (usable.length > 0) return passed(check, usable.join(', '));
+  if (usable.length > 0) {
+    const rows = await attempt(() => cluster.queryApplication('SELECT 1'));
+    return isPortError(rows) ? failed(check, rows.detail) : passed(check, usable.join(', '));
+  }
   const advice = admins.length > 0 ? '; map one of these addresses with `dial`' : '';
   return failed(check, `${describeUnusable(admins)}${advice}`);
 }
@@ -148,7 +152,17 @@ async function checkStore({ cluster }: RestateContext): Promise<DoctorCheck> {
   try {
     const { health, members } = await registers.health({ comparesMembers: true });
     const down = members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
-    if (health === 'lost') return failed(check, 'it has no working majority');
+    if (health === 'lost') {
+      const error = await attempt(() => registers.readAll());
+      if (registers.description.kind === 'object-store' && isPortError(error)) throw error;
+      const obstacle = classifyAccessFailure(error)
+        ? messageOf(error)
+        : members.find((one) => one.obstacle)?.obstacle;
+      return failed(
+        check,
+        obstacle ? `it answers, but cannot be used (${obstacle})` : 'it has no working majority',
+      );
+    }
     const [diverged] = findDivergence({ members });
     if (diverged !== undefined) return failed(check, diverged.message);
     const [filling] = findFilling({ kind: registers.description.kind, members });

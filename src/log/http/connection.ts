@@ -2,7 +2,15 @@ import type { Socket } from 'node:net';
 import { Agent, buildConnector, type Dispatcher } from 'undici';
 import { omitUndefined } from '../../core/compare.ts';
 import { DrError, isFailure, PortError } from '../../core/errors.ts';
-import { errorCodes, isOverheard, NOT_SENT, parseSocketPath, tlsFailure } from '../../system/network.ts';
+import {
+  errorCodes,
+  explainClosedConnection,
+  isClosedConnection,
+  isOverheard,
+  NOT_SENT,
+  parseSocketPath,
+  tlsFailure,
+} from '../../system/network.ts';
 
 /** How a client authenticates itself and verifies the server. `ca`, `cert` and `key` are in PEM format. */
 export interface Credentials {
@@ -81,7 +89,9 @@ export class Connection {
 
   /** Sends a request whose response is read as a stream. */
   request(call: Call) {
-    return this.#agent.request(this.#requestOptions(call));
+    return this.#agent
+      .request(this.#requestOptions(call))
+      .catch((error: Error) => Promise.reject(this.#explainHangUp(call, error)));
   }
 
   /** Switches a connection to another protocol. The caller must close the socket. */
@@ -122,7 +132,7 @@ export class Connection {
         },
         onResponseData: (_, chunk) => void chunks.push(chunk),
         onResponseEnd: () => resolve({ status, body: Buffer.concat(chunks) }),
-        onResponseError: (_, error) => reject(this.#explainHangUp(error)),
+        onResponseError: (_, error) => reject(this.#explainHangUp(call, error)),
       });
     }).finally(() => clearTimeout(timer));
   }
@@ -131,7 +141,9 @@ export class Connection {
    * A TLS server closes the connection without a reply when it receives plain HTTP. So does a server that
    * crashes.
    */
-  #explainHangUp(error: Error): Error {
+  #explainHangUp({ changes }: Call, error: Error): Error {
+    if (this.#origin.startsWith('https:') && !changes && isClosedConnection(error))
+      return explainClosedConnection(this.credentials().cert) ?? error;
     const isPlainHangUp = this.#origin.startsWith('http:') && errorCodes(error).includes('UND_ERR_SOCKET');
     if (!isPlainHangUp || this.#hasAnswered) return error;
     const message = `${error.message} (if the server uses TLS, its address must start with https://)`;

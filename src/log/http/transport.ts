@@ -1,8 +1,9 @@
 import { z } from 'zod';
 import { tryDecodeJson } from '../../core/codec/chain.ts';
 import { compiled, SameText } from '../../core/codec/remembered.ts';
-import { messageOf, NotOffered, PortError } from '../../core/errors.ts';
+import { messageOf, NotOffered, PortError, UnexpectedReply } from '../../core/errors.ts';
 import { Semaphore } from '../../system/concurrency.ts';
+import { isBackendDown } from '../../system/network.ts';
 import type { Answer } from '../logServer.ts';
 import { isUnsupportedCall, upgradeDamageLists } from '../wire/earlierReplies.ts';
 import { errorBodySchema, refusedSchema } from '../wire/logServer.ts';
@@ -199,15 +200,19 @@ function refused(call: Call, status: number, text: string): PortError {
   // With 503 or 4xx, the server rejected the request before executing it. Any other failure may have come
   // later.
   const nothingDone = status === 503 || (status >= 400 && status < 500);
+  const Failure = reason === undefined && isBackendDown(status) ? PortError : UnexpectedReply;
   if (nothingDone || call.changes !== true)
-    return new PortError('unavailable', { subject, message, isTransient: status >= 500 });
-  return new PortError('outcomeUnknown', { subject, message });
+    return new Failure('unavailable', { subject, message, isTransient: status >= 500 });
+  return new Failure('outcomeUnknown', { subject, message });
 }
 
 /** The error for a response that cannot be decoded. If the call changes state, its outcome is unknown. */
 export function broken(call: Call, problem: string): PortError {
   const failure = call.changes === true ? 'outcomeUnknown' : 'corrupt';
-  return new PortError(failure, { subject: call.subject, message: `the answer cannot be read: ${problem}` });
+  return new UnexpectedReply(failure, {
+    subject: call.subject,
+    message: `the answer cannot be read: ${problem}`,
+  });
 }
 
 export function decodeAnswer<T>(call: Call, schema: z.ZodType<T>, reply: Reply): Answer<T> {

@@ -17,11 +17,13 @@ import {
   NotOffered,
   PORT_FAILURES,
   PortError,
+  UnexpectedReply,
   UnknownVersion,
 } from '../../core/errors.ts';
 import { compareMoments } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { RegisterLimit } from '../../core/registerSize.ts';
+import { isBackendDown } from '../../system/network.ts';
 import { type BatchedCall, batchCalls } from '../http/batchedCalls.ts';
 import {
   type Call,
@@ -212,16 +214,18 @@ function refused(call: Call, status: number, text: string): PortError | DrError 
   if (!decoded.ok) {
     const message = `answered ${status} without an explanation, so it is not a MetaStore server`;
     if (status === 401 || status === 403) return new PortError('denied', { subject, message });
-    return new PortError(call.changes === true ? 'outcomeUnknown' : 'unavailable', { subject, message });
+    const Failure = isBackendDown(status) ? PortError : UnexpectedReply;
+    return new Failure(call.changes === true ? 'outcomeUnknown' : 'unavailable', { subject, message });
   }
   const { failure, message, code } = decoded.value.error;
   if (code === 'E_WRONG_CLUSTER') return new DrError(code, { message });
   if (code === 'E_UNKNOWN_VERSION') return new UnknownVersion(subject);
   const known = PORT_FAILURES.find((one) => one === failure);
+  if (known === 'unavailable' && status !== 500) return new UnexpectedReply(known, { subject, message });
   if (known !== undefined && status !== 500) return new PortError(known, { subject, message });
   // The server failed while it was executing the request, so how far it got is unknown.
   if (known === 'corrupt') return new PortError(known, { subject, message });
-  return new PortError(call.changes === true ? 'outcomeUnknown' : 'unavailable', { subject, message });
+  return new UnexpectedReply(call.changes === true ? 'outcomeUnknown' : 'unavailable', { subject, message });
 }
 
 /**
@@ -234,5 +238,5 @@ function broken({ subject, changes }: Call, problem: string): PortError {
     `the answer cannot be read (${text}), so the server is not a MetaStore server, ` +
     'or runs a different version';
   if (changes === true) return new PortError('outcomeUnknown', { subject, message });
-  return new PortError('unavailable', { subject, message, isTransient: false });
+  return new UnexpectedReply('unavailable', { subject, message, isTransient: false });
 }

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { ACL, type Client, createClient, Id, Permission, type Stat } from 'node-zookeeper-client';
 import { toBuffer } from '../../core/codec/common.ts';
 import { messageOf } from '../../core/errors.ts';
-import { errorCodes, tlsFailure } from '../../system/network.ts';
+import { errorCodes, explainClosedConnection, isClosedConnection, tlsFailure } from '../../system/network.ts';
 import type { ZooKeeperServer } from './address.ts';
 import type { DigestAuth } from './credentials.ts';
 import { ConnectionLost, explainUndecoded } from './failures.ts';
@@ -80,11 +80,19 @@ export class Connection {
       }
     });
     socket.on('error', (error) => {
+      if (isClosedConnection(error)) return;
       const codes = errorCodes(error);
       const refusal = tlsFailure(codes);
       this.destroy(refusal ?? codes[0] ?? error.message, refusal !== undefined, error);
     });
-    socket.on('close', () => this.destroy('the server closed the connection'));
+    let hasSession = false;
+    client.once('connected', () => {
+      hasSession = true;
+    });
+    socket.on('close', () => {
+      const expired = hasSession ? undefined : explainClosedConnection(tls?.cert?.toString());
+      this.destroy(expired?.message ?? 'the server closed the connection', expired !== undefined, expired);
+    });
     client.on('expired', () => this.destroy('the session expired'));
     client.on('authenticationFailed', () => this.destroy('the server rejected the credentials', true));
     this.#client = client;

@@ -1,9 +1,9 @@
-import { errorCodes, tlsFailure } from '../../system/network.ts';
+import { errorCodes, explainClosedConnection, isClosedConnection, tlsFailure } from '../../system/network.ts';
 import type { ZooKeeperServer } from './address.ts';
 import { openSocket, type ZooKeeperTls } from './socket.ts';
 
 export type ServerStatus =
-  /** With `isRefused`, the server answers, but the TLS handshake fails. */
+  /** With `isRefused`, a server answers, but it fails the TLS handshake or is not ZooKeeper. */
   | { readonly state: 'unreachable'; readonly reason: string; readonly isRefused?: boolean }
   /** The server runs but is not part of a quorum, so it refuses all sessions, even for reads. */
   | { readonly state: 'noQuorum' }
@@ -27,20 +27,24 @@ export function readServerStatus(
     let text = '';
     let reason = 'it closed the connection without a response';
     let refusal: string | undefined;
+    let isClosedByServer = true;
     const socket = openSocket(server, tls, () => socket.write('srvr'));
     const timer = setTimeout(() => socket.destroy(new Error(`no response in ${timeoutMs} ms`)), timeoutMs);
     socket.on('data', (chunk: Buffer) => {
       text = `${text}${chunk}`.slice(0, 4_096);
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
+      isClosedByServer = isClosedConnection(error);
       refusal = tlsFailure(errorCodes(error));
       reason = refusal ?? error.code ?? error.message;
     });
     socket.on('close', () => {
       clearTimeout(timer);
+      const expired = isClosedByServer ? explainClosedConnection(tls?.cert?.toString()) : undefined;
+      if (expired !== undefined) reason = expired.message;
       resolve(
         text === ''
-          ? { state: 'unreachable', reason, ...(refusal && { isRefused: true }) }
+          ? { state: 'unreachable', reason, ...((refusal || expired) && { isRefused: true }) }
           : parseStatus(text),
       );
     });
@@ -51,7 +55,8 @@ function parseStatus(text: string): ServerStatus {
   const mode = /^Mode: (\S+)/m.exec(text)?.[1];
   if (mode === 'read-only' || text.includes('not currently serving requests')) return { state: 'noQuorum' };
   if (text.includes('not in the whitelist')) return { state: 'undisclosed' };
-  if (mode === undefined) return { state: 'unreachable', reason: 'the response is not from ZooKeeper' };
+  if (mode === undefined)
+    return { state: 'unreachable', reason: 'the response is not from ZooKeeper', isRefused: true };
   return {
     state: 'serving',
     mode,

@@ -47,6 +47,10 @@ export class SetBackups {
     this.writtenBy = deps.writtenBy;
   }
 
+  withRepository(repository: Repository): SetBackups {
+    return new SetBackups({ repository, clock: this.#clock, writtenBy: this.writtenBy });
+  }
+
   /**
    * The backup is durable when this resolves. `there` means that the newest backup already holds exactly this
    * set.

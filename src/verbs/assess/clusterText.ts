@@ -1,5 +1,6 @@
 import { grouped } from '../../core/compare.ts';
 import type { AssessedServer, Assessment } from '../../core/findings/assessment.ts';
+import { ACCESS_CODES } from '../../core/findings/finding.ts';
 import { isEnsemble } from '../../core/logletKinds.ts';
 import { describeRates } from '../../core/restate/restore/restoreTime.ts';
 import { versionsText } from '../../core/restate/text.ts';
@@ -50,6 +51,10 @@ function metaStoreText({ metaStore, cluster, findings, logs }: Assessment): stri
   const missing = silent.length > 0 && silent.length < members.length ? `; ${names(silent)} unreachable` : '';
   const without = logs.filter((log) => log.chainFrom === 'evidence').map((log) => log.logId);
   const wrong = findings.find(({ code }) => code in METASTORE_STATES);
+  // On Restate, only the findings about access say why the store could not be read.
+  const isHidden = findings.some(({ code }) => Object.values<string>(ACCESS_CODES).includes(code));
+  if (health === 'lost' && isHidden && findings.every(({ code }) => !code.startsWith('METASTORE_')))
+    return [`MetaStore   WARN  ${kind}, no access`];
   const [word, state] =
     health === 'lost' &&
     !['METASTORE_UNREACHABLE', 'METASTORE_ACCESS_FAILED', 'METASTORE_SPLIT'].includes(wrong?.code ?? '')
@@ -96,6 +101,8 @@ function serverName({ id, node }: AssessedServer): string {
 }
 
 function backupText({ backup, findings }: Assessment): string {
+  if (backup.lastVersion === null && findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE'))
+    return 'Backup      WARN  unknown, because the repository could not be read';
   if (backup.lastVersion === null)
     return findings.some(({ code }) => code === 'RESTORE_UNFINISHED')
       ? 'Backup      INFO  the restored cluster is backed up after the restore'

@@ -12,6 +12,10 @@ type Status = 'OK' | 'WARN' | 'DOWN' | 'LOST';
 
 const ROLLBACKS: ReadonlySet<string> = new Set(['TAIL_WENT_BACK', 'BACKUP_DIFFERS', 'POSITIONS_REUSED']);
 
+function isMetaStoreUnread({ metaStore, findings }: Assessment): boolean {
+  return metaStore.health === 'lost' && findings.every(({ code }) => code !== 'METASTORE_LOST');
+}
+
 /**
  * Describes one log in full: its chain, the failures that it can still tolerate, its losses, and the verdict
  * of a rebuild.
@@ -31,7 +35,10 @@ export function logText(log: AssessedLog, assessment: Assessment, hasPicture: bo
   return listOf(
     '',
     `Log ${log.logId}: ${log.writable ? taking : takingText(log)}; ${tailText(log)}; ${version}`,
-    isEvidence && '  The MetaStore has no chain of this log. Servers and backups show this one:',
+    isEvidence &&
+      (isMetaStoreUnread(assessment)
+        ? '  The MetaStore could not be read. Servers and backups show this chain:'
+        : '  The MetaStore has no chain of this log. Servers and backups show this one:'),
     ...(hasPicture ? pictureText(logPicture(log, assessment)) : []),
     ...segmentsText(log),
     ...marginText(log),

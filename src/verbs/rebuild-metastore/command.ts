@@ -10,6 +10,7 @@ import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import { observe } from '../../engines/native/observe/observe.ts';
+import { assertDestroyed } from '../../engines/native/observe/usableMetaStore.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
@@ -34,6 +35,7 @@ export const rebuildMetastoreCommand: Command<App, 'rebuild-metastore'> = async 
   requireRegisters(app, observation, options);
   const consent = consentFrom(options, logsIn(observation));
   assertKnownLogs(observation, consent);
+  if (consent.oldMetaStoreDestroyed) await assertDestroyed(cluster.metaStore, into);
   const plan = planRebuild({
     observation,
     clusterName: cluster.name,

@@ -43,10 +43,18 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
   expect(stderr).toContain('--accept-loss billing');
   proxy.inject({ field: 'coordinator', answer: 15, times: 1 });
   expect((await shop.must(4, 'restore', '--resume-subscriptions', ...APPLY)).stderr).toContain('not rewound');
-  proxy.inject({ field: 'coordinator', answer: 30 });
-  const denied = await shop.must(4, 'restore', '--resume-subscriptions', ...APPLY);
-  expect(denied.stdout + denied.stderr).toContain('GROUP_AUTHORIZATION_FAILED');
-  expect(denied.stderr).toContain('--accept-loss billing');
+  for (const [field, answer, cause] of [
+    ['coordinator', 30, 'GROUP_AUTHORIZATION_FAILED'],
+    ['topic', 29, 'TOPIC_AUTHORIZATION_FAILED'],
+    ['group', 35, 'UNSUPPORTED_VERSION'],
+    ['partition', 999, 'Unknown error code 999'],
+    ['group', 14, 'LOAD_IN_PROGRESS'],
+  ]) {
+    proxy.inject({ field, answer });
+    const unchecked = await shop.must(4, 'restore', '--resume-subscriptions', ...APPLY);
+    expect(unchecked.stdout + unchecked.stderr).toContain(cause);
+    expect(unchecked.stderr).toMatch(/could not be checked.*--accept-loss billing/s);
+  }
   proxy.inject(undefined);
   expect(await readItems(shop)).toEqual(['a1', 'b1', 'c1', 'd1']);
 

@@ -1,10 +1,11 @@
 import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DeleteObjectCommand, ListObjectsV2Command } from '@aws-sdk/client-s3';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { describeWith } from '../../support/programs.ts';
 import { rebuiltUnderLoad } from '../../support/restate/rebuiltUnderLoad.ts';
 import { RestateSandbox } from '../../support/restate.ts';
+import { FaultProxy } from '../../support/s3/faultProxy.ts';
 import { type S3, startS3 } from '../../support/s3/s3.ts';
 
 let sandbox: RestateSandbox | undefined;
@@ -17,7 +18,9 @@ describeWith('s3', 'metadata in an object store', () => {
   test('is rebuilt after its bucket is emptied, both under load and after a restart of all nodes', async () => {
     const s3 = await startS3();
     const bucket = await s3.newBucket();
-    keepMetadataIn(s3, bucket);
+    const proxy = await FaultProxy.start(s3.endpoint, 1);
+    onTestFinished(() => proxy.stop());
+    keepMetadataIn({ ...s3, endpoint: proxy.endpoint }, bucket);
     sandbox = await RestateSandbox.up('builtin');
     const { cli, names } = sandbox;
     const found = join(cli.dir, 'found.yaml');
@@ -25,6 +28,16 @@ describeWith('s3', 'metadata in an object store', () => {
     await cli.must(0, 'init', ...node, '--repository', `file://${cli.dir}/backups`, '--out', found);
     expect(await cli.text('found.yaml')).toContain('kind: object-store');
     await rename(found, join(cli.dir, 'vlog-dr.yaml'));
+
+    // A bucket that refuses the nodes is not a lost one.
+    proxy.refusing = '';
+    const { findings } = await cli.json(3, 'assess');
+    expect(findings.map(({ code }) => code)).toContain('METASTORE_UNREACHABLE');
+    expect(findings.map(({ code }) => code)).not.toContain('METASTORE_LOST');
+    console.log(findings);
+    expect((await cli.must(5, 'rebuild-metastore')).stderr).toContain('may need no rebuild');
+    proxy.refusing = undefined;
+
     await rebuiltUnderLoad(sandbox, () => empty(s3, bucket));
 
     await cli.must(0, 'backup');

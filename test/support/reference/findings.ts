@@ -122,6 +122,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   ADDRESS_OUTDATED: 'Restate: the configuration lists the address of a node that has moved or was removed.',
   SERVER_UNREACHABLE_FROM_HERE:
     'A server takes part in the cluster, but this machine cannot reach it. Do not declare it lost.',
+  UNEXPECTED_REPLY: 'A server answers with an unknown error, or with a reply that vlog-dr cannot read.',
   CREDENTIALS_REFUSED: 'A server is running, but rejects the credentials of this machine.',
   TLS_FAILED: 'A server is running, but the TLS handshake with it fails.',
   SUCCESSOR_IMPOSSIBLE: 'The remaining servers are too few, or in too few zones, to host a new loglet.',
@@ -168,6 +169,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   SERVICES_MISSING:
     'Restate: the partitions use other deployments or rules than the metadata store has, and ignore changes to them.',
   SERVICES_NONE: 'Restate: no service is registered.',
+  PARTITIONS_NOT_CALLED:
+    'Restate: partitions could not be tested with a call, usually because this machine cannot use the admin API.',
   SNAPSHOT_REPOSITORY_NONE: 'Restate: no repository for partition snapshots is configured.',
   LOSS_RECORDED: 'A loss was accepted in this log, so acknowledged entries may be missing.',
   ORPHAN: 'A loglet was created but never used.',

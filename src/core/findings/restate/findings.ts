@@ -43,6 +43,9 @@ export function judgeCluster(
   findings: readonly Finding[],
 ): Assessment['verdict'] {
   const isLost = findings.some(({ code }) => code === 'CLUSTER_LOST' || code === 'CLUSTER_REPLACED');
-  if (!isLost && servers.every(({ state }) => state === 'unreachable')) return 'unreachable';
+  const isSilent = servers.every(
+    ({ state, node }) => state === 'unreachable' && node?.accessFailure === undefined,
+  );
+  if (!isLost && isSilent) return 'unreachable';
   return hasProblem(findings) ? 'attention' : 'ok';
 }

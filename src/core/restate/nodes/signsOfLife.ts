@@ -18,6 +18,7 @@ const DESCRIPTIONS: Readonly<Record<SignOfLife['sign'], string>> = {
   relayed: 'it answers queries through another node',
   gossip: 'other nodes report it alive',
   tail: 'a log keeps growing that the reachable nodes could not write alone',
+  reply: 'its address answers, although not as expected',
   credentials: 'a server at its address rejects our credentials',
   tls: 'a server at its address fails the TLS handshake',
 };
@@ -31,7 +32,7 @@ export function describeSign({ sign }: SignOfLife): string {
  * process listens.
  */
 export function showsParticipation({ sign }: SignOfLife): boolean {
-  return sign !== 'credentials' && sign !== 'tls';
+  return sign === 'relayed' || sign === 'gossip' || sign === 'tail';
 }
 
 /** One sentence for each of these nodes that must not be given up because it shows a sign of life. */

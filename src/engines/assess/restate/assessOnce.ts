@@ -16,6 +16,7 @@ import { findIgnoredRegisters } from '../../restate/observe/ignoredServices.ts';
 import { observeRestate, type RestateObservation } from '../../restate/observe/observe.ts';
 import { outdatedStore } from '../../restate/registers/cached.ts';
 import { lastTestRestore, newestPoint } from '../backups.ts';
+import { WatchedReads } from '../failedReads.ts';
 import { withRepository } from './clusterLost.ts';
 import { assessCopies } from './copies.ts';
 import { findArchivedPredecessor, findSealedProduction, findUnfinishedRestore } from './moves.ts';
@@ -24,8 +25,11 @@ import { assessArchive, assessBackup } from './repository.ts';
 import { describeStandby, findStandby } from './standby.ts';
 
 export async function assessOnce(
-  context: RestateContext,
+  given: RestateContext,
 ): Promise<{ assessment: Assessment; observation: RestateObservation }> {
+  const reads = given.backups && new WatchedReads(given.backups.repository, String(given.fingerprint ?? ''));
+  const context =
+    reads && given.backups ? { ...given, backups: given.backups.withRepository(reads.view) } : given;
   const { cluster, clock } = context;
   const { repository } = context.backups ?? {};
   const [observation, snapshotRepository, settings] = await Promise.all([
@@ -88,7 +92,8 @@ export async function assessOnce(
     outdated: await outdatedIn(cluster, observation),
     problems: [...rebuilt.problems.map(({ message }) => message), ...observation.damaged],
   });
-  const findings = await withRepository(context, { observation, findings: checked });
+  const revised = await withRepository(context, { observation, findings: checked });
+  const findings = [...revised, ...(reads?.report(revised) ?? [])];
   const assessment: Assessment = {
     cluster: {
       id: rebuilt.identity?.fingerprint.toString() ?? 'unknown',

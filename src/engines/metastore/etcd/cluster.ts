@@ -1,8 +1,13 @@
 import { z } from 'zod';
 import type { MemberConfig } from '../../../config/members.ts';
-import { messageOf, PortError } from '../../../core/errors.ts';
+import { type DrError, messageOf, PortError, refusal } from '../../../core/errors.ts';
 import { type Comparison, compareMembers } from '../../../log/metastore/etcd/divergence.ts';
-import { isFromLearner, isLoginDisabled, isUnusable } from '../../../log/metastore/etcd/failures.ts';
+import {
+  isFromLearner,
+  isLoginDisabled,
+  isUnexpected,
+  isUnusable,
+} from '../../../log/metastore/etcd/failures.ts';
 import {
   type Call,
   encodeText,
@@ -76,6 +81,7 @@ export class EtcdCalls {
       };
     } catch (error) {
       throwIfUnparsed(error);
+      if (isUnexpected(error)) throw unusableMember(member, error);
       throwIfDenied(error, member.clientUrl);
       if (isFromLearner(error)) return asLearner(member);
       return { ...member, state: 'silent', peers: [], detail: messageOf(error) };
@@ -180,6 +186,14 @@ export class EtcdCalls {
 
 function toListing({ ID, name, peerURLs, clientURLs, isLearner }: ListedMember): Listing {
   return { id: ID, name, peerUrls: peerURLs, isLearner, hasStarted: clientURLs.length > 0 };
+}
+
+function unusableMember({ name }: MemberConfig, error: unknown): DrError {
+  return refusal('E_SERVER_ALIVE', {
+    message: `${name} answers, and may be serving other clients. However, this machine cannot use it (${messageOf(error)}).`,
+    hint: 'Remove that cause, and run `vlog-dr assess`. If the member cannot be repaired, stop it first.',
+    cause: error,
+  });
 }
 
 function asLearner(member: MemberConfig): MemberStatus {

@@ -15,9 +15,9 @@ import type { LogId, LogletId, Position, StoreId } from '../../../core/ids.ts';
 import type { LogletState } from '../../../core/logletState.ts';
 import { askAll } from '../../../log/askAll.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
+import { classifyAccessFailure } from '../../../system/accessFailure.ts';
 import type { Cluster } from '../cluster.ts';
 import { findDifferences } from './compareBackup.ts';
-import { classifyAccessFailure } from './inventories.ts';
 import { withSightings } from './liveness.ts';
 import { observe, type Registers } from './observe.ts';
 import { probePaths } from './peerProbes.ts';
@@ -152,6 +152,7 @@ class TolerantReading implements Registers {
       // An unreachable MetaStore does not show that the register is damaged.
       if (error.failure === 'unavailable') {
         this.problem = error.message;
+        this.accessFailure = classifyAccessFailure(error);
         throw error;
       }
       this.unreadable.set(logId, error.message);

@@ -1,7 +1,6 @@
 import { descriptorDigest } from '../../../core/descriptor.ts';
 import { attempt, isPortError, reasonOf } from '../../../core/errors.ts';
 import type {
-  AccessFailure,
   ChainEvidence,
   RejectedEvidence,
   RepositoryEvidence,
@@ -14,8 +13,8 @@ import type { SnapshotDocument } from '../../../repository/native/snapshots/form
 import { describeRef } from '../../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
 import type { RepositoryGuarantees } from '../../../repository/repository.ts';
+import { classifyAccessFailure } from '../../../system/accessFailure.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { errorCodes, tlsFailure } from '../../../system/network.ts';
 import type { Cluster } from '../cluster.ts';
 
 /**
@@ -35,12 +34,6 @@ export async function readInventory(
     const accessFailure = classifyAccessFailure(error);
     return { kind: 'silent', detail: error.message, ...(accessFailure && { accessFailure }) };
   }
-}
-
-/** Distinguishes a server that denies access from one that is unreachable. */
-export function classifyAccessFailure(error: unknown): AccessFailure | undefined {
-  if (!isPortError(error, 'denied')) return undefined;
-  return tlsFailure(errorCodes(error)) === undefined ? 'credentials' : 'tls';
 }
 
 const WRONG_DIGEST = 'its descriptor does not match its digest';

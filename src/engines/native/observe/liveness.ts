@@ -1,11 +1,12 @@
 import type { Segment } from '../../../core/chain.ts';
 import { EnsembleSplit } from '../../../core/ensemble.ts';
-import { DrError, isPortError, refusal } from '../../../core/errors.ts';
+import { DrError, messageOf, refusal } from '../../../core/errors.ts';
 import type { Observation, Sighting } from '../../../core/evidence.ts';
 import type { ServerId, StoreId } from '../../../core/ids.ts';
 import { listed } from '../../../core/text.ts';
 import { askEach, askStatus } from '../../../log/askAll.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
+import { classifyAccessFailure } from '../../../system/accessFailure.ts';
 import type { Cluster } from '../cluster.ts';
 import { hasFormerId } from './formerStores.ts';
 
@@ -53,7 +54,7 @@ async function findSightings(
 
 /**
  * Throws `E_SERVER_ALIVE` if a store that is about to be given up is demonstrably running: another server
- * reaches it, its address rejects our credentials, or it is a split ensemble. A server that runs on a new
+ * reaches it, its address answers but cannot be used, or it is a split ensemble. A server that runs on a new
  * disk is no obstacle, because the old store is gone.
  */
 export async function assertNotAlive(
@@ -71,8 +72,11 @@ export async function assertNotAlive(
   const sightings = await findSightings(cluster, { unreachable, witnesses });
   const alive = unreachable.flatMap((serverId) => {
     const reply = replies.find((one) => one.serverId === serverId);
-    if (reply?.kind === 'nothing' && isPortError(reply.error, 'denied'))
-      return { serverId, proof: `${serverId} is running, but access to it failed (${reply.error.message}).` };
+    if (reply?.kind === 'nothing' && classifyAccessFailure(reply.error) !== undefined)
+      return {
+        serverId,
+        proof: `${serverId} is running, but access to it failed (${messageOf(reply.error)}).`,
+      };
     if (reply?.kind === 'nothing' && reply.error instanceof EnsembleSplit)
       return { serverId, proof: `${serverId} is running, but ${reply.error.detail}.` };
     const sighting = sightings.get(serverId);

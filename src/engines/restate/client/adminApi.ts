@@ -110,7 +110,7 @@ export async function queryAdmin(
         timeoutMs: QUERY_MS,
       });
       const rows: Value | undefined = status === 200 ? recordIn(parseJson(text)).rows : undefined;
-      if (rows !== undefined) return listOf(rows).map(recordIn);
+      if (Array.isArray(rows)) return listOf(rows).map(recordIn);
       message = `${admin} answered ${status}: ${text.slice(0, 200)}`;
     } catch (error) {
       message = `${admin}: ${messageOf(error)}`;

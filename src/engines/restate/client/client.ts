@@ -290,9 +290,23 @@ export function translate(
 /** grpc-js reports a failed handshake as an unavailable server, and gives OpenSSL's reason only as text. */
 const TLS_FAILURE = /certificate|SSL routines|ERR_TLS_|ERR_SSL_/i;
 
-/** Distinguishes a server that refuses us from one that does not answer. */
-export function classifyAccessFailure({ cause }: PortError): AccessFailure | undefined {
+/** grpc-js also uses these codes for a connection that has failed, so they do not show that a server answers. */
+const WITHOUT_ANSWER: readonly number[] = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED, status.CANCELLED];
+
+/** Distinguishes a node that this machine cannot use from one that does not answer. */
+export function classifyNodeFailure(error: PortError): AccessFailure | undefined {
+  const { cause } = error;
+  if (error instanceof NotOffered) return 'reply';
   if (!isGrpcFailure(cause)) return undefined;
   if (cause.code === status.UNAUTHENTICATED || cause.code === status.PERMISSION_DENIED) return 'credentials';
-  return cause.code === status.UNAVAILABLE && TLS_FAILURE.test(cause.details) ? 'tls' : undefined;
+  if (cause.code === status.UNAVAILABLE && TLS_FAILURE.test(cause.details)) return 'tls';
+  return WITHOUT_ANSWER.includes(cause.code) || /RST_STREAM|ECONNRESET|EPIPE/.test(cause.details)
+    ? undefined
+    : 'reply';
+}
+
+/** Whether the server has accepted the connection, and then closed it. */
+export function wasClosed({ cause }: PortError): boolean {
+  if (!isGrpcFailure(cause) || cause.code !== status.UNAVAILABLE) return false;
+  return !/ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT/.test(cause.details);
 }

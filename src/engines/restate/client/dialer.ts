@@ -11,6 +11,7 @@ import {
 import { omitUndefined } from '../../../core/compare.ts';
 import { DrError, messageOf, PortError } from '../../../core/errors.ts';
 import { currentValue, type Renewable } from '../../../system/files.ts';
+import { explainClosedConnection, isClosedConnection } from '../../../system/network.ts';
 import type { HttpCall } from '../cluster.ts';
 
 /**
@@ -101,6 +102,8 @@ export class Dialer {
       headersTimeout: timeoutMs,
       bodyTimeout: timeoutMs,
       signal: AbortSignal.timeout(timeoutMs),
+    }).catch((error: unknown) => {
+      throw (isClosedConnection(error) && explainClosedConnection(endpoint.tls?.cert)) || error;
     });
     return { status: statusCode, text: await body.text() };
   }

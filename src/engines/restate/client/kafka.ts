@@ -75,6 +75,9 @@ async function fetchOffsets({ brokers, group, topic }: Group, security: Security
     const topics = await admin.fetchOffsets({ groupId: group, topics: [topic] });
     const partitions = topics.flatMap((one) => one.partitions);
     if (partitions.length === 0) throw new Error(`the reply lists no partition of the topic ${topic}`);
+    // Kafka reports -1 for a partition without a committed offset.
+    const invalid = partitions.find(({ offset }) => BigInt(offset) < -1n);
+    if (invalid !== undefined) throw new Error(`the reply has the invalid offset ${invalid.offset}`);
     return partitions
       .map(({ partition, offset }) => ({ partition, offset: BigInt(offset) }))
       .filter(({ offset }) => offset >= 0n)

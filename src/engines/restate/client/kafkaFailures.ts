@@ -1,8 +1,7 @@
-import { X509Certificate } from 'node:crypto';
 import type { ConnectionOptions } from 'node:tls';
 import type { SASLOptions } from 'kafkajs';
 import { messageOf } from '../../../core/errors.ts';
-import { tlsFailure } from '../../../system/network.ts';
+import { findExpiry, tlsFailure } from '../../../system/network.ts';
 
 /** Explains the errors of the Kafka client, and decides which of them to retry. */
 
@@ -51,7 +50,7 @@ function findRootCause(error: unknown): LibraryError {
 /** A broker gives no reason when it closes a connection, and it also closes them when it restarts. */
 function explainClosed({ sasl, ssl }: Security): Explanation {
   const closed = 'the broker closed the connection';
-  const expiry = findExpiry(ssl?.cert);
+  const expiry = findExpiry(ssl?.cert?.toString());
   if (expiry !== undefined)
     return { message: `${closed}, and the client certificate expired on ${expiry}`, isTransient: false };
   const demands = [
@@ -59,11 +58,4 @@ function explainClosed({ sasl, ssl }: Security): Explanation {
     ssl === undefined ? 'TLS' : 'another client certificate',
   ];
   return { message: `${closed}, as it does if it demands ${demands.join(' or ')}`, isTransient: true };
-}
-
-function findExpiry(certificate: ConnectionOptions['cert']): string | undefined {
-  // TLS ignores an empty text, and fails on an invalid one before it connects.
-  if (typeof certificate !== 'string' || certificate === '') return undefined;
-  const { validTo } = new X509Certificate(certificate);
-  return Date.parse(validTo) < Date.now() ? validTo : undefined;
 }

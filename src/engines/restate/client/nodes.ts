@@ -6,9 +6,10 @@ import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import { listAnswered, type NodeEvidence, type NodeIdent } from '../../../core/restate/evidence.ts';
 import type { Capabilities } from '../../../core/restate/nodes/compatibility.ts';
 import { CHAINS, NODES, PARTITIONS, SCHEMA } from '../../../core/restate/values.ts';
+import { explainClosedConnection } from '../../../system/network.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 import { decodeValue, recordIn } from '../format/flexbuffers.ts';
-import { type Call, classifyAccessFailure, type RestateClient } from './client.ts';
+import { type Call, classifyNodeFailure, type RestateClient, wasClosed } from './client.ts';
 
 interface IdentReply {
   readonly status: string;
@@ -104,16 +105,24 @@ async function readOpaqueSchema(client: RestateClient, address: string): Promise
 
 export async function observeNode(client: RestateClient, address: string): Promise<NodeEvidence> {
   const ident = await attempt(() => readIdent(client, address));
-  if (isPortError(ident)) {
-    const accessFailure = classifyAccessFailure(ident);
-    return {
-      address,
-      answer: { kind: 'silent', reason: ident.message, ...(accessFailure && { accessFailure }) },
-    };
-  }
+  if (isPortError(ident)) return { address, answer: await describeSilence(client, address, ident) };
   // A node that has not joined a cluster has no caches.
   const caches = (await ignorePortError(() => readCaches(client, address))) ?? new Map();
   return { address, answer: { kind: 'answered', ident, caches } };
+}
+
+async function describeSilence(
+  client: RestateClient,
+  address: string,
+  error: PortError,
+): Promise<NodeEvidence['answer']> {
+  const accessFailure = classifyNodeFailure(error);
+  if (accessFailure !== undefined) return { kind: 'silent', reason: error.message, accessFailure };
+  const endpoint = wasClosed(error) ? await ignorePortError(() => client.dialer.resolve(address)) : undefined;
+  const expired = explainClosedConnection(endpoint?.tls?.cert);
+  return expired
+    ? { kind: 'silent', reason: expired.message, accessFailure: 'tls' }
+    : { kind: 'silent', reason: error.message };
 }
 
 /** A dry run of provisioning changes nothing, and reports the features that this version enables. */

@@ -57,6 +57,8 @@ export class AdminClient {
       JSON.stringify({ query: sql }),
       QUERY_MS,
     );
+    if ([401, 403, 404].includes(status))
+      throw adminUnavailable(`a query was answered with status ${status}`);
     if (status !== 200) {
       const reason = readMessage(text);
       throw refusal('E_USAGE', {
@@ -65,13 +67,10 @@ export class AdminClient {
         context: { reason },
       });
     }
-    try {
-      const reply: unknown = /[:,[]-?\d{16,}[,\]}]/.test(text) ? parseJson(text) : JSON.parse(text);
-      return (reply as { rows: Row[] }).rows;
-    } catch {
-      // The parser's own message would quote the reply.
-      throw adminUnavailable('the result of a query is incomplete');
-    }
+    const rows = parseRows(text);
+    if (rows === undefined)
+      throw adminUnavailable('the result of a query is incomplete, or has no list of rows');
+    return rows;
   }
 
   /**
@@ -112,12 +111,23 @@ export class AdminClient {
       try {
         const reply = await this.#cluster.requestAdmin(address, call);
         if (reply.status !== 429 && reply.status <= 500) return reply;
-        failure = `${address} answered with status ${reply.status}`;
+        failure = `${address} answered with status ${reply.status} (${readMessage(reply.text)})`;
       } catch (error) {
         failure = `${address}: ${messageOf(error)}`;
       }
     }
     throw adminUnavailable(failure);
+  }
+}
+
+/** Does not pass on the parser's error, because that would quote the reply. */
+function parseRows(text: string): Row[] | undefined {
+  try {
+    const reply: unknown = /[:,[]-?\d{16,}[,\]}]/.test(text) ? parseJson(text) : JSON.parse(text);
+    const { rows } = reply as { rows: unknown };
+    return Array.isArray(rows) ? rows : undefined;
+  } catch {
+    return undefined;
   }
 }
 

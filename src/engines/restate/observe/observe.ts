@@ -16,7 +16,7 @@ import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import { errorCodes, tlsFailure } from '../../../system/network.ts';
+import { classifyAccessFailure } from '../../../system/accessFailure.ts';
 import type { EtcdRemains } from '../../metastore/restateRemains.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
@@ -179,15 +179,14 @@ async function observeStore({ registers }: RestateCluster): Promise<RestateObser
   const health = await registers.health({ comparesMembers: true });
   const set = await attempt(() => registers.readAll());
   if (isPortError(set)) {
-    const isRefused = kind === 'etcd' && set.failure === 'denied';
-    const accessFailure = tlsFailure(errorCodes(set)) === undefined ? 'credentials' : 'tls';
+    const accessFailure = kind === 'etcd' ? classifyAccessFailure(set) : undefined;
     return {
       kind,
       state: 'lost',
       detail: set.message,
       registers: new Map(),
       health,
-      ...(isRefused && { accessFailure }),
+      ...(accessFailure && { accessFailure }),
     };
   }
   // A built-in store without registers was never provisioned, so it does not exist.

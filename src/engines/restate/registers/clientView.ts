@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { isPortError } from '../../../core/errors.ts';
+import { isPortError, messageOf } from '../../../core/errors.ts';
 import { formatInvocationId } from '../../../core/restate/application/invocationId.ts';
 import type { PartitionAnswer } from '../../../core/restate/evidence.ts';
+import { inBrackets } from '../../../log/client/reconfigure/provision.ts';
 import { systemClock } from '../../../system/machine.ts';
-import { errorCodes, NOT_SENT } from '../../../system/network.ts';
+import { errorCodes, NOT_SENT, tlsFailure } from '../../../system/network.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import { describeUnusable, usableAdmins } from '../client/adminApi.ts';
 import type { Dialer } from '../client/dialer.ts';
@@ -68,16 +69,19 @@ async function askAt(
   try {
     const { status, text } = await dialer.request(admin, { method: 'PATCH', path, timeoutMs });
     if (status < 300 || (status === 404 && text.includes('inv_'))) return { state: 'yes' };
-    if (status >= 500) return { state: 'no', wasCalled: true, detail: messageIn(text) };
-    return { state: 'unknown', detail: `the admin API returned status ${status} for a client call` };
+    // A proxy's error page, or a status that Restate is not known to send, says nothing about the partition.
+    const message = /"message":"([^"]*)"/.exec(text)?.[1];
+    if (status >= 500 && status <= 504 && message !== undefined)
+      return { state: 'no', wasCalled: true, detail: message };
+    return {
+      state: 'unknown',
+      detail: `the admin API returned status ${status} for a client call${inBrackets(message ?? '')}`,
+    };
   } catch (error) {
     if (isPortError(error) || errorCodes(error).some((code) => UNREACHABLE.includes(code))) return undefined;
+    if (tlsFailure(errorCodes(error)) !== undefined) return { state: 'unknown', detail: messageOf(error) };
     return { state: 'no', wasCalled: true, detail: `calls time out after ${timeoutMs} ms` };
   }
-}
-
-function messageIn(text: string): string {
-  return /"message":"([^"]*)"/.exec(text)?.[1] ?? text.slice(0, 200);
 }
 
 function randomUnique(): bigint {

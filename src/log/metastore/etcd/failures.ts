@@ -1,6 +1,13 @@
-import { X509Certificate } from 'node:crypto';
-import { DrError, PortError, type PortFailure } from '../../../core/errors.ts';
-import { errorCodes, NOT_SENT, tlsFailure } from '../../../system/network.ts';
+import { DrError, PortError, type PortFailure, UnexpectedReply } from '../../../core/errors.ts';
+import {
+  errorCodes,
+  explainClosedConnection,
+  findExpiry,
+  isBackendDown,
+  isClosedConnection,
+  NOT_SENT,
+  tlsFailure,
+} from '../../../system/network.ts';
 
 /**
  * The failure of one request to one member. The effect `notDone` means that etcd certainly did nothing,
@@ -16,6 +23,9 @@ export class EtcdError extends Error {
     this.reason = reason;
   }
 }
+
+/** An error response that does not show a lack of quorum, so the member and its cluster may be healthy. */
+class UnexpectedError extends EtcdError {}
 
 type Reason =
   | 'unreachable'
@@ -38,13 +48,17 @@ const SAID: readonly (readonly [RegExp, Reason])[] = [
   [/request is too large|larger than max/, 'tooLarge'],
   [/database space exceeded/, 'full'],
   [/not supported for learner/, 'learner'],
-  [/too many requests|future revision/, 'unreachable'],
+  [/future revision/, 'unreachable'],
 ];
 
 /**
  * Errors from a member that has no leader. It may already have forwarded the change to the previous leader.
  */
 const WITHOUT_LEADER = /no leader|leader changed|leader failure/;
+
+/** Errors from a member that has lost its majority or its data, or that is starting or stopping. */
+const NOT_SERVING =
+  /timed out|deadline|cancel|proposal dropped|corrupt|stopped|not capable|closing|connection/;
 
 const MEANING: Partial<Record<Reason, string>> = {
   full:
@@ -64,12 +78,15 @@ export function refusal(status: number, message: string): EtcdError {
     return new EtcdError('notDone', 'denied', `${message}: ${COMMON_NAME}`);
   const known = SAID.find(([pattern]) => pattern.test(message))?.[1];
   if (known !== undefined) return new EtcdError('notDone', known, withMeaning(known, message));
+  if (/too many requests/.test(message)) return new UnexpectedError('notDone', 'unreachable', message);
   if (WITHOUT_LEADER.test(message)) return new EtcdError('lost', 'noLeader', message);
   if (status === 401 || status === 403) return new EtcdError('notDone', 'denied', message);
   if (status === 404) return new EtcdError('notDone', 'noGateway', withMeaning('noGateway', message));
   // The gateway reports a cancelled call with 408 or 499, and etcd may have applied that call.
-  const mayBeDone = status >= 500 || status === 408 || status === 499;
-  return new EtcdError(mayBeDone ? 'lost' : 'notDone', 'unreachable', message);
+  const isCancelled = status === 408 || status === 499;
+  const Failure =
+    isCancelled || isBackendDown(status) || NOT_SERVING.test(message) ? EtcdError : UnexpectedError;
+  return new Failure(isCancelled || status >= 500 ? 'lost' : 'notDone', 'unreachable', message);
 }
 
 function withMeaning(reason: Reason, message: string): string {
@@ -77,10 +94,18 @@ function withMeaning(reason: Reason, message: string): string {
   return meaning === undefined ? message : `${message}: ${meaning}`;
 }
 
-/** Whether a server has answered, but fails the TLS handshake or lacks the JSON gateway. */
-export function isUnusable(error: unknown): boolean {
+/** Whether a server has answered with an unexpected error, or is no JSON gateway of etcd that we understand. */
+export function isUnexpected(error: unknown): boolean {
   if (!(error instanceof EtcdError)) return false;
-  return error.reason === 'noGateway' || (error.reason === 'denied' && error.cause !== undefined);
+  return error instanceof UnexpectedError || error.reason === 'noGateway' || isUnexpected(error.cause);
+}
+
+/** Whether a server has answered unexpectedly, or has failed the TLS handshake. */
+export function isUnusable(error: unknown): boolean {
+  return (
+    isUnexpected(error) ||
+    (error instanceof EtcdError && error.reason === 'denied' && error.cause !== undefined)
+  );
 }
 
 export function isFromLearner(error: unknown): boolean {
@@ -101,24 +126,19 @@ export function noAnswer(endpoint: string, error: unknown, certificate?: string)
   if (tls !== undefined) return new EtcdError('notDone', 'denied', `${message} (${tls})`, error);
   if (codes.some((code) => NOT_SENT.includes(code)))
     return new EtcdError('notDone', 'unreachable', message, error);
-  const expiry = certificate === undefined ? undefined : expiredAt(certificate);
+  const expiry = findExpiry(certificate);
   // A server that rejects our certificate closes the connection without giving a reason.
-  if (expiry !== undefined && codes.includes('UND_ERR_SOCKET')) {
+  if (expiry !== undefined && isClosedConnection(error)) {
     const why =
       `the client certificate expired on ${expiry}, according to this machine's clock: ` +
       'renew it, or correct the clock';
-    return new EtcdError('lost', 'denied', `${message} (${why})`, error);
+    return new EtcdError('lost', 'denied', `${message} (${why})`, explainClosedConnection(certificate));
   }
   const hint =
     endpoint.startsWith('https:') && codes.includes('UND_ERR_SOCKET')
       ? ' (this also happens if the server requires a different client certificate)'
       : '';
   return new EtcdError('lost', 'unreachable', `${message}${hint}`, error);
-}
-
-function expiredAt(certificate: string): string | undefined {
-  const { validTo } = new X509Certificate(certificate);
-  return Date.parse(validTo) < Date.now() ? validTo : undefined;
 }
 
 /**
@@ -128,7 +148,8 @@ function expiredAt(certificate: string): string | undefined {
 export function translate(subject: string, error: unknown, changes = false): unknown {
   if (error instanceof PortError || error instanceof DrError || !(error instanceof EtcdError)) return error;
   const isLasting = error.reason === 'full' || error.reason === 'noGateway';
-  return new PortError(toFailure(error, changes), {
+  const Failure = isUnexpected(error) ? UnexpectedReply : PortError;
+  return new Failure(toFailure(error, changes), {
     subject: `etcd ${subject}`,
     message: error.message,
     cause: error,

@@ -270,7 +270,9 @@ export class EtcdGateway {
       });
       const text = await response.body.text();
       if (response.statusCode !== 200) {
-        const message = tryDecodeJson(failureReply, text)?.message ?? text.slice(0, 200).trim();
+        const message =
+          tryDecodeJson(failureReply, text)?.message ??
+          `HTTP ${response.statusCode} ${text.slice(0, 200)}`.trim();
         throw refusal(response.statusCode, `${endpoint}: ${message}`);
       }
       const decoded = decodeJson(reply, text);

@@ -224,7 +224,11 @@ export class S3Bucket implements BucketClient {
   ): Promise<Uint8Array | undefined> {
     const Range = range && `bytes=${range.from}-${range.from + range.length - 1}`;
     const command = new GetObjectCommand({ ...this.#object(name), Range, VersionId: versionId });
-    const object = await this.#unlessMissing(this.send(command, attempt));
+    const object = await this.send(command, attempt).catch((error: unknown) => {
+      // A store names the missing object, whereas a proxy that does not know the path sends a bare 404.
+      if (['NoSuchKey', 'NoSuchVersion'].includes(this.describe(error).name)) return undefined;
+      throw error;
+    });
     if (object?.Body === undefined) return undefined;
     return toBytes(await (object.Body as Readable).toArray());
   }

@@ -8,6 +8,7 @@ import {
   type ServiceOutputTypes,
 } from '@aws-sdk/client-s3';
 import { omitUndefined } from '../../../core/compare.ts';
+import { PortError } from '../../../core/errors.ts';
 import { hasProxyVariable } from '../../../system/proxy.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
@@ -108,8 +109,9 @@ export function createSender(client: S3Client): Sender {
           request.body = streamUpload([request.body], attempt);
         const result = await next(args);
         attempt.progress();
-        const response = result.response as { body: Readable };
+        const response = result.response as RawResponse;
         response.body = Readable.from(await readChunks(response.body, attempt));
+        assertFromStore(response);
         return result;
       },
       // This is the last middleware: the request is already signed, and the response is not yet parsed.
@@ -117,4 +119,21 @@ export function createSender(client: S3Client): Sender {
     );
     return client.send(command, { abortSignal: attempt.signal });
   };
+}
+
+interface RawResponse {
+  readonly statusCode: number;
+  readonly headers: Readonly<Record<string, string | undefined>>;
+  body: Readable;
+}
+
+/** The SDK would take a proxy's web page for an empty listing, an object or a successful write. */
+function assertFromStore({ statusCode, headers }: RawResponse): void {
+  if (statusCode !== 200 || !headers['content-type']?.startsWith('text/html') || headers.etag) return;
+  throw new PortError('unavailable', {
+    subject: 's3',
+    message:
+      'the reply is a web page, so it is not from an S3 store. Check the endpoint, and any proxy before it',
+    isTransient: false,
+  });
 }

@@ -16,6 +16,7 @@ import {
 import { logsText, plural } from '../../../core/text.ts';
 import { assertNotAlive } from '../../../engines/native/observe/liveness.ts';
 import { observe } from '../../../engines/native/observe/observe.ts';
+import { assertDestroyed } from '../../../engines/native/observe/usableMetaStore.ts';
 import {
   awaitsSnapshot,
   extendLog,
@@ -165,6 +166,7 @@ async function assertPlanHolds(input: ApplyInput): Promise<void> {
   // on which the plan was based.
   const again = await planAgain(input, { renew: true });
   if (fingerprintOf(again, plan) !== fingerprintOf(plan)) throw outOfDate(plan, again, NOTHING_CHANGED);
+  if (plan.consent.oldMetaStoreDestroyed) await assertDestroyed(input.cluster.metaStore, input.into);
   const givenUp = plan.logs.filter((log) => log.decision === 'install' && log.lastSegment === 'unsealable');
   await assertNotAlive(
     input.cluster,

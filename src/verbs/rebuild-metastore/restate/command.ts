@@ -14,7 +14,7 @@ import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
 import { observeForRebuild } from '../../../engines/restate/observe/backedUp.ts';
-import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
+import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { finishPlan, nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { recapLoss } from '../../../plans/recap.ts';
 import { runProcedure } from '../../../plans/steps.ts';
@@ -52,6 +52,7 @@ export async function rebuildRegisters(
   stage.done(
     `${answering.length} of ${plural(observation.nodes.length, 'node')} ${inflect(answering.length, 'answers', 'answer')}`,
   );
+  if (newEtcd === undefined) assertExamined(observation.store);
   if (answering.length === 0)
     throw refusal('E_UNREACHABLE', {
       message:
@@ -69,6 +70,15 @@ export async function rebuildRegisters(
     newEtcd,
   });
   return finishPlan(app, connection, { plan, evidence, kind: registersKind }, options);
+}
+
+/** A store that answers may be intact, and so may one in a bucket that cannot be read. */
+function assertExamined({ kind, accessFailure, detail }: RestateObservation['store']): void {
+  if (accessFailure === undefined && (kind !== 'object-store' || detail === undefined)) return;
+  throw refusal('E_METASTORE_UNAVAILABLE', {
+    message: `The metadata store could not be examined, and may need no rebuild (${detail}).`,
+    hint: 'Remove that cause, and run `vlog-dr assess`.',
+  });
 }
 
 /**

@@ -116,7 +116,7 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
     ...(isDone || (!fits && !skipsCopies) ? failed.map(describeFailedStorage) : []),
     !fits &&
       !skipsCopies &&
-      `${holders.map(({ name }) => name).join(', ') || 'No node'} cannot hold ` +
+      `${holders.length === 0 ? 'No node can' : `${holders.map(({ name }) => name).join(', ')} cannot`} hold ` +
         `${formatReplication(replication)}. Start more nodes, with new names and empty directories, or ask ` +
         'for fewer copies: `--replication`. To reuse the name of a lost node, pass it to `--rejoin`.',
     !isDone &&

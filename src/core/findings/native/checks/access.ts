@@ -2,6 +2,7 @@ import { nextCommand } from '../../../commandLine.ts';
 import type { AccessFailure, ObservedServer } from '../../../evidence.ts';
 import { listed } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
+import { ACCESS_CODES } from '../../finding.ts';
 import { describeUnusable } from '../../metaStore.ts';
 import type { ClusterState } from '../clusterState.ts';
 import { eachServer } from './each.ts';
@@ -9,6 +10,8 @@ import { eachServer } from './each.ts';
 const ADVICE: Readonly<Record<AccessFailure, string>> = {
   credentials: 'Check the token or password, and its role.',
   tls: 'Check the CA file, the certificates and the clocks.',
+  reply:
+    'Check its address, its version, its log, and any proxy before it. If it cannot be repaired, stop it.',
 };
 
 /**
@@ -22,7 +25,7 @@ function findAccessProblem({ serverId, answer }: ObservedServer): Finding | unde
   const unexamined = 'Its copies were not examined.';
   if (accessFailure !== undefined) {
     const message = `${describeFailure(accessFailure, serverId)} (${detail}). ${unexamined} ${ADVICE[accessFailure]}`;
-    return { code: accessFailure === 'tls' ? 'TLS_FAILED' : 'CREDENTIALS_REFUSED', serverIds, message };
+    return { code: ACCESS_CODES[accessFailure], serverIds, message };
   }
   if (sighting === undefined) return undefined;
   return {
@@ -38,6 +41,7 @@ function findAccessProblem({ serverId, answer }: ObservedServer): Finding | unde
 
 function describeFailure(failure: AccessFailure, name: string, subject = name): string {
   if (failure === 'tls') return `The TLS handshake with ${name} failed`;
+  if (failure === 'reply') return `${subject} answers, but not as expected`;
   return `${subject} is running, but rejects this machine's credentials`;
 }
 

@@ -10,6 +10,7 @@ const PLAYBOOK = 'restate-all-disks-lost';
  */
 const STILL_RELEVANT: ReadonlySet<string> = new Set<FindingCode>([
   'CREDENTIALS_REFUSED',
+  'UNEXPECTED_REPLY',
   'TLS_FAILED',
   'ARCHIVE_DAMAGED',
   'RESTORE_POINT_DAMAGED',

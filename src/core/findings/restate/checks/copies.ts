@@ -288,9 +288,21 @@ function explainShortfall(
   };
 }
 
+/** Many sites do not expose the admin API to this machine, so this is not a warning. */
+const partitionsNotCalled: Check<RestateState> = ({ partitions, logServers }) => {
+  const [first, ...others] = partitions.filter(({ answers }) => answers === 'unknown');
+  if (first === undefined || logServers.every(({ state }) => state === 'unreachable')) return [];
+  const names = listed([first, ...others].map(({ id }) => String(id)));
+  return {
+    code: 'PARTITIONS_NOT_CALLED',
+    message: `It is unknown whether ${inflect(others.length + 1, 'partition')} ${names} can serve calls, because ${first.detail}.`,
+  };
+};
+
 export const copyChecks: readonly Check<RestateState>[] = [
   partitionBroken,
   partitionUnusable,
+  partitionsNotCalled,
   partitionUnderReplicated,
   partitionSnapshotsForeign,
   partitionSnapshotMissing,

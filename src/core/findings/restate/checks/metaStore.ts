@@ -56,6 +56,13 @@ const metaStoreStale: Check<RestateState> = ({ outdated }) =>
 const metaStoreUnreachable: Check<RestateState> = (state) => {
   const { metaStore, standbyConfig } = state;
   if (metaStore.health !== 'lost' || isStoreHidden(state) || !isStoreSilent(state)) return [];
+  if (metaStore.kind === 'object-store' && state.logServers.some((server) => server.state !== 'unreachable'))
+    return {
+      code: 'METASTORE_UNREACHABLE',
+      playbook: null,
+      message: `The nodes cannot read the bucket of the metadata store (${metaStore.problem}). The store may be intact.`,
+      next: nextCommand('doctor'),
+    };
   if (metaStore.kind !== 'etcd')
     return {
       code: 'METASTORE_UNREACHABLE',
@@ -161,6 +168,7 @@ function isStoreHidden({ storeAccessFailure, logServers, metaStore }: RestateSta
 /** Whether the store could not be read because its servers do not answer. It may then be intact. */
 function isStoreSilent({ logServers, metaStore }: RestateState): boolean {
   if (metaStore.kind === 'etcd') return metaStore.members.some(({ state }) => state !== 'ok');
+  if (metaStore.kind === 'object-store') return metaStore.problem !== null;
   return logServers.every(({ state }) => state === 'unreachable');
 }
 

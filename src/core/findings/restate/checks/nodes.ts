@@ -197,6 +197,12 @@ const ACCESS_FAILURES = [
       `The TLS handshake with ${who} failed. ` +
       'Check the address, `caFile`, `certFile` and `keyFile` in the configuration.',
   },
+  {
+    kind: 'reply',
+    code: 'UNEXPECTED_REPLY',
+    describe: (who: string) =>
+      `${who} answered, but not as expected. Check the address, the version, and any proxy in between.`,
+  },
 ] as const;
 
 const accessFailed: Check<RestateState> = ({ logServers, metaStore, storeAccessFailure }) =>

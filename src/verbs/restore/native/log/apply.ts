@@ -149,7 +149,7 @@ function restoreText(plan: RestorePlan, { isVerbose }: Output): string {
     ...(isShort ? summarizeSegments(plan.segments) : plan.segments.flatMap(segmentText)),
     plan.segments.length === 0
       ? `Every position from the trim point on can be read. ${describeRestoreAs(plan.logId)}`
-      : VERDICTS[plan.verdict],
+      : describeVerdict(plan),
     ...endingText(plan),
   ].join('\n');
 }
@@ -181,6 +181,13 @@ function segmentText(segment: RestoredSegment): string[] {
 function describeCheck(segments: readonly RestoredSegment[]): string {
   const isDownloaded = segments.every(({ notDownloaded }) => notDownloaded === undefined);
   return isDownloaded ? 'every byte checked' : "according to the store's checksums";
+}
+
+function describeVerdict({ verdict, segments }: RestorePlan): string {
+  const isPostponed = verdict === 'nothing held' && segments.some(({ held }) => held.length > 0);
+  return isPostponed
+    ? 'NOT NOW: the repository holds missing entries, but this plan cannot restore them.'
+    : VERDICTS[verdict];
 }
 
 const VERDICTS = {

@@ -1,0 +1,29 @@
+import { attempt, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
+import type { MetaStore } from '../../../log/metaStore.ts';
+import { classifyAccessFailure } from '../../../system/accessFailure.ts';
+
+/** Returns the reason if a MetaStore answers, but this machine cannot use it. */
+export async function findMetaStoreObstacle(metaStore: MetaStore): Promise<string | undefined> {
+  const error = await attempt(async () => {
+    const [first] = await metaStore.list();
+    if (first !== undefined) await metaStore.get(first);
+  });
+  if (!isPortError(error)) return undefined;
+  if (classifyAccessFailure(error) !== undefined) return error.message;
+  const health = await ignorePortError(() => metaStore.health());
+  return health?.members.find(({ obstacle }) => obstacle !== undefined)?.obstacle;
+}
+
+/** Refuses `--old-metastore-destroyed` for a rebuild into another MetaStore while the configured one still runs. */
+export async function assertDestroyed(configured: MetaStore, into: MetaStore): Promise<void> {
+  if (String(configured.description.endpoints) === String(into.description.endpoints)) return;
+  const logs = await ignorePortError(() => configured.list());
+  const obstacle = await findMetaStoreObstacle(configured);
+  if (obstacle === undefined && !logs?.length) return;
+  const proof =
+    obstacle === undefined ? 'It still serves its chains' : `It answers, but cannot be used (${obstacle})`;
+  throw refusal('E_SERVER_ALIVE', {
+    message: `The configured MetaStore is not destroyed. ${proof}.`,
+    hint: 'Stop that MetaStore permanently, or omit --old-metastore-destroyed.',
+  });
+}
