@@ -39,7 +39,7 @@ export class SetBackups {
   readonly #clock: Clock;
   readonly writtenBy: string;
   /** The newest backup that is known to be intact, so that a follower does not read it at every check. */
-  #intactKey: string | undefined;
+  #intact: { key?: string | undefined } = {};
 
   constructor(deps: { readonly repository: Repository; readonly clock: Clock; readonly writtenBy: string }) {
     this.repository = deps.repository;
@@ -47,8 +47,11 @@ export class SetBackups {
     this.writtenBy = deps.writtenBy;
   }
 
+  /** The same backups through another view of the repository. Damage that either finds is known to both. */
   withRepository(repository: Repository): SetBackups {
-    return new SetBackups({ repository, clock: this.#clock, writtenBy: this.writtenBy });
+    const view = new SetBackups({ repository, clock: this.#clock, writtenBy: this.writtenBy });
+    view.#intact = this.#intact;
+    return view;
   }
 
   /**
@@ -74,15 +77,15 @@ export class SetBackups {
       key,
       encodeRegisterSet({ engine: 'restate', cluster: owner, source, set, takenAt, writtenBy }),
     );
-    this.#intactKey = key;
+    this.#intact.key = key;
     return { outcome: 'written', ref: { key, takenAt, setDigest, source } };
   }
 
   async #isDamaged(ref: SetRef): Promise<boolean> {
-    if (ref.key === this.#intactKey) return false;
+    if (ref.key === this.#intact.key) return false;
     const item = await ignorePortError(() => this.read(ref));
     if (item === undefined) return false;
-    if ('document' in item) this.#intactKey = ref.key;
+    if ('document' in item) this.#intact.key = ref.key;
     return !('document' in item);
   }
 
@@ -108,7 +111,7 @@ export class SetBackups {
 
   async read(ref: SetRef): Promise<SetItem> {
     const found = await readObject(this.repository, ref.key, decodeRegisterSet);
-    if (found?.ok !== true && ref.key === this.#intactKey) this.#intactKey = undefined;
+    if (found?.ok !== true && ref.key === this.#intact.key) this.#intact.key = undefined;
     if (found === undefined) return { ref, problem: 'It no longer exists.' };
     return found.ok ? { ref, document: found.value } : { ref, problem: found.problem };
   }

@@ -32,9 +32,11 @@ describeWith('s3', 'metadata in an object store', () => {
     // A bucket that refuses the nodes is not a lost one.
     proxy.refusing = '';
     const { findings } = await cli.json(3, 'assess');
-    expect(findings.map(({ code }) => code)).toContain('METASTORE_UNREACHABLE');
+    expect(findings[0]).toMatchObject({
+      code: 'METASTORE_UNREACHABLE',
+      message: expect.not.stringContaining('does not support'),
+    });
     expect(findings.map(({ code }) => code)).not.toContain('METASTORE_LOST');
-    console.log(findings);
     expect((await cli.must(5, 'rebuild-metastore')).stderr).toContain('may need no rebuild');
     proxy.refusing = undefined;
 

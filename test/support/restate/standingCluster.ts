@@ -128,6 +128,7 @@ export function standingCluster({
         appliedLsn: tail - 1n,
       })),
     answers: async () => ({ state: 'yes' }),
+    queryApplication: async () => [],
     admins: async () => [{ address: 'http://n1:9070' }],
     settings: async () => [],
     applicationSettings: async () => [],

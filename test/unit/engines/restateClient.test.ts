@@ -1,7 +1,7 @@
 import { status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
 import type { PortError } from '../../../src/core/errors.ts';
-import { askedAgain, classifyAccessFailure, translate } from '../../../src/engines/restate/client/client.ts';
+import { askedAgain, classifyNodeFailure, translate } from '../../../src/engines/restate/client/client.ts';
 
 const failure = (code: number) =>
   translate({ subject: 'GetIdent', changes: false }, Object.assign(new Error('no'), { code, details: 'no' }));
@@ -36,5 +36,5 @@ test.each([
 ])('classifies status %i with "%s" as %s', (code, details, expected) => {
   const cause = Object.assign(new Error(details), { code, details });
   const error = translate({ subject: 'GetIdent', changes: false }, cause);
-  expect(classifyAccessFailure(error as PortError)).toBe(expected);
+  expect(classifyNodeFailure(error as PortError)).toBe(expected);
 });

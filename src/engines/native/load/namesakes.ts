@@ -45,9 +45,10 @@ export async function listLostNamesakes(
   { clusters, now }: { readonly clusters: readonly ClusterId[]; readonly now: number },
 ): Promise<ClusterId[]> {
   const { lineage, points } = histories;
+  const own = [clusterId, ...lineage.listSuccessors(clusterId)];
   const others = clusters
-    .filter((id) => id !== clusterId)
-    .flatMap((id) => [id, ...lineage.listSuccessors(id)]);
+    .flatMap((id) => [id, ...lineage.listSuccessors(id)])
+    .filter((id) => !own.includes(id));
   if (others.length === 0 || lineage.findRestore(clusterId) !== undefined) return [];
   const location = { repository: points.repository, clusterId };
   const start = await findRecentStart(location, now);

@@ -238,7 +238,7 @@ test('takes an unreachable repository neither for a copy nor for a loss', async 
   const world = await restored();
   const outage = new PortError('unavailable', { subject: 'get', message: 'no answer' });
   const cut = open(world, withMethods(world.repository, { get: () => Promise.reject(outage) }));
-  expect(await codes(cut)).toEqual(['RESTORED_ENTRIES_UNREADABLE']);
+  expect(await codes(cut)).toEqual(['RESTORED_ENTRIES_UNREADABLE', 'REPOSITORY_UNREACHABLE']);
   const [log] = (await planRebuild(cut, { into: world.metaStore })).logs;
   expect(log.loss).toMatchObject({ lost: [], possiblyLost: [{ from: 0n, to: 6n }] });
   expect(await verify(cut, { release: true, acceptLoss: () => ACCEPTING })).toMatchObject({
