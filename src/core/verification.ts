@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { type Frozen, logIdSchema, positionSchema } from './codec/common.ts';
 import { findingSchema, type ReportedFinding, type WithCommand } from './findings/causes.ts';
 import type { FindingCode } from './findings/finding.ts';
+import { EXPLAINED } from './findings/finding.ts';
 
 const spans = z.array(z.object({ from: positionSchema, to: positionSchema }));
 
@@ -71,70 +72,10 @@ export type Verification = Omit<Frozen<z.infer<typeof verificationSchema>>, 'pro
   readonly problems: readonly VerifyProblem[];
 };
 
-/**
- * The findings that concern the data, and their weights. The other findings concern the ability to append,
- * which `verify` does not check.
- */
-const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = {
-  FORK: 'loss',
-  CONTRADICTION: 'loss',
-  SEGMENT_LOST: 'loss',
-  TAIL_WENT_BACK: 'loss',
-  BACKUP_DIFFERS: 'loss',
-  POSITIONS_REUSED: 'loss',
-  METASTORE_LOST: 'risk',
-  METASTORE_STALE: 'risk',
-  METASTORE_UNREACHABLE: 'risk',
-  METASTORE_ACCESS_FAILED: 'risk',
-  METASTORE_STARTED_EMPTY: 'risk',
-  METASTORE_SPLIT: 'risk',
-  METASTORE_DIVERGED: 'risk',
-  ENSEMBLE_SPLIT: 'risk',
-  REGISTER_UNREADABLE: 'risk',
-  REGISTERS_DIFFER: 'risk',
-  DESCRIPTORS_DIFFER: 'risk',
-  RECORDS_DAMAGED: 'risk',
-  STORAGE_DATA_LOSS: 'risk',
-  LOGLET_UNSEALABLE: 'risk',
-  SEGMENT_UNREADABLE: 'risk',
-  SEGMENT_UNDER_REPLICATED: 'risk',
-  RESTORED_ENTRIES_UNREADABLE: 'risk',
-  COPIES_UNRECORDED: 'risk',
-  SEGMENT_ONLY_IN_REPOSITORY: 'note',
-  COPY_SHORT: 'risk',
-  LOGS_MAY_BE_MISSING: 'note',
-  GIVEN_UP_SERVED: 'risk',
-  SERVER_UNREACHABLE: 'risk',
-  SERVER_WAITING: 'risk',
-  SERVER_UNREACHABLE_FROM_HERE: 'risk',
-  UNEXPECTED_REPLY: 'risk',
-  CREDENTIALS_REFUSED: 'risk',
-  TLS_FAILED: 'risk',
-  STORAGE_FAILED: 'risk',
-  PARTITION_UNDER_REPLICATED: 'risk',
-  PARTITION_SNAPSHOT_MISSING: 'risk',
-  PARTITION_BROKEN: 'risk',
-  PARTITION_UNUSABLE: 'risk',
-  SEGMENTS_WITHHELD: 'risk',
-  SERVICES_MISSING: 'risk',
-  ARCHIVE_GAP: 'note',
-  ARCHIVE_BEHIND: 'risk',
-  LOG_ROLLED_BACK: 'note',
-  ARCHIVE_DAMAGED: 'risk',
-  ARCHIVE_WITHOUT_BASE: 'risk',
-  SNAPSHOT_BROKEN: 'risk',
-  UNSIGNED_OBJECTS: 'risk',
-  REPOSITORY_UNREACHABLE: 'risk',
-  BACKUP_MISSING: 'risk',
-  BACKUP_BEHIND: 'risk',
-  LOSS_RECORDED: 'note',
-  RECOVERY_NOT_VERIFIED: 'note',
-};
-
 /** Converts the findings of `assess` that concern the data into problems. */
 export function problemsIn(findings: readonly ReportedFinding[]): VerifyProblem[] {
   return findings.flatMap(({ severity, code, next, playbook: _, sides: __, ...about }) => {
-    const weighs = WEIGHS[code as FindingCode];
+    const weighs = EXPLAINED[code as FindingCode]?.weighs;
     // An informational finding is not a data problem, unless it is a note, such as an accepted loss.
     if (weighs === undefined || (weighs !== 'note' && severity === 'info')) return [];
     // Do not recommend the command that has just run.

@@ -13,8 +13,8 @@ import { applyRetire, observeRetire, planRetire } from '../../src/verbs/retire/a
 import { applySeal, planSeal } from '../../src/verbs/seal/native/apply.ts';
 import { LOG } from './cluster.ts';
 import { applied, planned } from './recovery.ts';
-import { listWithoutRemedy } from './remedies.ts';
 import { admit, newJournal, repair } from './repairs.ts';
+import { listWithoutRemedy } from './withoutRemedy.ts';
 
 const MOST_COMMANDS = 15;
 

@@ -8,7 +8,7 @@ import { serverId } from '../../../src/core/ids.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { LOG, payloads, TestCluster, type World } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
-import { listWithoutRemedy } from '../../support/remedies.ts';
+import { listWithoutRemedy } from '../../support/withoutRemedy.ts';
 
 /** Starts a cluster whose log has `segments` segments with two entries each. */
 async function grown(segments: number, world: World = {}) {

@@ -13,8 +13,8 @@ import {
 } from '../../../src/guide/advice.ts';
 import type { Playbook } from '../../../src/guide/format.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
-import { listWithoutRemedy } from '../../support/remedies.ts';
 import { ScriptedHands, seen, walked } from '../../support/scriptedRunner.ts';
+import { listWithoutRemedy } from '../../support/withoutRemedy.ts';
 
 const CODES = Object.keys(EXPLAINED) as FindingCode[];
 const shipped = [...shippedPlaybooks().values()];

@@ -12,7 +12,6 @@ import { assessmentPage } from '../../../../src/verbs/assess/page/page.ts';
 import { nextAfterAssess } from '../../../../src/verbs/assess/text.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { realClock } from '../../../support/realClock.ts';
-import { listWithoutRemedy } from '../../../support/remedies.ts';
 import { FINGERPRINT, REPLICATION } from '../../../support/restate/evidence.ts';
 import {
   exists,
@@ -21,6 +20,7 @@ import {
   standingCluster,
 } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
+import { listWithoutRemedy } from '../../../support/withoutRemedy.ts';
 
 const processControl = { controlledBy: 'operator', locations: [] } as unknown as NodeControl;
 const HELD = { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [exists(1n, 9n)] };

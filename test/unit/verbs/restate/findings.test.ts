@@ -14,7 +14,6 @@ import type { Repository } from '../../../../src/repository/repository.ts';
 import { assessText } from '../../../../src/verbs/assess/text.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { realClock } from '../../../support/realClock.ts';
-import { listWithoutRemedy } from '../../../support/remedies.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import {
   exists,
@@ -23,6 +22,7 @@ import {
   standingCluster,
 } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
+import { listWithoutRemedy } from '../../../support/withoutRemedy.ts';
 
 const RECORDS = [exists(1n, 99n)];
 const HELD = { 1: RECORDS, 2: RECORDS, 3: RECORDS };
