@@ -15,6 +15,7 @@ import { withUnfinishedRun } from '../verbs/assess/unfinishedRun.ts';
 import { adviseBeforePlaybook, adviseWithoutPlaybook } from './advice.ts';
 import { comesBefore, fitting, reasonsFor } from './choose.ts';
 import { type CliRunner, createRunner } from './commandRunner.ts';
+import { madeNoProgress } from './earlierRuns.ts';
 import type { Playbook } from './format.ts';
 import { loadPlaybooks } from './library.ts';
 import { Progress } from './progress.ts';
@@ -126,7 +127,10 @@ async function guidanceFor({ app, playbooks }: Guide, assessment: Assessment): P
   // A planned playbook is proposed only if it is meant for a current finding, and that finding recommends it.
   const isAskedFor = (one: Playbook) =>
     reasonsFor(one, assessment).some(({ playbook }) => playbook === one.id);
-  const proposals = fitting(playbooks, assessment)
+  const fit = fitting(playbooks, assessment);
+  const isSpent = await Promise.all(fit.map((one) => madeNoProgress(app, one, assessment)));
+  const proposals = fit
+    .filter((_, index) => !isSpent[index])
     .filter(
       (one) => assessment.cluster.engine === 'restate' || !reasonsFor(one, assessment).some(needsNewStart),
     )

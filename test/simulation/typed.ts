@@ -6,6 +6,7 @@ import type { ChainCache } from '../../src/log/metaStore.ts';
 import type { Journal } from '../../src/runs/journal.ts';
 import { applyDismiss, planDismiss } from '../../src/verbs/log/dismissal.ts';
 import { logsThatNeed } from '../../src/verbs/severalLogs.ts';
+import { exportInMemory } from '../support/memory/exports.ts';
 import type { Chore } from './chores.ts';
 import { admit, chore, fence, reconfigure, repair, seal } from './chores.ts';
 import type { Recovery } from './recovery.ts';
@@ -78,7 +79,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     chore(world, typist, ({ cluster, journal }) =>
       verb === 'dismiss'
         ? dismissed(cluster, journal, { logId: logId as never, logletId: logletId as never })
-        : Promise.reject(new Error(`unexpected advice: log ${verb}`)),
+        : exportInMemory(cluster, logId as never, logletId as never),
     ),
   // These commands are read-only.
   doctor: () => Promise.resolve(),

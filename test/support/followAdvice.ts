@@ -12,6 +12,7 @@ import { applyRestore, observeAndPlan } from '../../src/verbs/restore/native/log
 import { applyRetire, observeRetire, planRetire } from '../../src/verbs/retire/apply.ts';
 import { applySeal, planSeal } from '../../src/verbs/seal/native/apply.ts';
 import { LOG } from './cluster.ts';
+import { exportInMemory, memoryExports } from './memory/exports.ts';
 import { applied, planned } from './recovery.ts';
 import { admit, newJournal, repair } from './repairs.ts';
 import { listWithoutRemedy } from './withoutRemedy.ts';
@@ -22,7 +23,8 @@ const MOST_COMMANDS = 15;
  * Runs the commands that `assess` proposes for a log, with every consent, until it proposes none. Returns
  * their verbs. Throws if a command is refused, or if the advice does not end.
  */
-export async function followAdvice(ops: Cluster, log = LOG): Promise<string[]> {
+export async function followAdvice(cluster: Cluster, log = LOG): Promise<string[]> {
+  const ops = { exports: memoryExports(), ...cluster };
   const verbs: string[] = [];
   while (verbs.length < MOST_COMMANDS) {
     const { next, findings } = await assess(ops);
@@ -71,6 +73,7 @@ export async function runCommand(ops: Cluster, { verb, args }: NextCommand, log 
     const consent = { acceptLoss: new Set<never>(), destroyed: false };
     return applyRetire(applying(planRetire(await observeRetire(ops, serverId(args[0] ?? ''), consent))));
   }
+  if (verb === 'log export') return exportInMemory(ops, log, logletId(args[2]));
   if (verb === 'log dismiss') {
     const request = { logId: log, logletId: logletId(args.at(-1) ?? '') };
     const { plan, journal } = applying(await planDismiss(ops, request));

@@ -44,12 +44,15 @@ export function findUnrestorable(backups: Pick<Assessment, 'restorePoint' | 'tes
   if (testRestore === undefined) return found;
   const { ok, startedAt, ageSeconds, everyMs = Infinity, hasCheck, problems } = testRestore;
   const next = nextCommand('backups test-restore', '--record');
-  const check = hasCheck ? ' That test ran a check command; add `--check` to run it again.' : '';
+  const check = hasCheck
+    ? ' Only a test with `--check` ends this finding. If you no longer use a check, pass `--check true`.'
+    : '';
   if (!ok)
     found.push({
       code: 'TEST_RESTORE_FAILED',
       message: `The test restore of ${momentText(startedAt)} failed. ${problems.join(' ')}${check}`,
-      next,
+      // The check command is not stored, because it may contain a secret.
+      next: hasCheck ? null : next,
     });
   else if (ageSeconds * 1_000 > 2 * everyMs + GRACE_MS)
     found.push({

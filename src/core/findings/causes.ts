@@ -14,6 +14,8 @@ export const findingSchema = z.object({
   /** The matching playbook, or `null` if the next command is enough. */
   playbook: z.string().nullable(),
   next: z.string().nullable(),
+  /** If the remedy has several commands: those that are not done yet, in order. `next` is the first. */
+  steps: z.array(z.string()).exactOptional(),
   logId: logIdSchema.exactOptional(),
   /** Loglets and servers are named as their engine names them. Restate uses its own names. */
   logletId: z.string().exactOptional(),
@@ -93,6 +95,7 @@ function commandForAll(group: readonly GroupedFinding[]): NextCommand | null {
 
 /** Returns the finding's own command, or else the catalogue's default command for the finding's code. */
 export function commandFor(finding: Finding): NextCommand | null {
+  if (finding.steps?.[0] !== undefined) return finding.steps[0];
   const next = finding.next === undefined ? EXPLAINED[finding.code].next : finding.next;
   return typeof next === 'function' ? next(finding) : (next ?? null);
 }
@@ -109,6 +112,6 @@ export function reportFinding(finding: Finding): ReportedFinding {
     message,
     playbook: playbookFor(finding),
     next: commandFor(finding),
-    ...omitUndefined({ logId, logletId, servers: serverIds, sides }),
+    ...omitUndefined({ logId, logletId, servers: serverIds, sides, steps: finding.steps?.map(String) }),
   };
 }

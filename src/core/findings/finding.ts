@@ -19,6 +19,8 @@ export interface Finding extends Subject {
   readonly playbook?: string | null;
   /** Overrides the code's default command. `null` means that no command helps. */
   readonly next?: NextCommand | null;
+  /** The commands of the remedy that are not done yet, if it has several. The first one takes the place of `next`. */
+  readonly steps?: readonly NextCommand[];
   /** Full sentences that describe the problem and what it means for the data. */
   readonly message: string;
   readonly logletId?: LogletId;

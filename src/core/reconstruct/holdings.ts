@@ -1,12 +1,13 @@
 import { z } from 'zod';
 import type { Chain } from '../chain.ts';
 import { type Frozen, logletIdSchema, positionSchema, serverIdSchema } from '../codec/common.ts';
-import { shellText } from '../commandLine.ts';
+import { type NextCommand, nextCommand, shellText } from '../commandLine.ts';
 import { grouped, largest, smallest } from '../compare.ts';
 import type { LogId, LogletId, Position } from '../ids.ts';
 import { separateStripes } from '../stripes.ts';
 import { committedLowerBound, tailAnswers } from '../tail.ts';
 import type { Branching } from './branch.ts';
+import { isMemberStore } from './candidates.ts';
 import { highestCommitted, highestTail, type LogletInfo } from './logletInfo.ts';
 
 /** The entries that servers hold of a loglet outside the chain. */
@@ -43,7 +44,9 @@ type Side = Frozen<z.infer<typeof sideSchema>>;
  */
 function toHolding(info: LogletInfo, next?: Position): Holding {
   const { logletId, index, start, durability, nodeset, descriptor, close } = info;
-  const copies = info.copies.filter(({ storeId }) => nodeset.some((member) => member.storeId === storeId));
+  const copies = info.copies.filter(
+    ({ storeId, state }) => state.later !== true && isMemberStore(info, storeId),
+  );
   const tail = highestTail(copies, start);
   const to = [next ?? tail, close?.end ?? tail].reduce(smallest, tail);
   const first =
@@ -166,8 +169,8 @@ export function positionsText({
 }
 
 /** Returns the command that exports the entries that servers hold of a loglet to a file. */
-export function exportCommand(log: LogId, loglet: LogletId): string {
-  return `vlog-dr log export ${log} --loglet ${loglet} --out log-${log}-${loglet}.jsonl`;
+export function exportCommand(log: LogId, loglet: LogletId): NextCommand {
+  return nextCommand('log export', log, '--loglet', loglet, '--out', `log-${log}-${loglet}.jsonl`);
 }
 
 /** Returns the command that appends the entries of an exported file to the log. */

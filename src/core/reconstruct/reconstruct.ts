@@ -13,7 +13,7 @@ import { byName } from '../text.ts';
 import { type BeyondEnd, backedUpOf, findBeyondEnd, findTrimAboveTail } from './beyondEnd.ts';
 import { type BlindSpots, findBlindSpots } from './blindSpots.ts';
 import { type Branching, chooseBranch, isForkedOnServers } from './branch.ts';
-import { liveCopies, liveMembers, storesByServer } from './candidates.ts';
+import { isMemberStore, liveCopies, liveMembers, storesByServer } from './candidates.ts';
 import type { Consent } from './consent.ts';
 import { type EndOfChain, endOfChain } from './end.ts';
 import { findHiddenSibling } from './hiddenSiblings.ts';
@@ -368,6 +368,7 @@ function laterCopiesIn(
   const found = liveCopies(info)
     // A copy with lost or damaged entries is listed too, because it may be the only one of its other entries.
     .filter(({ state }) => state.later === true && state.firstHeld <= from && givenTail(state) >= end)
+    .filter(({ storeId }) => !isMemberStore(info, storeId))
     .map((copy) => toLaterCopy(copy, byId.get(copy.serverId)?.location ?? ''));
   const listed = (info.laterCopies ?? []).filter(
     ({ serverId }) => (byId.get(serverId)?.answer.kind ?? 'silent') === 'silent',

@@ -6,6 +6,7 @@ import type { Copy, ObservedServer } from '../evidence.ts';
 import type { Interval, LogletId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
 import { copiesOf, membersOf, ownPart, ownSpans, type Stripe, storedStripes } from '../stripes.ts';
+import { isMemberStore } from './candidates.ts';
 import { highestTail, type InstallEvidence, type LogletInfo } from './logletInfo.ts';
 
 /** One segment of the rebuilt chain: its state, the evidence for it, and how much of its data survives. */
@@ -264,9 +265,9 @@ export function toLaterCopy({ serverId, storeId, state }: Copy, location: Locati
 
 /** The copies that may serve entries: those of nodeset members, and later copies. */
 function giving(info: LogletInfo): Copy[] {
-  const isMember = (storeId: StoreId) => info.nodeset.some((member) => member.storeId === storeId);
   return info.copies.filter(
-    ({ retired, storeId, state }) => retired !== true && (isMember(storeId) || state.later === true),
+    ({ retired, storeId, state }) =>
+      retired !== true && (isMemberStore(info, storeId) || state.later === true),
   );
 }
 

@@ -108,7 +108,11 @@ export async function assessNative(
   const cut = hasBackups ? undefined : await findRestoredCut(cluster, restoreAfter);
   const newest = cut && { at: cut.at, entries: sumEnds(cut.logs) };
   const isUnread = findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE');
-  const ifAllLost = isUnread ? undefined : estimateTotalLoss(newest ? { newest } : archived, report.logs);
+  // Without its register, a log's backups were not compared with its chain.
+  const isUnexamined =
+    state.logs.some(({ register }) => register === undefined) && archived?.newest === undefined;
+  const ifAllLost =
+    isUnread || isUnexamined ? undefined : estimateTotalLoss(newest ? { newest } : archived, report.logs);
   return { ...report, ...point, ...tested, ...omitUndefined({ archive: archived?.report, ifAllLost }) };
 }
 

@@ -15,6 +15,7 @@ import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Clock, Random, Reporter } from '../../system/ports.ts';
+import type { ExportRecords } from './exportRecords.ts';
 
 /** The ensemble for ZooKeeper loglets. */
 export interface Ensemble {
@@ -40,6 +41,7 @@ export interface Cluster {
    * The chains of this cluster that this machine last read from the registers. Absent if there is no cache.
    */
   readonly chainCache?: ChainCache;
+  readonly exports?: ExportRecords;
   /** The policy for new loglets, unless the operator overrides it. */
   readonly policy: LogletPolicy;
   readonly clock: Clock;

@@ -25,6 +25,7 @@ import { credentialsNow, etcdOptions, warnOfRenewal, zooKeeperOptions } from '..
 import { type ConnectOptions, openConfiguredRepository } from '../common/openRepository.ts';
 import type { Cluster } from './cluster.ts';
 import type { Connection } from './connection.ts';
+import { openExportRecords } from './exportRecords.ts';
 import { readRequirements } from './observe/ownRepository.ts';
 
 interface OpenConnection {
@@ -82,6 +83,7 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
     ...(snapshots === undefined ? {} : { snapshots }),
     ...(repository && { archive: new LogArchive({ repository, clusterId, compression }) }),
     chainCache,
+    exports: openExportRecords(join(config.stateDir, 'exports')),
     policy: {
       durability: config.durability,
       nodesetSize: config.nodesetSize,

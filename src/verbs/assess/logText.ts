@@ -40,7 +40,7 @@ export function logText(log: AssessedLog, assessment: Assessment, hasPicture: bo
         ? '  The MetaStore could not be read. Servers and backups show this chain:'
         : '  The MetaStore has no chain of this log. Servers and backups show this one:'),
     ...(hasPicture ? pictureText(logPicture(log, assessment)) : []),
-    ...segmentsText(log),
+    ...segmentsText(log, assessment),
     ...marginText(log),
     ...lossText(log, assessment.cluster.engine),
     data !== null &&
@@ -72,16 +72,27 @@ function tailText({ tail, tailKind, tailIfSealed }: AssessedLog): string {
 }
 
 /** For a long chain, shows only the first and last segments and those in between that are not OK. */
-function segmentsText({ segments, loss }: AssessedLog): string[] {
+function segmentsText({ segments, loss }: AssessedLog, { logServers }: Assessment): string[] {
+  const unreachable = logServers.filter(({ state }) => state === 'unreachable').map(({ id }) => id);
   return elideSegments(
     segments,
     (segment) => segments.length > 5 && statusLabel(segment, loss) === 'OK',
-    (segment) => segmentText(segment, statusLabel(segment, loss)),
+    (segment) => segmentText(segment, statusLabel(segment, loss), unreachable),
     (hidden) => `  …  ${plural(hidden, 'sealed segment')}, ${hidden > 1 ? 'all ' : ''}complete`,
   );
 }
 
-function segmentText(segment: Segment, status: Status): string {
+/** A member that answers may still lack the loglet, because it has a new or an older disk. */
+function describeAbsent(members: readonly string[], unreachable: readonly string[]): string {
+  const down = members.filter((id) => unreachable.includes(id));
+  const running = members.filter((id) => !down.includes(id));
+  return listOf(
+    down.length > 0 && `${names(down)} unreachable`,
+    running.length > 0 && `no copy on ${names(running)}`,
+  ).join('; ');
+}
+
+function segmentText(segment: Segment, status: Status, unreachable: readonly string[]): string {
   const { index, start, end, state, nodeset, responders, laterCopies = [], shortCopies } = segment;
   const silent = nodeset.filter((id) => !responders.includes(id));
   const whereAll = isHosted(segment) ? `${names(nodeset)} answers` : `on ${names(nodeset)}`;
@@ -90,7 +101,7 @@ function segmentText(segment: Segment, status: Status): string {
       ? whereAll
       : laterCopies.length > 0
         ? `copies on ${names([...responders, ...laterCopies].sort())}`
-        : `${names(silent)} unreachable`;
+        : describeAbsent(silent, unreachable);
   const shown = state === 'lost' && status === 'DOWN' ? 'unavailable' : state;
   const range = end === null ? `from ${start}` : `${start} to ${end}`;
   const short = shortCopies === undefined ? '' : `; short on ${names(shortCopies)}`;

@@ -37,7 +37,8 @@ type Helps = (cluster: Cluster, state: ClusterState, proposal: Proposal) => bool
  *                The rebuild of a lost register also fences it.
  *   repair       Repaired descriptors give a rebuild more evidence.
  *   rebuild      The register must be correct before a new loglet is based on it.
- *   log dismiss  Backed-up entries that the log has replaced must not be restored into it.
+ *   log export   Backed-up entries that the log has replaced are saved, and then dismissed, so that they are
+ *                not restored into it.
  *   verify       A short copy of a last loglet is completed before a seal can rely on it.
  *   seal         The operator decides where a loglet without a seal quorum ends.
  *   reconfigure  This resumes appends. It also ends a damaged last loglet, so that its copies can be repaired.
@@ -60,13 +61,15 @@ const ORDER: readonly (readonly [verb: string, helps: Helps, flag?: string])[] =
   ['repair', (_, state) => damagedDescriptors(state).length > 0],
   ['rebuild-metastore', canRebuild],
   ['fence', canFence],
-  ['log dismiss', (_, __, { finding }) => DISPLACED.has(finding.code)],
+  ['log export', isDisplaced],
+  ['log dismiss', isDisplaced],
   ['verify', canRefill, '--apply'],
   ['seal', always],
   ['reconfigure', canReconfigure],
   ['repair', canRepair],
   ['restore', always],
   ['verify', canRelease, '--apply'],
+  ['log export', always],
   ['log dismiss', always],
   ['backup', always],
   ['restore-point create', always],
@@ -130,6 +133,10 @@ function forAll(
     (one) => verbFor({ ...one.finding, next: one.command }) === verb && helps(one),
   );
   return commandOn(verb, [...new Set(same.flatMap((one) => one.finding.logId ?? []))].sort(byName));
+}
+
+function isDisplaced(_: Cluster, __: ClusterState, { finding }: Proposal): boolean {
+  return DISPLACED.has(finding.code);
 }
 
 function always(): boolean {

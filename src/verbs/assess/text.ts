@@ -149,8 +149,8 @@ export function nextAfterAssess(assessment: Assessment): string {
   const playbook =
     next.playbook === null || next.command.verb === 'playbook run' ? '' : ` (playbook ${next.playbook})`;
   const command = `\`${next.command}\`${playbook}`;
-  const remedy = next.playbook === null && isDiagnostic(next.command) ? findRemedy(next.because) : undefined;
-  if (remedy !== undefined) return `${command} shows the details. ${remedy}`;
+  const remedy = isDiagnostic(next.command) ? findRemedy(next.because) : undefined;
+  if (remedy !== undefined) return `\`${next.command}\` shows the details. ${remedy}${playbook}`;
   // Making more copies of the surviving data helps, but does not fix a problem that needs the unreachable
   // servers back.
   const isSecond =

@@ -1,6 +1,7 @@
 import { omitUndefined } from '../../core/compare.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { isFailure } from '../../core/errors.ts';
+import type { TestRestore } from '../../core/testRestore.ts';
 import type { AnyConnection } from '../../engines/clusters/connection.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
@@ -54,7 +55,9 @@ export async function recordTest(
       problems: problems.slice(0, MOST_PROBLEMS),
       ...omitUndefined({ restoredAt, everyMs }),
     };
-    await results.add(result, clock.now());
+    const stored = withEarlierFailure(result, await results.newest());
+    if (result.ok && !stored.ok) app.reporter.warn(stored.problems.join(' '));
+    await results.add(stored, clock.now());
   };
   const outcome = await test().catch(async (error: unknown) => {
     if (isFailure(error)) await store({ problems: [error.message] });
@@ -62,6 +65,15 @@ export async function recordTest(
   });
   await store(outcome);
   return outcome.exit;
+}
+
+const CHECK_NOT_REPEATED = 'An earlier test with a check command failed, and this test had none.';
+
+/** A test without the check command proves less, so the failure of one that had it remains. */
+export function withEarlierFailure(result: TestRestore, earlier: TestRestore | undefined): TestRestore {
+  if (earlier === undefined || earlier.ok || !earlier.hasCheck || result.hasCheck) return result;
+  const problems = new Set([...result.problems, CHECK_NOT_REPEATED, ...earlier.problems]);
+  return { ...result, ok: false, hasCheck: true, problems: [...problems].slice(0, MOST_PROBLEMS) };
 }
 
 /** Finds the cluster whose `assess` shows the result. */

@@ -8,10 +8,10 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { sumBy } from '../../core/compare.ts';
 import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { usageError } from '../../core/errors.ts';
+import { messageOf, usageError } from '../../core/errors.ts';
 import { logletId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
-import { appendCommand } from '../../core/reconstruct/holdings.ts';
+import { appendCommand, exportCommand } from '../../core/reconstruct/holdings.ts';
 import { holdingText } from '../../core/reconstruct/text.ts';
 import { intervals, listOf, plural } from '../../core/text.ts';
 import { awaitArchived } from '../../engines/native/archive/beforeTrim.ts';
@@ -191,6 +191,12 @@ export const logExportCommand: Command<App, 'log export'> = async (app, [name = 
   const file = options.text('out');
   if (file === undefined) for await (const line of lines) await app.out.bytes(line);
   else await app.writeNewText(file, lines);
+  if (file !== undefined && loglet !== undefined)
+    await cluster.exports
+      ?.add(loglet, file)
+      .catch((error: unknown) =>
+        app.reporter.warn(`\`assess\` will not know of this export: ${messageOf(error)}`),
+      );
   const exit = written.missing.length > 0 ? EXIT.attention : EXIT.done;
   const next = file === undefined ? undefined : appendCommand(logId, file);
   const isMissing = next !== undefined && loglet === undefined && !(await cluster.metaStore.get(logId));
@@ -216,7 +222,10 @@ export const logDismissCommand: Command<App, 'log dismiss'> = async (app, [name 
   const connection = await app.connect();
   const id = options.parsed('loglet', 'a loglet', logletId);
   const plan = await planDismiss(connection.cluster, { logId, logletId: id });
-  return finishPlan(app, connection, { plan, kind: dismissKind }, options);
+  const exported = await connection.cluster.exports?.list();
+  const unsaved = plan.loglets.find((one) => !exported?.has(one.logletId));
+  const kind = unsaved ? { ...dismissKind, next: () => exportCommand(logId, unsaved.logletId) } : dismissKind;
+  return finishPlan(app, connection, { plan, kind }, options);
 };
 
 const NEWLINE = 0x0a;

@@ -23,6 +23,7 @@ import { ensureRepositoryIdentity } from '../../../src/repository/identity.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import type { RebuildPlan } from '../../../src/verbs/rebuild-metastore/native/schema.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
+import { memoryExports } from '../../support/memory/exports.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { soundCopyExists } from '../oracle/disks.ts';
@@ -83,6 +84,7 @@ export class World {
   scenarioOver = false;
   /** The chain cache of the machine on which the operator follows advice. */
   readonly chainCache = new MemoryChainCache();
+  readonly exports = memoryExports();
   /** The observation of each recovery, and the plan that was made from it without any consent. */
   readonly observations: {
     /** The time at which the first server was queried. */
@@ -290,6 +292,7 @@ export class World {
       metaStore: this.metaStore(metaStore).seenBy(process, this.network),
       ...(snapshots && { snapshots }),
       ...(chainCache && { chainCache }),
+      exports: this.exports,
       policy: this.policy(0),
       clock: process.clock,
       random: process.random,

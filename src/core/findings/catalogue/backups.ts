@@ -80,7 +80,7 @@ export const BACKUP_FINDINGS = {
     meaning: 'The last recorded test restore or its check command failed.',
     summary: 'The last test restore failed.',
     remedy:
-      'Remove the cause of the failure, and record a new test with `vlog-dr backups test-restore --record`.',
+      'Remove the cause of the failure, and record a new test with `vlog-dr backups test-restore --record`. Add `--check` if the failed test had it.',
   },
   TEST_RESTORE_OVERDUE: {
     severity: 'warning',
@@ -144,6 +144,7 @@ export const BACKUP_FINDINGS = {
       'This cluster is unused, and the repository holds the data of an earlier one with the same name.',
     doNot: 'Do not start applications yet.',
     playbook: 'cluster-lost',
+    remedy: 'Restore the earlier cluster. If you have started over on purpose, begin to use this one.',
   },
   CLUSTER_RECREATED: {
     severity: 'warning',
@@ -164,6 +165,7 @@ export const BACKUP_FINDINGS = {
     },
     next: nextCommand('backup'),
     many: ({ logs }) => `The repository holds no backup of the chains of ${logs}.`,
+    remedy: 'Configure a repository, and run `vlog-dr backup`.',
     weighs: 'risk',
   },
   BACKUP_BEHIND: {
@@ -178,6 +180,7 @@ export const BACKUP_FINDINGS = {
     many: ({ logs }) =>
       `The backups of ${logs} are older than the chains. ` +
       'A recovery from backups alone would miss the later changes.',
+    remedy: 'Run `vlog-dr backup`, and keep a follower running.',
     weighs: 'risk',
   },
   SERVICES_MISSING: {

@@ -178,6 +178,8 @@ export const CONTROL_PLANE_FINDINGS = {
     playbook: 'split-brain',
     next: nextCommand('verify'),
     many: ({ logs }) => `The data on the servers contradicts the chains of ${logs}.`,
+    remedy:
+      'Stop the writers, keep all disks, and find out which server or MetaStore was put back from another copy.',
     weighs: 'loss',
   },
   NODES_MOVED: {

@@ -93,6 +93,7 @@ export const LOG_FINDINGS = {
     many: ({ logs, servers }) =>
       `The ends of ${logs} are unknown, because the copies on ${servers} are unavailable ` +
       'and may be the only ones of some acknowledged entries.',
+    remedy: 'Bring back the servers that the finding names. If they are permanently lost, accept the loss.',
     weighs: 'risk',
   },
   SEGMENT_UNREADABLE: {
@@ -107,6 +108,7 @@ export const LOG_FINDINGS = {
     many: ({ logs, servers }) =>
       `Some positions of ${logs} are not on any reachable server. ` +
       `Do not wipe ${servers}, which may have them.`,
+    remedy: 'Bring back a server that has the missing positions.',
     weighs: 'risk',
   },
   // Listed before all findings that a reconfiguration fixes, because reconfigurations are refused until this

@@ -110,6 +110,7 @@ export const SERVER_FINDINGS = {
     playbook: 'split-brain',
     next: nextCommand('verify'),
     many: ({ logs }) => `Servers hold different descriptors of loglets of ${logs}.`,
+    remedy: 'Find out which server has the wrong descriptor, and replace its disk. Keep the old disk.',
     weighs: 'risk',
   },
   ENTRIES_CORRUPT: {
@@ -156,6 +157,7 @@ export const SERVER_FINDINGS = {
     playbook: 'logservers-lost',
     many: ({ servers }) =>
       `${servers} do not answer. Do not wipe them, because they may have the only copies of some entries.`,
+    remedy: 'Start the server with its data. If it is permanently lost, replace it.',
     weighs: 'risk',
   },
   ENSEMBLE_DEGRADED: {
@@ -243,6 +245,8 @@ export const SERVER_FINDINGS = {
     many: ({ logs, servers }) =>
       `${servers} came back with entries of ${logs} that were given up, ` +
       'and still serve them to clients with an older chain.',
+    remedy:
+      'Restart the clients that have an older chain, and let `repair` tell the servers where the segment ends.',
     weighs: 'risk',
   },
   DISK_FILLING: {
@@ -293,6 +297,8 @@ export const SERVER_FINDINGS = {
     playbook: 'under-replicated',
     next: nextCommand('repair'),
     many: ({ logs }) => `Restored segments of ${logs} are still read from the repository.`,
+    remedy:
+      'Recover the missing positions or accept their loss, and bring back or add a server that can take the copies.',
     weighs: 'note',
   },
   SEGMENT_UNDER_REPLICATED: {

@@ -31,6 +31,8 @@ export interface ClusterObservation {
   readonly ensembleMembers?: readonly EnsembleMember[];
   /** Backed-up entries at positions where the servers hold other entries of the same loglet. */
   readonly differences?: readonly DisplacedEntries[];
+  /** The files to which this machine has exported loglets. */
+  readonly exported?: ReadonlyMap<LogletId, string>;
 }
 
 export interface MetaStoreStatus extends MetaStoreHealth {

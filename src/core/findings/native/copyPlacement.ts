@@ -12,6 +12,7 @@ export function candidates(
   { rebuilt }: LogState,
   of: {
     readonly info: LogletInfo;
+    readonly stripe: number | undefined;
     readonly live: readonly Copy[];
     readonly replace: ReadonlySet<ServerId>;
   },
@@ -22,8 +23,11 @@ export function candidates(
     if (isEnsemble(answer.status)) return [];
     if (holders.has(serverId) || of.replace.has(serverId)) return [];
     const { storeId } = answer.status;
-    const isMember = of.info.nodeset.some((member) => member.storeId === storeId);
-    return isMember || rebuilt.retired.includes(storeId) ? [] : [{ serverId, storeId, location }];
+    const member = of.info.nodeset.find((one) => one.storeId === storeId);
+    // A member lacks the loglet if its disk was put back from an older copy. Readers expect its own stripe there.
+    const mayHold = answer.damaged.length > 0 || of.info.copies.some((copy) => copy.storeId === storeId);
+    if (member !== undefined && (mayHold || member.stripe !== of.stripe)) return [];
+    return rebuilt.retired.includes(storeId) ? [] : [{ serverId, storeId, location }];
   });
 }
 

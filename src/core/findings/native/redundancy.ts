@@ -9,7 +9,7 @@ import type { Position, ServerId } from '../../ids.ts';
 import { LIMITS } from '../../limits.ts';
 import { isHosted } from '../../logletKinds.ts';
 import { type CloseRecord, toCloseRecord } from '../../logletState.ts';
-import { isActiveOnQuorum, liveCopies, liveMembers } from '../../reconstruct/candidates.ts';
+import { isActiveOnQuorum, isMemberStore, liveCopies, liveMembers } from '../../reconstruct/candidates.ts';
 import { findKind, type LogletInfo } from '../../reconstruct/logletInfo.ts';
 import {
   copiesOffEnsemble,
@@ -168,7 +168,7 @@ function planStripe(
   const there = [...retained.map(({ serverId }) => locationOf(state, serverId)), ...expected.map(located)];
   const stripe = info.stripe?.index;
   const holding = [...live, ...liveCopies(loglet).filter((copy) => copy.state.stripe?.index !== stripe)];
-  const free = canCopy ? candidates(state, log, { info: loglet, live: holding, replace }) : [];
+  const free = canCopy ? candidates(state, log, { info: loglet, stripe, live: holding, replace }) : [];
   const unused = free.filter(({ serverId }) => !taken.has(serverId));
   const limit = Math.min(wanted, there.length + countShare(info, unused.length));
   const placed = place(unused, { there, wanted: limit, held }).map((member) =>
@@ -182,7 +182,9 @@ function planStripe(
     ...later.map((copy) => toLaterCopy(copy, locationOf(state, copy.serverId))),
     ...awaited.filter((member) => info.laterCopies?.includes(member)),
     ...newCopies,
-  ].sort(byServer);
+  ]
+    .filter(({ storeId }) => !isMemberStore(loglet, storeId))
+    .sort(byServer);
   const short =
     isEmpty && info.stripe !== undefined ? 0 : Math.max(0, wanted - retained.length - newCopies.length);
   return {

@@ -51,6 +51,7 @@ export async function observeCluster(
     nodesetSize: cluster.policy.nodesetSize,
     ...(ensembleMembers && { ensembleMembers }),
     ...(differences.length > 0 && { differences }),
+    ...(cluster.exports && { exported: await cluster.exports.list() }),
     unreadable: reading.unreadable,
     ...(cluster.snapshots && { repositoryUrl: cluster.snapshots.repository.url }),
   };

@@ -151,8 +151,8 @@ export function noteCorrupt(view: View, command: Commands['noteCorrupt']): Step<
 /**
  * Creates a later copy (`protocol.md` §3, redundancy). The copy starts sealed and empty, so everything that
  * `repair` adds counts as repaired. It is also closed, so it accepts nothing above the final end and serves
- * everything below it. A store in the nodeset refuses, because there the copy would be mistaken for the
- * member's contents at the time of the seal.
+ * everything below it. A member that still holds its own copy refuses, because that copy is the
+ * evidence of what it held at the seal.
  */
 export function provisionCopy(
   view: View,
@@ -163,13 +163,15 @@ export function provisionCopy(
   const { server, writes } = entered;
   if (descriptor.clusterId !== server.clusterId)
     return refuse({ code: 'wrongCluster', held: server.clusterId });
-  if (descriptor.nodeset.some(({ storeId }) => storeId === server.storeId))
+  const held = view.loglet(descriptor.logletId);
+  const member = descriptor.nodeset.find(({ storeId }) => storeId === server.storeId);
+  if (member !== undefined && held !== undefined && held.later !== true)
     return refuse({ code: 'wrongStore', held: server.storeId }, writes);
+  if (member !== undefined && member.stripe !== index) return refuse({ code: 'wrongStripe' }, writes);
   if (from < descriptor.start || from > close.end)
     return refuse({ code: 'conflict', position: from }, writes);
   const stripe = storedStripes(descriptor.nodeset).find((one) => one?.index === index);
   const digest = descriptorDigest(descriptor);
-  const held = view.loglet(descriptor.logletId);
   const isInUse = held !== undefined && held.localTail >= from;
   const isMismatch = stripe === undefined && (index ?? separateStripes(descriptor.nodeset)) !== undefined;
   if (isMismatch || (isInUse && held.stripe?.index !== index)) return refuse({ code: 'wrongStripe' }, writes);

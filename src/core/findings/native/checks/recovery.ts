@@ -23,7 +23,7 @@ import { acceptingLosses, findGaps, isLost } from './segments.ts';
  * the loss was never accepted, the recovery was misled by an older copy of the repository that had been
  * restored.
  */
-const abandoned = eachLog(({ logId, rebuilt: { branching }, register }) => {
+const abandoned = eachLog(({ logId, rebuilt: { branching }, register }, state) => {
   const lost = new Map(lostBeside(branching, register).map((one) => [one.logletId, one]));
   return branching.abandoned.map((info) => {
     const { logletId } = info;
@@ -41,7 +41,7 @@ const abandoned = eachLog(({ logId, rebuilt: { branching }, register }) => {
     return {
       ...finding,
       severity: isAccepted(info, register) ? ('warning' as const) : ('critical' as const),
-      ...adviseExport(logId, logletId, problem, 'them'),
+      ...adviseExport(state, { logId, logletId }, problem, 'them'),
     };
   });
 });

@@ -8,7 +8,7 @@ import { backedUpOf } from '../../../reconstruct/beyondEnd.ts';
 import { exportCommand } from '../../../reconstruct/holdings.ts';
 import { findTrimmedOverruns } from '../../../reconstruct/overrun.ts';
 import { findRolledBackTail, tailAnswers } from '../../../tail.ts';
-import { listed } from '../../../text.ts';
+import { listed, listOf } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import { eachLog } from './each.ts';
@@ -45,7 +45,7 @@ const tailWentBack = eachLog((log, state) => {
     code: 'TAIL_WENT_BACK',
     logletId: last.info.logletId,
     serverIds: last.live.map(({ serverId }) => serverId),
-    next: nextCommand('seal', logId),
+    steps: listOf(nextCommand('seal', logId), isBackedUp && nextCommand('restore', logId)),
     message:
       `Log ${logId} ends at ${tail} on ${listed(last.live.map(({ serverId }) => serverId))}, ` +
       `but ${evidence} ${committed}. The data may have been restored from an older copy. ` +
@@ -81,20 +81,20 @@ const positionsReused = eachLog(({ logId, register }, state) => {
       return {
         code: 'POSITIONS_REUSED',
         ...(isAccepted && { severity: 'warning' }),
-        ...adviseExport(logId, logletId, problem),
+        ...adviseExport(state, { logId, logletId }, problem),
       };
     });
 });
 
-const trimmedOverrun = eachLog(({ logId, register, rebuilt: { branching, trim } }) =>
+const trimmedOverrun = eachLog(({ logId, register, rebuilt: { branching, trim } }, state) =>
   findTrimmedOverruns(branching.path, trim)
     .filter(({ logletId }) => register !== undefined && register.dismissed?.includes(logletId) !== true)
     .map(({ logletId, index, from, to, servers }) => ({
       code: 'POSITIONS_REUSED',
       serverIds: servers,
       ...adviseExport(
-        logId,
-        logletId,
+        state,
+        { logId, logletId },
         `Segment ${index} of log ${logId} ends at ${from}, but has entries up to ${to} ` +
           `on ${listed(servers)}. The log lacks them, although some were acknowledged. ` +
           'The segment was trimmed, so nothing shows whether an operator accepted that loss.',
@@ -102,31 +102,38 @@ const trimmedOverrun = eachLog(({ logId, register, rebuilt: { branching, trim } 
     })),
 );
 
-const backupDiffers: Check<ClusterState> = ({ differences = [] }) =>
-  differences.map(({ logId, logletId, index, from, to }) => {
+const backupDiffers: Check<ClusterState> = (state) =>
+  (state.differences ?? []).map(({ logId, logletId, index, from, to }) => {
     const problem =
       `The repository and the servers hold different entries in segment ${index} of log ${logId}, ` +
       `starting at position ${from}. The servers may have been restored from an older copy, ` +
       `and have then assigned positions again. The log lacks the backed-up entries ${from} to ${to}, ` +
       'and the new entries of this segment are not backed up.';
-    return { code: 'BACKUP_DIFFERS', ...adviseExport(logId, logletId, problem) };
+    return { code: 'BACKUP_DIFFERS', ...adviseExport(state, { logId, logletId }, problem) };
   });
 
 function differs({ differences = [] }: ClusterState, logletId: LogletId): boolean {
   return differences.some((one) => one.logletId === logletId);
 }
 
+/** The entries are dismissed only after this machine has exported them. */
 export function adviseExport(
-  logId: LogId,
-  logletId: LogletId,
+  { exported }: ClusterState,
+  { logId, logletId }: { readonly logId: LogId; readonly logletId: LogletId },
   problem: string,
   what = 'the missing entries',
-) {
-  const next = nextCommand('log dismiss', logId, '--loglet', logletId);
-  const message =
-    `${problem} \`${exportCommand(logId, logletId)}\` writes ${what} to a file. ` +
-    `After you have handled them, run \`${next} --apply\`.`;
-  return { logId, logletId, next, message };
+): Pick<Finding, 'logId' | 'logletId' | 'steps' | 'message'> {
+  const save = exportCommand(logId, logletId);
+  const dismiss = nextCommand('log dismiss', logId, '--loglet', logletId);
+  const file = exported?.get(logletId);
+  const saving =
+    file === undefined ? `\`${save}\` writes ${what} to a file.` : `They were exported to ${file}.`;
+  return {
+    logId,
+    logletId,
+    steps: file === undefined ? [save, dismiss] : [dismiss],
+    message: `${problem} ${saving} After you have handled them, run \`${dismiss} --apply\`.`,
+  };
 }
 
 export const rollbackChecks: readonly Check<ClusterState>[] = [

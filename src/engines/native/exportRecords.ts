@@ -1,0 +1,29 @@
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { LogletId } from '../../core/ids.ts';
+import { logletId } from '../../core/ids.ts';
+
+/** Records which loglets this machine has exported, so that their dismissal is advised only afterwards. */
+export interface ExportRecords {
+  /** Returns the file of each exported loglet. */
+  list(): Promise<ReadonlyMap<LogletId, string>>;
+  add(loglet: LogletId, file: string): Promise<void>;
+}
+
+/** Each record is named after its loglet, and holds the path of the export. Without it, the export is advised again. */
+export function openExportRecords(dir: string): ExportRecords {
+  return {
+    async list() {
+      const exported = new Map<LogletId, string>();
+      for (const name of await readdir(dir).catch(() => [])) {
+        const file = await readFile(join(dir, name), 'utf8').catch(() => '');
+        if (file !== '') exported.set(logletId(name), file);
+      }
+      return exported;
+    },
+    async add(loglet, file) {
+      await mkdir(dir, { recursive: true });
+      await writeFile(join(dir, loglet), file);
+    },
+  };
+}
