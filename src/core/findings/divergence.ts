@@ -8,7 +8,7 @@ type Members = Pick<MetaStoreHealth, 'members'>;
 /** The way out if it is unknown which members have the right data. */
 export const WITHOUT_MAJORITY =
   'If a member is down and has its data, start it, so that it can be compared too. Otherwise stop all ' +
-  'members, and run `vlog-dr force-new-cluster`, which starts from the data with the newest registers.';
+  'members, and run `vlog-dr force-new-cluster`, which compares their data.';
 
 /** Reports etcd members whose data differs. Every engine that keeps its registers in etcd uses this check. */
 export function findDivergence({ members }: Members): Finding[] {
@@ -45,6 +45,11 @@ const DEPEND_ON_MEMBER: ReadonlySet<FindingCode> = new Set<FindingCode>([
 
 /** Removes the findings that are unreliable while the members' data differs. */
 export function deferToDivergence(findings: Finding[]): Finding[] {
-  if (!findings.some(({ code }) => code === 'METASTORE_DIVERGED')) return findings;
-  return findings.filter(({ code }) => !DEPEND_ON_MEMBER.has(code));
+  const divergence = findings.find(({ code }) => code === 'METASTORE_DIVERGED');
+  if (divergence === undefined) return findings;
+  // Without an agreeing majority, replacing a missing member could spread the wrong data.
+  const isUndecided = divergence.next === undefined;
+  return findings.filter(
+    ({ code }) => !DEPEND_ON_MEMBER.has(code) && !(isUndecided && code === 'METASTORE_DEGRADED'),
+  );
 }

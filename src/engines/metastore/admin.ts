@@ -82,6 +82,8 @@ export const memberHostSchema = z.strictObject({
 export type MemberHost = Frozen<z.infer<typeof memberHostSchema>> & {
   /** The free space in the data directory. Plans omit it, because it keeps changing. */
   readonly freeBytes?: number;
+  /** Set unless the host reports the member as stopped. Plans omit it too. */
+  readonly isRunning?: true;
 };
 
 /**
@@ -124,6 +126,8 @@ export interface SurvivorCopy {
    * The number of keys that vlog-dr does not manage. A cluster built from this survivor keeps them unchanged.
    */
   readonly otherKeys: number;
+  /** etcd only: the revision of the last write to each key that has no lease. */
+  readonly writes?: ReadonlyMap<string, bigint>;
   /**
    * False if a register is damaged. The intact registers still serve as evidence, but no new cluster is built
    * from this survivor.

@@ -8,11 +8,12 @@ import {
   type SurvivorCopy,
   type SurvivorSource,
 } from './admin.ts';
-import { assertMajorityAgrees, describeDiverged } from './etcd/diverged.ts';
+import { assertMajorityAgrees, describeDiverged, haveDiverged } from './etcd/diverged.ts';
 import type { Closable } from './etcd/options.ts';
 import { digestData } from './hosts/digests.ts';
 import { findDefect, isReplica, listClusters, type ServingCluster } from './newCluster/clusters.ts';
 import type { MemberData } from './newCluster/hostStates.ts';
+import { assertNotStillRunning } from './stillRunning.ts';
 import { type FoundSurvivor, isOwnedBy, readSurvivor } from './survivors.ts';
 
 /** Everything that survives of a MetaStore. */
@@ -90,6 +91,7 @@ export async function inspectRemains<Registers extends Closable, Contents extend
     if (contents === undefined || contents === future || contents.otherKeys === 0) return false;
     // Data without registers is not an earlier state of the MetaStore, but that of another cluster.
     if (rules.count(contents) === 0) return true;
+    if (serving.length === 0 && future !== undefined && haveDiverged(contents, future)) return true;
     if (future === undefined || future.otherKeys === 0) return true;
     return (
       serving.length > 0 && (contents.otherKeys > future.otherKeys || rules.compare(contents, future) < 0)
@@ -97,6 +99,9 @@ export async function inspectRemains<Registers extends Closable, Contents extend
   };
   const isLeftOut = (one: FoundSurvivor<Contents>) =>
     hasData && context.given.some(({ name }) => name === one.name) && isUnique(one);
+  const data = new Map(members.map((member) => [member.name, inventory.describe(member, isUnique)]));
+  const writing = survivors.filter(({ isChanging }) => isChanging).map(({ name }) => name);
+  if (serving.length === 0) assertNotStillRunning({ members, hosts, data, writing });
   return {
     members,
     serving,
@@ -107,7 +112,7 @@ export async function inspectRemains<Registers extends Closable, Contents extend
       serving.length > 0 || admin.kind === 'file'
         ? describeDiverged(members, replace)
         : await admin.checkRestore(chosen?.contents),
-    data: new Map(members.map((member) => [member.name, inventory.describe(member, isUnique)])),
+    data,
     digests: await inventory.digest((one) => (one.contents === undefined ? hasData : !isUnique(one))),
   };
 }

@@ -1,6 +1,7 @@
 import type { MemberConfig } from '../../config/members.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { MetaStoreAdmin, SurvivorContents, SurvivorSource } from './admin.ts';
+import { ChangingData } from './hosts/fetch.ts';
 import { RejectedCopy } from './privateProcess.ts';
 
 /** A survivor that was found, with its contents or the reason why it cannot be read. */
@@ -9,6 +10,8 @@ export interface FoundSurvivor<Contents = SurvivorContents> extends SurvivorSour
   readonly problem?: string;
   /** Set if the data was copied, and the engine rejects the copy. */
   readonly isDamaged?: true;
+  /** Set if the member wrote to its data while it was copied. */
+  readonly isChanging?: true;
   /** Set if the operator passed it, and it has keys of other applications that the serving cluster lacks. */
   readonly isNotRestored?: true;
 }
@@ -31,6 +34,7 @@ export async function readSurvivor<Contents>(
   } catch (error) {
     // A wrong password must fail the command, not lead to a recovery from nothing.
     if (isPortError(error, 'denied')) throw error;
+    if (error instanceof ChangingData) return { ...source, problem: error.message, isChanging: true };
     if (isPortError(error))
       return { ...source, problem: error.message, ...(error instanceof RejectedCopy && { isDamaged: true }) };
     if (!(error instanceof DrError)) throw error;

@@ -25,7 +25,7 @@ export function readServerStatus(
 ): Promise<ServerStatus> {
   return new Promise((resolve) => {
     let text = '';
-    let reason = 'it closed the connection without a response';
+    let reason = 'it closed the connection without a response (one cause is the limit maxClientCnxns)';
     let refusal: string | undefined;
     let isClosedByServer = true;
     const socket = openSocket(server, tls, () => socket.write('srvr'));

@@ -5,6 +5,7 @@ import type { Assessment } from '../../core/findings/assessment.ts';
 import { commandFor, playbookFor, verbFor } from '../../core/findings/causes.ts';
 import { type Finding, severityOf } from '../../core/findings/finding.ts';
 import { isFull } from '../../core/findings/metaStore.ts';
+import { listUnheardIfLost } from '../../core/findings/native/checks/clusterLost.ts';
 import { damagedDescriptors } from '../../core/findings/native/checks/servers.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import { isUsable, runChecks } from '../../core/findings/native/findings.ts';
@@ -50,7 +51,7 @@ type Helps = (cluster: Cluster, state: ClusterState, proposal: Proposal) => bool
 const ORDER: readonly (readonly [verb: string, helps: Helps, flag?: string])[] = [
   ['force-new-cluster', always],
   ['restore-point list', always],
-  ['doctor', (_, __, { finding }) => BLOCK_ALL.has(finding.code)],
+  ['doctor', blocksAll],
   ['restore', (_, __, { finding }) => RESTORE_ALL.has(finding.code)],
   [
     'playbook run',
@@ -133,6 +134,11 @@ function forAll(
     (one) => verbFor({ ...one.finding, next: one.command }) === verb && helps(one),
   );
   return commandOn(verb, [...new Set(same.flatMap((one) => one.finding.logId ?? []))].sort(byName));
+}
+
+/** After a total loss, only the repository can show whether a restore is better than new, empty logs. */
+function blocksAll(_: Cluster, state: ClusterState, { finding: { code } }: Proposal): boolean {
+  return BLOCK_ALL.has(code) || (code === 'REPOSITORY_UNREACHABLE' && listUnheardIfLost(state) !== undefined);
 }
 
 function isDisplaced(_: Cluster, __: ClusterState, { finding }: Proposal): boolean {

@@ -3,7 +3,7 @@ import { refusal } from '../../../core/errors.ts';
 import { WITHOUT_MAJORITY } from '../../../core/findings/divergence.ts';
 import { listed } from '../../../core/text.ts';
 import type { Comparison, Difference } from '../../../log/metastore/etcd/divergence.ts';
-import type { MemberStatus } from '../admin.ts';
+import type { MemberStatus, SurvivorCopy } from '../admin.ts';
 import { listClusters, type ServingCluster } from '../newCluster/clusters.ts';
 
 /**
@@ -47,4 +47,18 @@ export function describeDiverged(members: readonly MemberStatus[], replace: read
         `${name} holds different data than the majority, and a restart does not repair it. ` +
         `Add \`${shellText(['--replace', name])}\`.`,
     );
+}
+
+/**
+ * Whether neither copy is an earlier state of the other. If one were, it would have every write of the later copy
+ * up to its own revision.
+ */
+export function haveDiverged(a: SurvivorCopy, b: SurvivorCopy): boolean {
+  const revisionOf = ({ revision }: SurvivorCopy): bigint => BigInt(revision ?? 0);
+  const lacks = (earlier: SurvivorCopy, later: SurvivorCopy): boolean => {
+    const [known, until] = [earlier.writes, revisionOf(earlier)];
+    if (known === undefined || until > revisionOf(later)) return false;
+    return [...(later.writes ?? [])].some(([key, at]) => at <= until && known.get(key) !== at);
+  };
+  return lacks(a, b) || lacks(b, a);
 }

@@ -182,6 +182,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
       revision: String(revision),
       sound: problems.length === 0,
       otherKeys: all - ours,
+      ...(all > ours && { writes: await etcd.listWrites() }),
       problems: listOf(
         !hasChecksum(summary.sizeBytes) && 'It has no checksum, so its integrity cannot be verified.',
         ...problems,

@@ -161,13 +161,14 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
       const state = isPortError(found, 'unavailable') ? 'down' : 'blocked';
       return { ...head, state, obstacle: found.message.replace(/\.$/, '') };
     }
-    const { service, layout, owner, hasData, version, freeBytes } = found;
+    const { service, layout, owner, hasData, version, freeBytes, isStopped } = found;
     return {
       ...head,
       state: 'ready',
       service: service.label,
       dataDir: layout.dataDir,
       hasData,
+      ...(!isStopped && { isRunning: true }),
       ...omitUndefined({
         logDir: layout.logDir,
         owner: owner?.name,

@@ -8,6 +8,9 @@ import type { MemberDriver } from '../../hosts/driver.ts';
 import type { Inspection } from './inspect.ts';
 import type { DataFile } from './product.ts';
 
+/** The member wrote to its data while it was copied. */
+export class ChangingData extends PortError {}
+
 /**
  * Copies a member's data files into the new directory `to`, without stopping the member.
  *
@@ -30,13 +33,14 @@ export async function fetchData(
   if (transfer.status === 'rejected') throw transfer.reason;
   const trailer = reception.status === 'fulfilled' ? reception.value : undefined;
   if (trailer === 'unchanged') return await rename(partial, to);
-  throw new PortError('unavailable', {
-    subject: `the data of ${server.name}`,
-    message:
-      trailer === 'changed'
-        ? 'it changed while it was copied, so the member may still belong to a working cluster'
-        : `the copy is incomplete${reception.status === 'rejected' ? ` (${(reception.reason as Error).message})` : ''}`,
-  });
+  const subject = `the data of ${server.name}`;
+  if (trailer === 'changed')
+    throw new ChangingData('unavailable', {
+      subject,
+      message: 'it changed while it was copied, so the member may still belong to a working cluster',
+    });
+  const reason = reception.status === 'rejected' ? ` (${(reception.reason as Error).message})` : '';
+  throw new PortError('unavailable', { subject, message: `the copy is incomplete${reason}` });
 }
 
 /** Each file follows a line with its size. Logs are mostly preallocated zeros, which gzip removes. */

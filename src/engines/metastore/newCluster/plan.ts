@@ -56,7 +56,7 @@ export function placeMembers(input: PlacementInput, start: NewMetaStore['start']
       first,
       servingClusterId: serving[0]?.clusterId,
       cofounders: unlessEmpty(cofounders),
-      hosts: unlessEmpty(input.hosts.map(({ freeBytes: _, ...host }) => host)),
+      hosts: unlessEmpty(input.hosts.map(({ freeBytes: _, isRunning: __, ...host }) => host)),
       removals: unlessEmpty(changes.removals),
       unconfigured: unlessEmpty(
         unconfigured.filter((one) => one.hasStarted && !changes.removals.includes(one)),

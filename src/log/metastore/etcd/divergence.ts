@@ -5,7 +5,7 @@ import { messageOf } from '../../../core/errors.ts';
 import { isMajority } from '../../../core/placement/tolerance.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
 import { EtcdError } from './failures.ts';
-import { type Call, encodeText, rangeRequest, statusReply } from './gateway.ts';
+import { type Call, encodeText, keyAfter, rangeRequest, statusReply } from './gateway.ts';
 
 /**
  * Finds the members of one etcd cluster whose data differs, as happens if a member skips writes after a crash.
@@ -139,7 +139,7 @@ async function digestKeys(request: ComparisonRequest, member: ComparedMember, at
     for (const { key, mod_revision, version } of kvs) hash.update(`${key} ${mod_revision} ${version}\n`);
     const last = kvs.at(-1);
     if (!more || last === undefined) return hash.digest('hex');
-    from = Buffer.concat([Buffer.from(last.key, 'base64'), Buffer.of(0)]).toString('base64');
+    from = keyAfter(last.key);
   }
 }
 

@@ -1,0 +1,87 @@
+import { describe, expect, test } from 'vitest';
+import { PortError } from '../../../src/core/errors.ts';
+import { ChangingData } from '../../../src/engines/metastore/hosts/fetch.ts';
+import { RejectedCopy } from '../../../src/engines/metastore/privateProcess.ts';
+import { inspectRemains } from '../../../src/engines/metastore/remains.ts';
+
+const NAMES = ['m1', 'm2', 'm3'];
+const RULES = { count: () => 1, compare: () => 0 };
+const FAILURE = { subject: 'the data', message: 'it cannot be used' };
+
+function aCopy(revision: number, writes: Record<string, number> = {}) {
+  const entries = Object.entries(writes).map(([key, at]) => [key, BigInt(at)] as const);
+  const otherKeys = entries.length;
+  return {
+    engine: 'etcd',
+    revision: `${revision}`,
+    sound: true,
+    otherKeys,
+    writes: new Map(entries),
+    problems: [],
+  };
+}
+
+/** No member answers this machine. `copies` has the result of reading each host that has data. */
+function inspect(copies: Record<string, object>, running: string[], replace: string[] = []) {
+  const members = NAMES.map((name) => ({ name, state: 'silent', peers: [], detail: 'status 503' }));
+  const admin = {
+    kind: 'etcd',
+    inspectHosts: async () =>
+      NAMES.map((name) => ({
+        name,
+        state: 'ready',
+        hasData: name in copies,
+        isRunning: running.includes(name),
+      })),
+    findUnnamed: async () => Object.keys(copies).map((name) => ({ origin: 'member', name })),
+    read: ({ name }) => (copies[name] instanceof Error ? Promise.reject(copies[name]) : copies[name]),
+    checkRestore: async () => [],
+  };
+  return inspectRemains({ admin, rules: RULES, members, given: [], replace } as never);
+}
+
+describe('members that do not answer this machine', () => {
+  const intact = { m1: aCopy(9), m2: aCopy(9), m3: aCopy(9) };
+
+  test.each([
+    ['a majority runs with intact data', intact, ['m1', 'm3'], 'm1 and m3 are running'],
+    [
+      'a majority runs with data that cannot be copied',
+      { ...intact, m2: new PortError('unavailable', FAILURE) },
+      ['m1', 'm2'],
+      'm1 and m2 are running',
+    ],
+    [
+      'one of them still writes',
+      { m1: new ChangingData('unavailable', FAILURE) },
+      ['m1'],
+      'data of m1 changed',
+    ],
+  ])('are not replaced if %s', async (_, copies, running, sign) => {
+    const refused = { code: 'E_SERVER_ALIVE', message: expect.stringMatching(`${sign}.*status 503`) };
+    await expect(inspect(copies, running)).rejects.toMatchObject(refused);
+    await expect(inspect(copies, running, NAMES)).rejects.toMatchObject(refused);
+  });
+
+  test.each([
+    ['only a minority runs', intact, ['m1']],
+    ['the others have no usable data', { m1: aCopy(9), m2: new RejectedCopy('unavailable', FAILURE) }, NAMES],
+  ])('are recovered if %s', async (_, copies, running) => {
+    expect((await inspect(copies, running)).chosen?.name).toBe('m1');
+  });
+});
+
+describe('a survivor that is not chosen', () => {
+  const chosen = aCopy(9, { a: 2, b: 5, c: 9 });
+
+  test.each([
+    ['lags', aCopy(4, { a: 2 }), false],
+    ['has keys that were changed or deleted later', aCopy(6, { a: 2, b: 5, c: 3, d: 6 }), false],
+    ['has other writes at the same revisions', aCopy(6, { a: 2, d: 5, b: 6 }), true],
+    ['lacks a write below its own revision', aCopy(8, { a: 2, d: 8 }), true],
+  ])('is protected only if its history differs: it %s', async (_, other, isUnique) => {
+    const remains = await inspect({ m1: chosen, m2: other }, []);
+    expect(remains.chosen?.name).toBe('m1');
+    expect(remains.data.get('m2')).toMatchObject({ isUnique });
+  });
+});
