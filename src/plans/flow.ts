@@ -55,6 +55,11 @@ export interface PlanKind<P extends Plan, Context> extends Reviewable<P>, Requir
    * not determine the advice.
    */
   next?(plan: P, typed: Typed): Advice | undefined;
+  /**
+   * A task that could save what the plan would give up. It takes the place of `next`, which is then printed above
+   * it as the last resort, because a tired operator runs the last line without reading the others.
+   */
+  wayWithoutLoss?(plan: P, typed: Typed): Advice | undefined;
   /** The exit code when nothing is applied, if the plan's decision does not determine it. */
   exitCode?(plan: P): ExitCode;
   /** Throws, without changing anything, if the plan itself says that it may not be applied. */
@@ -121,8 +126,13 @@ export async function finishPlan<P extends Plan, Connection>(
       );
   }
   if (options.flag('apply')) return applyPlan(app, connection, saved, kind);
-  const next = app.typed && (kind.next ?? nextByDecision)(plan, app.typed);
-  const text = () => `${reviewText(kind, plan, { ...target, metaStore: targetMetaStore }, app.out)}\n`;
+  const usual = app.typed && (kind.next ?? nextByDecision)(plan, app.typed);
+  const safer = app.typed && kind.wayWithoutLoss?.(plan, app.typed);
+  const next = safer ?? usual;
+  const lastResort =
+    safer && usual ? `\nLast resort, if the next step is impossible: ${adviceText(usual)}` : '';
+  const text = () =>
+    `${reviewText(kind, plan, { ...target, metaStore: targetMetaStore }, app.out)}\n${lastResort}`;
   const { consents, inputs } = findRequirements(kind, plan);
   const lacking = consents.length + inputs.length > 0 && { requires: { consents, inputs } };
   app.out.result({ ...plan, evidence, targetMetaStore, ...lacking, applied: false }, text, next);

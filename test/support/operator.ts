@@ -274,9 +274,16 @@ function isDone({ code }: CliResult): boolean {
   return code === 0 || code === 3;
 }
 
-/** Returns all commands, in order, from the last `Next:` line of the output or of the error. */
+/**
+ * Returns all commands, in order, from the last `Next:` line of the output or of the error. This operator cannot
+ * bring a server back, so a plan's last resort takes the place of that line.
+ */
 function nextIn({ stdout, stderr }: CliResult): string[] {
   const text = /^next: /im.test(stdout) ? stdout : stderr;
-  const last = text.split('\n').findLast((line) => /^next: /i.test(line)) ?? '';
+  const lines = text.split('\n');
+  const last =
+    lines.find((line) => line.startsWith('Last resort')) ??
+    lines.findLast((line) => /^next: /i.test(line)) ??
+    '';
   return [...last.matchAll(/`(vlog-dr [^`]+)`/g)].map(([, line = '']) => line);
 }

@@ -4,6 +4,7 @@ import { DrError, refusal } from '../../core/errors.ts';
 import type { ChainEvidence } from '../../core/evidence.ts';
 import type { LogResult } from '../../core/reconstruct/rebuild.ts';
 import type { MetaStoreAdmin } from '../../engines/metastore/admin.ts';
+import { adviseKeepingData } from '../../engines/metastore/newCluster/advice.ts';
 import { leavesWork } from '../../engines/metastore/newCluster/plan.ts';
 import {
   copyStep,
@@ -17,13 +18,14 @@ import type { Cluster } from '../../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../../engines/native/observe/observe.ts';
 import { proveRegisters } from '../../engines/native/registers/rebuild.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
-import { type ApplyResult, refuseByDecision } from '../../plans/flow.ts';
+import { type ApplyResult, nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { recapRebuild } from '../../plans/recap.ts';
 import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
 import { StepResult, stepResult } from '../../runs/step.ts';
 import type { NativePlanKind } from '../planTarget.ts';
 import {
+  adviseBringingBack,
   applyRebuild,
   exitOfRebuild,
   planRebuild,
@@ -149,6 +151,10 @@ export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
   text: (plan, { isVerbose }) => forceNewClusterText(plan, isVerbose),
   hidesEvidence: true,
   requirements: requirementsWithRebuild,
+  // `needs` also has the consents of the logs that are left out, which must wait for their servers.
+  next: (plan, typed) => nextByDecision({ ...plan, needs: requirementsWithRebuild(plan).consents }, typed),
+  wayWithoutLoss: (plan, typed) =>
+    adviseKeepingData(plan, plan.given, typed.command) ?? adviseBringingBack(plan.rebuild, typed),
   exitCode: chooseExit,
   refuseUnlessApplicable: (plan) => {
     refuseUnlessApplicable(plan.rebuild);

@@ -1,6 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import { evidenceFrom, parseCheckTime } from '../../cli/evidence.ts';
 import { acceptedLogs, type Options, parseLogId } from '../../cli/options.ts';
+import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
@@ -50,7 +51,11 @@ export const rebuildMetastoreCommand: Command<App, 'rebuild-metastore'> = async 
   const danger = isRefill ? describeAbsentMembers(await into.health()) : undefined;
   if (danger !== undefined)
     app.reporter.warn(`${danger} Prefer \`vlog-dr force-new-cluster\`, which keeps old members out.`);
-  const exit = await finishPlan(app, connection, { plan, evidence, kind: rebuildKind }, options);
+  const kind =
+    danger === undefined
+      ? rebuildKind
+      : { ...rebuildKind, wayWithoutLoss: () => nextCommand('force-new-cluster') };
+  const exit = await finishPlan(app, connection, { plan, evidence, kind }, options);
   return danger !== undefined && exit === EXIT.done ? EXIT.attention : exit;
 };
 

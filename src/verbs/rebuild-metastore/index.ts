@@ -4,6 +4,6 @@ export { isRebuildNeeded, type PlanInput } from './native/plan.ts';
 export { exitOfRebuild, refuseUnlessApplicable } from './native/refusals.ts';
 export { requirementsWithRebuild } from './native/requirements.ts';
 export type { RebuildPlan } from './native/schema.ts';
-export { rebuildLines, resultLines } from './native/text.ts';
+export { adviseBringingBack, rebuildLines, resultLines } from './native/text.ts';
 export { rebuildRegisters } from './restate/command.ts';
 export { planNewEtcd } from './restate/plan.ts';

@@ -32,7 +32,7 @@ export function describePostponed(names: readonly string[]): string {
 }
 
 /** The members that the operator replaces with printed commands, although vlog-dr has not seen their data. */
-function listUninspected({ hostStates = [], hosts = [] }: NewMetaStore): string[] {
+export function listUninspected({ hostStates = [], hosts = [] }: NewMetaStore): string[] {
   const isUnchecked = (name: string) =>
     hosts.some((host) => host.name === name && host.state === 'unchecked');
   return hostStates.flatMap(({ name, state, oldData }) =>

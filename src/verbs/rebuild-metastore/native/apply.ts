@@ -55,7 +55,7 @@ import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
 import { exitOfRebuild, outOfDate, refuseUnlessApplicable } from './refusals.ts';
 import { rebuildRequirements } from './requirements.ts';
 import { extendedStepSchema, planSchema, type RebuildPlan } from './schema.ts';
-import { nextAfterRebuild, nextForRebuild, rebuildText, restoredText } from './text.ts';
+import { adviseBringingBack, nextAfterRebuild, nextForRebuild, rebuildText, restoredText } from './text.ts';
 
 export type ApplyInput = RebuildInput & Applying<RebuildPlan>;
 
@@ -66,6 +66,7 @@ export const rebuildKind: NativePlanKind<RebuildPlan> = {
   hidesEvidence: true,
   requirements: rebuildRequirements,
   next: nextForRebuild,
+  wayWithoutLoss: adviseBringingBack,
   exitCode: exitOfRebuild,
   refuseUnlessApplicable,
   apply: async (plan, parts): Promise<ApplyResult> => {

@@ -17,6 +17,7 @@ import {
   inflect,
   interval,
   intervals,
+  listed,
   listOf,
   logsText,
   names,
@@ -296,10 +297,23 @@ export function nextForRebuild({ logs, consent, servers }: RebuildPlan, typed: T
     return 'make room for the chain as described above, then plan again';
   const needs = consentArgs(refused.flatMap((log) => log.needs));
   const isAnyDown = servers.some(({ state }) => state === 'silent');
-  const remedy = isAnyDown ? 'bring back the servers listed above' : 'resolve the problems above';
-  return needs.length === 0
-    ? remedy
-    : `${remedy}, or accept the listed risks: \`${sameCommand(typed, ...needs, '--apply')}\``;
+  if (needs.length === 0)
+    return isAnyDown ? 'bring back the servers listed above' : 'resolve the problems above';
+  const accept = sameCommand(typed, ...needs, '--apply');
+  return isAnyDown ? accept : `resolve the problems above, or accept the listed risks: \`${accept}\``;
+}
+
+/** Returns `undefined` unless the plan needs a consent that the return of unreachable servers could spare. */
+export function adviseBringingBack({ logs, servers }: RebuildPlan, { command }: Typed): string | undefined {
+  const silent = servers.filter(({ state }) => state === 'silent').map(({ id }) => id);
+  const refused = logs.filter(({ decision }) => decision === 'refuse');
+  const hasOtherObstacle = logs.some(
+    ({ verdict, tooLarge }) => verdict === 'contradiction' || tooLarge !== undefined,
+  );
+  const waiting = refused.find(({ needs }) => needs.length > 0);
+  if (silent.length === 0 || waiting === undefined || hasOtherObstacle) return undefined;
+  const wanted = waiting.wouldSettle.length > 0 ? anyOfText(waiting.wouldSettle) : listed(silent);
+  return `bring back ${wanted} with the old data, and plan again: \`${command}\``;
 }
 
 /** Formats the result of a rebuild. */

@@ -10,6 +10,7 @@ import { needsAttention } from '../../../core/restate/application/applicationTex
 import { isIncomplete } from '../../../core/restate/application/recoveredServices.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/rebuild/provisioning.ts';
 import { inflect, plural } from '../../../core/text.ts';
+import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
@@ -110,6 +111,7 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
     isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,
   // `assess` says whether the nodes must be emptied before the restore.
   next: (plan, typed) => (shouldRestore(plan) ? nextCommand('assess') : nextByDecision(plan, typed)),
+  wayWithoutLoss: ({ newEtcd, given }, { command }) => newEtcd && adviseKeepingData(newEtcd, given, command),
   refuseUnlessApplicable,
   apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
     const admin = plan.newEtcd && (await registerStoreAdmin());
