@@ -42,6 +42,30 @@ steps:
     check: { not: { finding: METASTORE_UNREACHABLE } }
     ifItFails: Nothing was changed.
     undo: Stop the empty MetaStore.
+  - do: ask
+    id: snapshot
+    phase: activation
+    title: Look for a snapshot of etcd or ZooKeeper
+    when: { finding: METASTORE_LOST, metaStoreKind: [etcd, zookeeper], registers: none }
+    why: >-
+      A rebuild restores only the chains. If other applications use this MetaStore, only a snapshot from `etcdctl snapshot
+      save`, or from ZooKeeper's data directory, brings their data back.
+    question: If you have a snapshot of the old MetaStore, what is its path? (Enter skips this.)
+    of: path
+    optional: true
+  - do: run
+    id: restore
+    phase: recovery
+    title: Create a new cluster from the snapshot
+    when: { answered: snapshot }
+    why: >-
+      The snapshot restores the data of other applications. Its chains may be out of date, so they are completed from the
+      LogServers before the new cluster replaces the empty one.
+    command: force-new-cluster --snapshot ${snapshot}
+    needs: { finding: METASTORE_LOST, not: { finding: [FORK, CONTRADICTION] } }
+    verify: { not: { finding: [METASTORE_LOST, METASTORE_STALE] } }
+    ifItFails: The snapshot is only read, and no data was deleted. It is safe to run the playbook again.
+    undo: The earlier data stays on each host, with the suffix `.old`.
   - do: run
     id: rebuild
     phase: recovery

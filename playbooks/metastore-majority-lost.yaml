@@ -44,6 +44,7 @@ steps:
       - id: start-them
         title: Yes, they can be started
         consequence: You start them, and the playbook waits until the MetaStore responds. Nothing is rebuilt.
+        recommendedWhen: { downMembers: intact }
       - id: gone
         title: No, the majority is permanently lost
         consequence: A new cluster is created from a copy of the surviving data, and completed from the LogServers.

@@ -54,6 +54,7 @@ steps:
         consequence: >-
           The member joins again without its data. The host needs the member's usual settings, and the address that is in
           the configuration of vlog-dr.
+        recommendedWhen: { downMembers: wiped }
       - id: later
         title: No, and there is no host for it yet
         consequence: The playbook ends without changing anything.

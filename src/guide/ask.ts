@@ -140,7 +140,7 @@ async function chosen(context: Context, step: DecideStep): Promise<AnswerValue> 
   const fits = step.options.find(
     ({ recommendedWhen }) => recommendedWhen !== undefined && holds(recommendedWhen, input),
   );
-  if (step.show !== undefined) context.runner.say(statesText(step.show, input.assessment));
+  if (step.show !== undefined) context.runner.say(statesText(step.show, input.assessment, input.downMembers));
   const recommended = fits?.id ?? step.recommended;
   return await ask(context, {
     step: step.id,
@@ -170,6 +170,7 @@ export async function askFor(context: Context, step: AskStep): Promise<void> {
     throw unfit(`There is nothing to choose for "${step.question}".`, assessment, context.playbooks);
   const [only] = choices ?? [];
   const isPrepared = context.options.answers?.answers[step.id] !== undefined;
+  if (step.optional && !isPrepared && !context.runner.prompter.interactive) return;
   // Naming servers is a statement about each of them, so the operator is asked even if there is only one.
   if (choices?.length === 1 && only !== undefined && !takesSeveral(step) && !isPrepared) {
     const answer: Answer = { type: 'answer', step: step.id, question: '', value: only, by: 'only choice' };
@@ -187,6 +188,7 @@ export async function askFor(context: Context, step: AskStep): Promise<void> {
     message: step.question,
     ...(named !== undefined && { choices: named }),
     explanation: step.why,
+    ...(step.optional && { initial: '' }),
     ...(step.of === 'moment' && { isMoment: true }),
   });
 }

@@ -2,10 +2,11 @@ import { type Options, toFlag } from '../cli/options.ts';
 import { type Invocation, parseCommandLine, runInvocation } from '../cli/program.ts';
 import { shellText } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
-import { ignoreDrError } from '../core/errors.ts';
+import { ignoreDrError, ignorePortError } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { parseMoment } from '../core/moment.ts';
 import type { AnyConnection } from '../engines/clusters/connection.ts';
+import { inspectDownMembers } from '../engines/metastore/downMembers.ts';
 import { resolveRelativeTime } from '../engines/native/load/cuts.ts';
 import { toAbsoluteTime } from '../engines/restate/moments/relativeTime.ts';
 import { findRequirements } from '../plans/requirements.ts';
@@ -60,9 +61,12 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
     return invocation;
   };
   // Each use gets new connections, because an old connection might not show what a recovery has changed.
-  const connected = async <T>(use: (connection: AnyConnection) => Promise<T>): Promise<T> => {
+  const connected = async <T>(use: (connection: AnyConnection, inner: App) => Promise<T>): Promise<T> => {
     const inner = await app.within(invocationOf(['assess']).values, {});
-    return await inner.app.connectAny().then(use).finally(inner.cleanUp);
+    return await inner.app
+      .connectAny()
+      .then((connection) => use(connection, inner.app))
+      .finally(inner.cleanUp);
   };
   // The last assessment is cached until an action runs or a minute passes, because assessing a thousand logs
   // takes seconds.
@@ -127,6 +131,16 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       );
     },
     findFile: async (name) => ({ path: app.absolute(name), exists: await app.exists(name) }),
+    inspectDownMembers: async () => {
+      const inspect = () =>
+        connected(async (connection, inner) => {
+          const admin = await (connection.engine === 'native'
+            ? inner.openMetaStoreAdmin(connection.config)
+            : inner.openRegisterStoreAdmin(connection.config));
+          return admin && inspectDownMembers(admin);
+        });
+      return (await ignoreDrError(() => ignorePortError(inspect))) ?? [];
+    },
     pause: () => anew(() => app.clock.sleep(PAUSE_MS, app.signal)),
     plans: playbookCommands(app.commandTable).plans,
     commandLine: (command) => shellText(['vlog-dr', ...command, ...chosen]),

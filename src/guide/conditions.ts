@@ -4,6 +4,7 @@ import { NOT_EXAMINED } from '../core/findings/margin.ts';
 import { isEnsemble } from '../core/logletKinds.ts';
 import { splitList } from '../core/quantities.ts';
 import { listDownVoters } from '../core/voters.ts';
+import type { DownMember } from '../engines/metastore/downMembers.ts';
 import type { Condition } from './format.ts';
 import type { AnswerValue } from './progress.ts';
 
@@ -16,6 +17,8 @@ export interface ConditionInput {
   readonly answers: ReadonlyMap<string, AnswerValue>;
   /** The files that `file` conditions refer to, keyed by the name in the condition. */
   readonly files: ReadonlyMap<string, FoundFile>;
+  /** Present only if a condition asks for it, because it takes a login to each host. */
+  readonly downMembers?: readonly DownMember[] | undefined;
 }
 
 export interface FoundFile {
@@ -112,6 +115,25 @@ const CHECKS: {
       'No voting member is down.',
     );
   },
+
+  downMembers: (wanted, { downMembers = [] }) =>
+    wanted === 'wiped'
+      ? unless(
+          downMembers.some(({ hasData }) => hasData === false),
+          'No member is known to have lost its data.',
+        )
+      : unless(
+          downMembers.length > 0 && downMembers.every(({ hasData }) => hasData),
+          'The members that are down are not known to have their data.',
+        ),
+
+  registers: (wanted, { assessment: { logs } }) =>
+    asWanted(
+      wanted === 'some',
+      logs.some(({ chainFrom }) => chainFrom === 'register'),
+      'The MetaStore holds registers.',
+      'No register can be read.',
+    ),
 
   rebuild: (wanted, { assessment: { logs } }) => {
     // The cluster's verdict is that of its worst log.
@@ -227,6 +249,8 @@ const CHECKS: {
       ),
     ),
 
+  answered: (step, { answers }) => unless(Boolean(answers.get(step)), `The question ${step} was skipped.`),
+
   file: (name, { answers, files }) => {
     const file = filled(name, answers);
     const { path, exists } = files.get(file) ?? { path: file, exists: false };
@@ -282,14 +306,20 @@ export function filesIn(condition: Condition | undefined): string[] {
   return flatten(condition).flatMap(({ file }) => file ?? []);
 }
 
+export function needsHosts(condition: Condition | undefined): boolean {
+  return flatten(condition).some(({ downMembers }) => downMembers !== undefined);
+}
+
 /** Every finding code that a condition names. */
 export function codesIn(condition: Condition | undefined): string[] {
   return flatten(condition).flatMap(({ finding }) => finding ?? []);
 }
 
 export function answersIn(condition: Condition | undefined): (readonly [step: string, value: string])[] {
-  return flatten(condition).flatMap(({ answer = {} }) =>
-    Object.entries(answer).flatMap(([step, values]) => values.map((value) => [step, value] as const)),
+  return flatten(condition).flatMap(({ answer = {}, answered }) =>
+    Object.entries(answered === undefined ? answer : { [answered]: [''], ...answer }).flatMap(
+      ([step, values]) => values.map((value) => [step, value] as const),
+    ),
   );
 }
 

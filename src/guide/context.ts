@@ -1,8 +1,9 @@
 import type { Assessment } from '../core/findings/assessment.ts';
+import type { DownMember } from '../engines/metastore/downMembers.ts';
 import type { Plan } from '../plans/plan.ts';
 import type { Requirements } from '../plans/requirements.ts';
 import type { Prompter } from '../system/ports.ts';
-import { type ConditionInput, type FoundFile, filesIn, filled } from './conditions.ts';
+import { type ConditionInput, type FoundFile, filesIn, filled, needsHosts } from './conditions.ts';
 import type { Condition, Playbook } from './format.ts';
 import type { AnswersFile, PlaybookEvent, Progress } from './progress.ts';
 
@@ -60,7 +61,8 @@ export async function gatherInput(
   const files = new Map<string, FoundFile>();
   for (const file of conditions.flatMap(filesIn).map((name) => filled(name, answers)))
     files.set(file, await runner.findFile(file));
-  return { assessment, answers, files };
+  const downMembers = conditions.some(needsHosts) ? await runner.inspectDownMembers() : undefined;
+  return { assessment, answers, files, downMembers };
 }
 
 /** The result of a command: its exit code and its human-readable output. */
@@ -103,6 +105,8 @@ export interface Runner {
   /** Replaces a relative time with an absolute one, and returns any other text unchanged. */
   toAbsoluteTime(text: string): Promise<string>;
   findFile(name: string): Promise<FoundFile>;
+  /** Returns none if the members cannot be inspected. */
+  inspectDownMembers(): Promise<readonly DownMember[]>;
   /** Waits briefly before the next assessment. Throws if interrupted. */
   pause(): Promise<void>;
   /** Whether the command makes a plan that has to be applied. */

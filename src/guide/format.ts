@@ -42,6 +42,10 @@ const atomsSchema = z.strictObject({
   metaStoreKind: oneOrMore(z.enum(['file', 'etcd', 'zookeeper', 'restate'])).optional(),
   /** A voting member of the MetaStore does not serve. */
   memberDown: z.boolean().optional(),
+  /** A member that does not answer has no data on its host, or all such members have data. */
+  downMembers: z.enum(['wiped', 'intact']).optional(),
+  /** Whether the MetaStore holds the register of any log. */
+  registers: z.enum(['some', 'none']).optional(),
   /** The weakest verdict, over all logs, that a rebuild would reach now. */
   rebuild: oneOrMore(z.enum(['proven', 'unproven', 'contradiction'])).optional(),
   /** Whether the cluster has any logs. */
@@ -77,6 +81,8 @@ const atomsSchema = z.strictObject({
     .optional(),
   /** An earlier answer was one of these. */
   answer: z.record(slug, oneOrMore(z.string())).optional(),
+  /** This optional question was not skipped. */
+  answered: slug.optional(),
   /** A file or directory of this machine exists. */
   file: z.string().min(1).optional(),
 });
@@ -184,6 +190,8 @@ const askStepSchema = z.strictObject({
   question: line,
   /** `servers` and `sides` take several values. `sides` offers the sides of every forked log. */
   of: z.enum(['log', 'server', 'servers', 'members', 'sides', 'path', 'text', 'moment']),
+  /** Enter skips the question, and so does a run that has neither a terminal nor an answer. */
+  optional: z.literal(true).optional(),
   /**
    * Limits the choices to those that a finding concerns, or that are in a given state. By default, all are
    * offered.

@@ -1,6 +1,7 @@
 import type { Assessment } from '../core/findings/assessment.ts';
 import { describeService } from '../core/findings/service.ts';
 import { listOf } from '../core/text.ts';
+import type { DownMember } from '../engines/metastore/downMembers.ts';
 import type { DecideStep } from './format.ts';
 
 const SERVER_STATES = {
@@ -17,10 +18,17 @@ const SERVER_STATES = {
 const MOST_LISTED = 7;
 
 /** The state of each member or server, which the operator needs in order to say whether it is lost. */
-export function statesText(of: NonNullable<DecideStep['show']>, assessment: Assessment): string {
+export function statesText(
+  of: NonNullable<DecideStep['show']>,
+  assessment: Assessment,
+  downMembers: readonly DownMember[] = [],
+): string {
   // The members of Restate's own metadata store are its nodes.
   const hasMembers = of === 'members' && assessment.metaStore.members.length > 0;
   const lines = hasMembers ? describeMembers(assessment) : describeServers(assessment);
+  for (const { name, hasData } of downMembers)
+    if (hasData !== undefined)
+      lines.push(`The host of ${name} has ${hasData ? 'a data directory' : 'no data'}.`);
   return ['', '  As seen from this machine:', ...lines.map((line) => `  - ${line}`)].join('\n');
 }
 

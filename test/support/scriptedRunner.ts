@@ -113,6 +113,7 @@ export class ScriptedHands {
       observe: async () => this.sight,
       toAbsoluteTime: async (text) => this.absoluteTimes.get(text) ?? text,
       findFile: async (name) => ({ path: `/home/ops/${name}`, exists: false }),
+      inspectDownMembers: async () => [],
       pause: async () => undefined,
       plans: (command) =>
         /^(rebuild|repair|fence|reconfigure|seal|retire|restore|admit|force)/.test(command[0] ?? ''),

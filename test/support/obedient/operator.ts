@@ -52,10 +52,10 @@ export function toScreen({ stdout, stderr }: CliResult): string {
   return `${stderr}${stdout}`;
 }
 
-/** The command after `next:`, or else the one in the last warning that has any. */
+/** A plan's last resort, or the command after `next:`, or else the one in the last warning that has any. */
 function findProposal(screen: string): string[] | undefined {
   const lines = screen.split('\n').toReversed();
-  const [command] = [/^next: /i, /^! /].flatMap((start) =>
+  const [command] = [/^Last resort/, /^next: /i, /^! /].flatMap((start) =>
     lines.filter((line) => start.test(line)).flatMap(commandsIn),
   );
   return command === undefined ? undefined : shellWords(command).slice(1);

@@ -21,6 +21,7 @@ export interface Desk {
 }
 
 const USUAL_ANSWERS: NonNullable<Knowledge['answers']> = [
+  [/^If you have a snapshot/, ''],
   [/^Press Enter to continue/, ''],
   [/^Begin\?/, /^Begin/],
   [/^\d+ playbooks fit/, /\(recommended\)/],

@@ -1,4 +1,4 @@
-import { NextCommand, nextCommand } from '../../../core/commandLine.ts';
+import { NextCommand } from '../../../core/commandLine.ts';
 import { type ConsentFlag, hasConsent } from '../../../core/consent.ts';
 import { isMajority } from '../../../core/placement/tolerance.ts';
 import { inflect, listed } from '../../../core/text.ts';
@@ -14,7 +14,11 @@ export function adviseKeepingData(
   given: readonly ConsentFlag[],
   command: NextCommand,
 ): string | undefined {
-  return adviseOnRisks(made, given, command) ?? adviseCopying(made, command) ?? adviseRestarting(made, given);
+  return (
+    adviseOnRisks(made, given, command) ??
+    adviseCopying(made, given, command) ??
+    adviseRestarting(made, given)
+  );
 }
 
 function adviseOnRisks(
@@ -32,15 +36,22 @@ function adviseOnRisks(
   return `save the keys that other applications have written to ${name}. Only then set its data aside.`;
 }
 
-function adviseCopying(made: NewMetaStore, { verb, args }: NextCommand): string | undefined {
+function adviseCopying(
+  made: NewMetaStore,
+  given: readonly ConsentFlag[],
+  { verb, args }: NextCommand,
+): string | undefined {
   const names = listUninspected(made);
   if (made.start !== 'empty' || names.length === 0) return undefined;
   const withCopies = new NextCommand(verb, [
     ...args,
     ...names.flatMap((name) => ['--data-dir', `${name}-copy`]),
   ]);
+  const condition = adviseRestarting(made, given)
+    ? 'if the members cannot serve again with their data, '
+    : '';
   return (
-    `stop ${listed(names)}, and copy each data directory that still exists to this machine. ` +
+    `${condition}stop ${listed(names)}, and copy each data directory that still exists to this machine. ` +
     `Then plan with the copies that you have: \`${withCopies}\``
   );
 }
@@ -62,7 +73,7 @@ function adviseRestarting(made: NewMetaStore, given: readonly ConsentFlag[]): st
   const task = isMajority(able.length - stopped.length, voters.length)
     ? `make sure that ${listed(able.map(({ name }) => name))} can reach each other`
     : `start ${listed(stopped)} with ${inflect(stopped.length, 'its', 'their')} data`;
-  return `${task}, and run \`${nextCommand('assess')}\`. Nothing is lost if a majority serves again.`;
+  return `${task}, and assess again. Nothing is lost if a majority serves again.`;
 }
 
 /** Such copies come from the operator or from an unfinished run, so the old cluster has been given up already. */
