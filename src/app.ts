@@ -33,6 +33,7 @@ import { createNewFile, replaceFileAt } from './system/files.ts';
 import { BIN, startWatchdog, systemClock, systemRandom } from './system/machine.ts';
 import { packagePath } from './system/packageFiles.ts';
 import type { Reporter } from './system/ports.ts';
+import { createSpool } from './system/spool.ts';
 import { runSubprocess } from './system/subprocess.ts';
 import type { App } from './verbs/app.ts';
 import { openPlanTarget } from './verbs/planTarget.ts';
@@ -143,6 +144,7 @@ export async function createApp(
         defer,
       });
     },
+    openSpool: () => opened(createSpool()),
     readMemberList,
     openMetaStoreAdmin: async (loaded) => {
       const { openMetaStoreAdmin } = await import('./engines/metastore/openAdmin.ts');

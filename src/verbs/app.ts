@@ -5,6 +5,7 @@ import type { Drivers } from '../engines/clusters/drivers.ts';
 import type { Connection } from '../engines/native/connection.ts';
 import type { PlanApp } from '../plans/flow.ts';
 import type { RunStore } from '../runs/store.ts';
+import type { Spool } from '../system/spool.ts';
 
 /** All the dependencies that a command can receive. */
 export interface App extends PlanApp<AnyConnection>, Drivers {
@@ -15,6 +16,8 @@ export interface App extends PlanApp<AnyConnection>, Drivers {
    * itself.
    */
   connectTo(configFile: string, request?: { readonly create: boolean }): Promise<Connection>;
+  /** The spool is discarded when the command ends. */
+  openSpool(): Spool;
   /** The store of command runs. */
   runs(config: AnyConfig): RunStore;
   /**

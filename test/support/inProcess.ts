@@ -5,7 +5,9 @@ import { RESULT_SCHEMAS, versionedSchema } from '../../src/schemas.ts';
 import { mustBePasteable } from './printed.ts';
 
 export interface InProcessOptions {
-  readonly stdin?: string;
+  readonly stdin?: string | Uint8Array;
+  /** Makes stdout claim to be a terminal. */
+  readonly isTerminal?: boolean;
   readonly env?: Readonly<Record<string, string | undefined>>;
   readonly cwd?: string;
   readonly signal?: AbortSignal;
@@ -24,7 +26,7 @@ export async function runMain(
   const printed = Promise.all([text(stdout), text(stderr)]);
   const code = await main(args, {
     stdin,
-    stdout,
+    stdout: Object.assign(stdout, { isTTY: options.isTerminal === true }),
     stderr,
     env: options.env ?? {},
     cwd: options.cwd ?? process.cwd(),

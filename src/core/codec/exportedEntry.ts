@@ -35,12 +35,52 @@ export function exportedLine(
   return `${toJson({ ...from, ...describeEntry(entry) })}\n`;
 }
 
-const exportedSchema = z.looseObject({ sha256: z.string(), base64: z.base64() });
+type ExportedLine =
+  | { readonly kind: 'entry'; readonly payload: Uint8Array }
+  | { readonly kind: 'blank' }
+  /** `problem` continues a sentence that begins with the number of the line. */
+  | { readonly kind: 'invalid'; readonly problem: string; readonly hint?: string | undefined };
 
-/** Returns the payload of an exported line, or `undefined` if the line is invalid or was modified. */
-export function exportedPayload(line: Uint8Array): Uint8Array | undefined {
-  const decoded = decodeJson(exportedSchema, Buffer.from(line).toString('utf8'));
-  if (!decoded.ok) return undefined;
-  const payload = Buffer.from(decoded.value.base64, 'base64');
-  return sha256(payload) === decoded.value.sha256 ? payload : undefined;
+/** The other fields only tell the reader where the entry came from. `jq` writes an absent field as `null`. */
+const exportedSchema = z.looseObject({
+  sha256: z.string().nullish(),
+  text: z.string().nullish(),
+  base64: z.base64().nullish(),
+});
+
+const SAVE_AS_UTF8 = 'Save the file as UTF-8.';
+const HOW_TO_EDIT =
+  'To append an edited `text`, delete `sha256` and `base64` from that line. ' +
+  'To append an edited `base64`, delete `sha256` and `text`.';
+
+/**
+ * Decodes one line of an export that may have been edited. The fields that describe the payload must agree.
+ * If one of them took precedence, it would hide either a deliberate edit or damage by an editor.
+ */
+export function decodeExportedLine(line: Uint8Array): ExportedLine {
+  if (line[0] === 0 || line[1] === 0) return invalid('appears to be UTF-16.', SAVE_AS_UTF8);
+  // `trim` also removes a byte-order mark, which begins a later line if two files were joined.
+  const json = decodeText(line)?.trim();
+  if (json === undefined) return invalid('is not valid UTF-8.', SAVE_AS_UTF8);
+  if (json === '') return { kind: 'blank' };
+  const decoded = decodeJson(exportedSchema, json);
+  if (!decoded.ok)
+    return invalid(
+      `is not in the format of \`log export\`, which has one JSON object on each line. ${decoded.problem}`,
+    );
+  const { text, base64, sha256: digest } = decoded.value;
+  if (typeof text === 'string' && /\p{Surrogate}/u.test(text))
+    return invalid('has a `text` that is not valid Unicode.');
+  const fromText = typeof text === 'string' ? Buffer.from(text) : undefined;
+  const payload = typeof base64 === 'string' ? Buffer.from(base64, 'base64') : fromText;
+  if (payload === undefined) return invalid('has neither `text` nor `base64`.');
+  if (fromText?.equals(payload) === false)
+    return invalid('was changed: its `text` and its `base64` differ.', HOW_TO_EDIT);
+  if (typeof digest === 'string' && digest !== sha256(payload))
+    return invalid('was changed: its `sha256` does not match the entry.', HOW_TO_EDIT);
+  return { kind: 'entry', payload };
+}
+
+function invalid(problem: string, hint?: string): ExportedLine {
+  return { kind: 'invalid', problem, hint };
 }

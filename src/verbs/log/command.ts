@@ -10,16 +10,16 @@ import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logletId } from '../../core/ids.ts';
-import { LIMITS } from '../../core/limits.ts';
 import { appendCommand } from '../../core/reconstruct/holdings.ts';
 import { holdingText } from '../../core/reconstruct/text.ts';
 import { intervals, listOf, plural } from '../../core/text.ts';
 import { awaitArchived } from '../../engines/native/archive/beforeTrim.ts';
+import { appendExport } from '../../engines/native/client/appendExport.ts';
 import {
   appendAll,
-  exportedEntries,
   splitLines,
   untilInterrupted,
+  withoutByteOrderMark,
 } from '../../engines/native/client/appendLines.ts';
 import { newLogIn } from '../../engines/native/cluster.ts';
 import { openLog } from '../../engines/native/connection.ts';
@@ -42,9 +42,10 @@ export const logAppendCommand: Command<App, 'log append'> = async (app, [name = 
   if (app.stdin.isTerminal)
     throw usageError('`log append` reads lines from stdin, but stdin is a terminal. Use a pipe or a file.');
   const log = openLog(await app.connect(), parseLogId(name));
-  const longest = options.flag('exported') ? undefined : LIMITS.entryBytes;
-  const lines = untilInterrupted(splitLines(app.stdin.chunks, longest), app.signal);
-  const appended = await appendAll(log, options.flag('exported') ? exportedEntries(lines) : lines);
+  const { stdin, signal } = app;
+  const appended = options.flag('exported')
+    ? await appendExport(log, stdin.chunks, { spool: app.openSpool(), signal })
+    : await appendAll(log, untilInterrupted(splitLines(withoutByteOrderMark(stdin.chunks)), signal));
   app.out.result({ logId: name, ...appended }, () => {
     const where = appended.ranges.map(describeRange).join(', ');
     const message =

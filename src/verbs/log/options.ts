@@ -18,7 +18,10 @@ export const log = [
     path: 'log append',
     args: '<LOG>',
     summary: 'append each line of stdin as an entry',
-    description: 'Appends the lines in order. If it is interrupted, it reports which lines are in the log.',
+    description:
+      'Appends the lines in order. If it is interrupted, it reports which lines are in the log. ' +
+      'With --exported, it checks the whole input first, and keeps a large input in TMPDIR meanwhile. ' +
+      'To change an exported entry, edit its `text`, and delete its `sha256` and `base64`.',
     examples: ['vlog-dr log append orders < entries.txt'],
     options: [['--exported', 'read the output of `log export`, and append the entries in it']],
     endsItself: true,
@@ -30,7 +33,7 @@ export const log = [
     summary: 'print entries, one per line',
     description:
       'Prints a range of the log. Exits with 5 if unreachable servers may have more entries, ' +
-      'so an outage never looks like a short log.',
+      'so an outage never looks like a short log. On a terminal, control characters are escaped.',
     examples: ['vlog-dr log read orders --from 100 --limit 10 --positions'],
     options: [
       ['--from <POSITION>', 'the first position (default: the start of the log)'],

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { Files } from '../../../src/cli/app.ts';
 import { typedIn } from '../../../src/cli/typed.ts';
 import type { Chain } from '../../../src/core/chain.ts';
-import { exportedPayload } from '../../../src/core/codec/exportedEntry.ts';
+import { decodeExportedLine } from '../../../src/core/codec/exportedEntry.ts';
 import { DrError } from '../../../src/core/errors.ts';
 import { type LogId, type LogletId, logId, recoveryId, type ServerId } from '../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
@@ -75,8 +75,8 @@ async function extended(
 const writeLines: Files['writeLines'] = async (file, lines) => {
   const entries = [];
   for await (const line of lines) {
-    const payload = exportedPayload(new TextEncoder().encode(line));
-    entries.push(payload && new TextDecoder().decode(payload));
+    const decoded = decodeExportedLine(new TextEncoder().encode(line));
+    entries.push(decoded.kind === 'entry' ? new TextDecoder().decode(decoded.payload) : undefined);
   }
   files.set(file, entries);
 };

@@ -1,5 +1,5 @@
 import type { Chain, SnapshotPolicy } from '../../../src/core/chain.ts';
-import { exportedPayload } from '../../../src/core/codec/exportedEntry.ts';
+import { decodeExportedLine } from '../../../src/core/codec/exportedEntry.ts';
 import type { Location, SuccessorRule } from '../../../src/core/durability.ts';
 import type { DrError } from '../../../src/core/errors.ts';
 import type { Observation } from '../../../src/core/evidence.ts';
@@ -123,8 +123,8 @@ export class World {
   async setAside(file: string, lines: AsyncIterable<string>): Promise<void> {
     const payloads = new Set<string>();
     for await (const line of lines) {
-      const payload = exportedPayload(Buffer.from(line));
-      if (payload !== undefined) payloads.add(textOf(payload));
+      const decoded = decodeExportedLine(Buffer.from(line));
+      if (decoded.kind === 'entry') payloads.add(textOf(decoded.payload));
     }
     this.files.set(file, payloads);
   }

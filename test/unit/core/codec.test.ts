@@ -10,7 +10,7 @@ import {
   toJsonPieces,
 } from '../../../src/core/codec/common.ts';
 import { Descriptors } from '../../../src/core/codec/descriptor.ts';
-import { describeEntry, exportedLine, exportedPayload } from '../../../src/core/codec/exportedEntry.ts';
+import { decodeExportedLine, describeEntry, exportedLine } from '../../../src/core/codec/exportedEntry.ts';
 import { successorDescriptor } from '../../../src/core/descriptor.ts';
 import { logId, logletId } from '../../../src/core/ids.ts';
 import { aChain, extended } from '../../support/chains.ts';
@@ -130,11 +130,11 @@ describe('an exported entry', () => {
 
   test('decodes to its payload, byte for byte', () => {
     for (const payload of [words, binary, Buffer.alloc(0)])
-      expect(exportedPayload(Buffer.from(line(payload)))).toEqual(payload);
+      expect(decodeExportedLine(Buffer.from(line(payload)))).toEqual({ kind: 'entry', payload });
   });
 
   test('does not decode if it was modified or truncated', () => {
-    expect(exportedPayload(Buffer.from(line(words).replace('b2s=', 'bm8=')))).toBeUndefined();
-    expect(exportedPayload(Buffer.from(line(words).slice(0, -2)))).toBeUndefined();
+    expect(decodeExportedLine(Buffer.from(line(words).replace('b2s=', 'bm8='))).kind).toBe('invalid');
+    expect(decodeExportedLine(Buffer.from(line(words).slice(0, -2))).kind).toBe('invalid');
   });
 });

@@ -1,5 +1,4 @@
 import type { Span } from '../../../core/archive.ts';
-import { exportedPayload } from '../../../core/codec/exportedEntry.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
@@ -8,7 +7,7 @@ import type { AppendResult } from '../../../log/client/appendQueue.ts';
 import type { VirtualLog } from '../../../log/client/virtualLog.ts';
 import { orInterrupted } from '../../../system/retry.ts';
 
-interface AppendedLines {
+export interface AppendedLines {
   readonly outcome: AppendResult['outcome'];
   readonly entries: number;
   readonly acknowledged: number;
@@ -66,10 +65,7 @@ async function* batches(payloads: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
   try {
     for await (const payload of payloads) {
       number += 1;
-      if (payload.length > LIMITS.entryBytes)
-        throw refused(
-          `Line ${number} has ${payload.length} bytes, but an entry may have at most ${LIMITS.entryBytes}.`,
-        );
+      if (payload.length > LIMITS.entryBytes) throw refused(describeOversized(number, payload));
       batch.push(payload);
       bytes += payload.length;
       if (batch.length < BATCH_ENTRIES && bytes < BATCH_BYTES) continue;
@@ -84,11 +80,41 @@ async function* batches(payloads: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
   if (batch.length > 0) yield batch;
 }
 
+export function describeOversized(line: number, payload: Uint8Array): string {
+  return `Line ${line} has ${payload.length} bytes, but an entry may have at most ${LIMITS.entryBytes}.`;
+}
+
+const UTF8_MARK = Buffer.from('efbbbf', 'hex');
+const UTF16_MARKS = ['fffe', 'feff'];
+
 /**
- * The longest line that an entry can need, even in the format of `log export`, which has both escaped text
- * and base64.
+ * Drops the mark that some editors put at the start of a UTF-8 file. Rejects UTF-16, because splitting it at
+ * newline bytes would cut characters in half.
  */
-const LONGEST_LINE = 8 * LIMITS.entryBytes;
+export async function* withoutByteOrderMark(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  let head: Buffer | undefined = Buffer.alloc(0);
+  for await (const chunk of chunks) {
+    if (head === undefined) {
+      yield chunk;
+      continue;
+    }
+    head = Buffer.concat([head, chunk]);
+    // A pipe may deliver a mark in pieces. No mark contains a newline.
+    if (head.length < UTF8_MARK.length && !head.includes(10)) continue;
+    yield dropMark(head);
+    head = undefined;
+  }
+  if (head !== undefined) yield dropMark(head);
+}
+
+function dropMark(head: Buffer): Buffer {
+  if (UTF16_MARKS.includes(head.toString('hex', 0, 2)))
+    throw new DrError('E_USAGE', {
+      message: 'The input begins with the byte-order mark of UTF-16. Nothing was appended.',
+      hint: 'Save the file as UTF-8, or convert it with `iconv -f UTF-16 -t UTF-8`.',
+    });
+  return UTF8_MARK.equals(head.subarray(0, UTF8_MARK.length)) ? head.subarray(UTF8_MARK.length) : head;
+}
 
 /**
  * Splits a stream into lines without their terminators. The last line needs no terminator. The bytes are not
@@ -96,7 +122,8 @@ const LONGEST_LINE = 8 * LIMITS.entryBytes;
  */
 export async function* splitLines(
   chunks: AsyncIterable<Uint8Array>,
-  longest = LONGEST_LINE,
+  longest: number = LIMITS.entryBytes,
+  refuse = refused,
 ): AsyncGenerator<Uint8Array> {
   // The pieces of a line are joined once, at its end. Joining them for each chunk would take quadratic time.
   let pieces: Uint8Array[] = [];
@@ -116,7 +143,7 @@ export async function* splitLines(
     pieces.push(chunk.slice(start));
     length += chunk.length - start;
     // The extra byte may be the carriage return of a line that is exactly at the limit.
-    if (length > longest + 1) throw refused(`Line ${number} is longer than ${longest} bytes.`);
+    if (length > longest + 1) throw refuse(`Line ${number} is longer than ${longest} bytes.`);
   }
   if (length > 0) yield Buffer.concat(pieces);
 }
@@ -141,17 +168,6 @@ export async function* untilInterrupted(
     });
     if (next.done === true) return;
     yield next.value;
-  }
-}
-
-/** Parses the entries from the output of `log export`. */
-export async function* exportedEntries(lines: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  let number = 0;
-  for await (const line of lines) {
-    number += 1;
-    const payload = exportedPayload(line);
-    if (payload === undefined) throw refused(`Line ${number} is not in the format of \`log export\`.`);
-    yield payload;
   }
 }
 

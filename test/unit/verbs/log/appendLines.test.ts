@@ -1,10 +1,14 @@
+import { buffer } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/core/limits.ts';
+import { appendExport } from '../../../../src/engines/native/client/appendExport.ts';
 import {
   appendAll,
   splitLines,
   untilInterrupted,
+  withoutByteOrderMark,
 } from '../../../../src/engines/native/client/appendLines.ts';
+import { createSpool } from '../../../../src/system/spool.ts';
 import { TestCluster } from '../../../support/cluster.ts';
 
 test('rejects a stream without newlines before it exhausts memory', async () => {
@@ -16,7 +20,7 @@ test('rejects a stream without newlines before it exhausts memory', async () => 
     }
   };
   await expect(splitLines(endless()).next()).rejects.toMatchObject({ code: 'E_USAGE' });
-  expect(taken).toBe(9);
+  expect(taken).toBe(2);
 });
 
 test('stops at an oversized line, and reports that all earlier lines were appended', async () => {
@@ -49,4 +53,30 @@ test('stops between two lines on an interrupt, and reports the line to resume fr
     hint: expect.stringContaining('line 1501') as string,
   });
   expect(await cluster.client().checkTail()).toMatchObject({ tail: 1_500n });
+});
+
+test.each([
+  ['efbbbf610a', '610a'],
+  ['efbbbf', ''],
+  ['efbb', 'efbb'],
+  ['0aefbbbf', '0aefbbbf'],
+])('turns the input %s into %s when it arrives byte by byte', async (input, expected) => {
+  const bytes = async function* () {
+    for (const byte of Buffer.from(input, 'hex')) yield Uint8Array.of(byte);
+  };
+  expect((await buffer(withoutByteOrderMark(bytes()))).toString('hex')).toBe(expected);
+});
+
+test('appends nothing when it is interrupted before the end of an export', async () => {
+  const cluster = await TestCluster.start();
+  const stop = new AbortController();
+  const chunks = async function* () {
+    yield Buffer.from('{"text":"a"}\n'.repeat(1_500));
+    stop.abort();
+    await new Promise(() => {});
+  };
+  await expect(
+    appendExport(cluster.client(), chunks(), { spool: createSpool(), signal: stop.signal }),
+  ).rejects.toMatchObject({ code: 'E_INTERRUPTED', context: { lines: 0 } });
+  expect(await cluster.client().checkTail()).toMatchObject({ tail: 0n });
 });
