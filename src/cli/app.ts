@@ -28,7 +28,10 @@ export interface Output {
     text: { readonly line: string; readonly screen: string | readonly string[] },
     next: Advice,
   ): void;
-  /** Writes raw bytes, for commands whose result is data. Resolves when the reader has accepted them. */
+  /**
+   * Writes raw bytes, for commands whose result is data. Resolves when the reader has accepted them. On a
+   * terminal, control characters are escaped, so a chunk must not end inside a character.
+   */
   bytes(chunk: Uint8Array | string): Promise<void>;
   /** Formats rows as a table that fits the width of the terminal. */
   table(head: readonly string[], rows: readonly (readonly string[])[]): string;

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import type { Ora } from 'ora';
 import { toJson, toJsonPieces } from '../../core/codec/common.ts';
 import { sumBy } from '../../core/compare.ts';
+import { escapeText } from '../../core/restate/objects/objectText.ts';
 import { type Advice, withNext } from '../../core/text.ts';
 import type { Reporter } from '../../system/ports.ts';
 import type { Output } from '../app.ts';
@@ -12,9 +13,13 @@ export function document(value: object, indent?: number): string {
   return `${toJson({ schemaVersion: 1, ...value }, indent)}\n`;
 }
 
-function writeDocument(stdout: NodeJS.WritableStream, value: object): void {
-  for (const piece of toJsonPieces({ schemaVersion: 1, ...value })) stdout.write(piece);
-  stdout.write('\n');
+/**
+ * Escapes the characters that would act on a terminal, except for tabs and line ends. The escapes are those
+ * of JSON, which itself leaves some control characters unescaped, so a document keeps its value.
+ */
+function escapeControls(data: Uint8Array | string): string {
+  const text = typeof data === 'string' ? data : Buffer.from(data).toString();
+  return text.replace(/\r\n|[^\t\n -~]/gu, (found) => (found === '\r\n' ? found : escapeText(found)));
 }
 
 /**
@@ -63,17 +68,25 @@ export function createOutput(
   { isJson, isVerbose }: { readonly isJson: boolean; readonly isVerbose: boolean },
 ): Output {
   let hasScreen = false;
+  // An application's users control its data. A pipe or a file still gets the exact bytes.
+  const writeData = (data: Uint8Array | string) =>
+    stdout.write(terminal.isTerminal ? escapeControls(data) : data);
+  const writeDocument = (value: object) => {
+    for (const piece of toJsonPieces({ schemaVersion: 1, ...value })) writeData(piece);
+    stdout.write('\n');
+  };
   return {
     isVerbose,
     result: (value, text, next) => {
-      if (isJson) writeDocument(stdout, value);
+      if (isJson) writeDocument(value);
       else stdout.write(`${marked(terminal, firstThatFits(text(), next, terminal))}\n`);
     },
     line: (value, text) => {
-      stdout.write(isJson ? document(value) : `${fitted(text, terminal)}\n`);
+      if (isJson) writeData(document(value));
+      else stdout.write(`${fitted(text, terminal)}\n`);
     },
     update: (value, { line, screen }, next) => {
-      if (isJson) stdout.write(document(value));
+      if (isJson) writeData(document(value));
       else if (terminal.rows === undefined) stdout.write(`${marked(terminal, line)}\n`);
       else {
         // Scroll the earlier output off the screen instead of overwriting it.
@@ -87,7 +100,7 @@ export function createOutput(
     },
     bytes: async (chunk) => {
       // Wait for a slow reader, so that buffered output does not fill memory.
-      if (!stdout.write(chunk)) await once(stdout, 'drain');
+      if (!writeData(chunk)) await once(stdout, 'drain');
     },
     table: (head, rows) => textTable(terminal, head, rows),
   };
