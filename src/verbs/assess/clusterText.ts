@@ -156,7 +156,7 @@ function totalLossText({ ifAllLost, logs }: Assessment): string[] {
     restorableAt !== null
       ? `${entries}: a restore returns to ${momentText(restorableAt)}`
       : logs.some(({ data }) => data !== null)
-        ? `${entries}; the logs' backups have no common moment`
+        ? `${entries}${logs.length > 1 ? "; the logs' backups have no common moment" : ''}`
         : `every entry (${lostEntries} now): none is backed up`;
   return folded(`would cost ${cost}`, 'Total loss  INFO  ');
 }

@@ -184,7 +184,7 @@ function chainText({ logs, repository }: BackupResult): string {
 
 function savedText({ outcome, added, gaps }: BackupResult['logs'][number]): string {
   return listOf(
-    outcome === 'there' ? 'was already backed up' : 'backed up',
+    outcome === 'there' ? 'the backup of the chain is up to date' : 'backed up',
     added.length > 0 && `${added.length} older versions added`,
     gaps.length > 0 && `these versions no longer exist anywhere: ${gaps.join(', ')}`,
   ).join('; ');

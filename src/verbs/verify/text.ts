@@ -81,7 +81,9 @@ function headline({ verdict, checked, problems }: Verification): string {
 function problemText({ weighs, severity, code, kind, message, positions }: ProblemLine): string[] {
   const name = code ?? kind.toUpperCase();
   const mark = severity === undefined ? MARK[weighs] : SEVERITY_WORD[severity];
-  const text = name === mark ? message : `${name}: ${message}`;
+  // A copy that is not closed puts no entry at risk, and its kind in capitals would look like an alarm.
+  const isPlain = name === mark || kind === 'not closed';
+  const text = isPlain ? message : `${name}: ${message}`;
   const where =
     positions === undefined || positions.length === 0
       ? ''

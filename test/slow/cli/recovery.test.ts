@@ -53,7 +53,9 @@ describe('rebuild-metastore and apply', () => {
     const file = sandbox.file('plan.json');
     const { code, stdout } = await run('rebuild-metastore', '--from-loglets', '--plan-out', file);
     expect(code).toBe(0);
-    expect(stdout).toMatch(/^Log 1: PROVEN, 3 segments become version 1003$/m);
+    expect(stdout).toMatch(
+      /^Log 1: PROVEN, 3 segments become version 1003 \(raised above all cached chains\)$/m,
+    );
     expect(stdout).toMatch(/^ {2}Safe: from 0 on$/m);
     expect(stdout).toMatch(/^ {2}\d\. Write the chain of 3 segments as version 1003\.$/m);
     expect(stdout).toMatch(/^This plan assumes:$/m);

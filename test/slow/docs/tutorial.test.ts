@@ -19,17 +19,23 @@ describeWith('tmux', 'the tutorial', () => {
     const described = [
       'sandbox: OK',
       'backing up the entries',
+      'Log 1: the backup of the chain is up to date',
       'sandbox: CRITICAL',
       'METASTORE_LOST',
       'LOG_NOT_WRITABLE',
-      'PROVEN',
+      'PROVEN, 4 segments become version 1004 \\(raised above all cached chains\\)',
       '^after the recovery$',
       'SERVER_STALE',
+      'INFO s1 does not know that segment 3 of log 1 has ended',
+      'Next: `vlog-dr repair',
       'sandbox: OK',
+      'would cost 0 entries$',
       'Begin\\?',
       'PROVEN',
     ];
-    expect(await follow(blocks.slice(0, firstOnEtcd))).toMatch(new RegExp(described.join('.*'), 'ms'));
+    const shown = await follow(blocks.slice(0, firstOnEtcd));
+    expect(shown).not.toMatch(/already backed up|no common moment|NOT CLOSED/);
+    expect(shown).toMatch(new RegExp(described.join('.*'), 'ms'));
   });
 });
 

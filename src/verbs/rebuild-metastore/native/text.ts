@@ -176,7 +176,7 @@ function decisionText(log: LogPlan): string {
       const before = log.registerBefore === null ? '' : `, replacing version ${log.registerBefore.version}`;
       const { length } = log.segments;
       const segments = `${plural(length, 'segment')} ${inflect(length, 'becomes', 'become')}`;
-      return `${segments} version ${log.version}${before}`;
+      return `${segments} version ${log.version} (raised above all cached chains)${before}`;
     }
     case 'nothing to do':
       return 'its register is correct';
