@@ -159,12 +159,6 @@ export function theOnly(logs: readonly string[], options: Options<Declaring<'all
   throw usageError('For a Restate cluster, specify one log at a time.');
 }
 
-/** Expands `all` to every log of the plan, unless one of the logs is itself named `all`. */
-export function acceptedLogs(names: readonly string[], logs: readonly LogId[]): ReadonlySet<LogId> {
-  const isAll = names.includes('all') && !logs.includes(logId('all'));
-  return new Set(isAll ? logs : names.map(logId));
-}
-
 /** `reconfigureEvery` → `--reconfigure-every`. */
 export function toFlag(name: string): string {
   return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;

@@ -57,8 +57,12 @@ export function commandOn(verb: 'reconfigure' | 'seal', logs: readonly string[])
   return new NextCommand(verb, logs.length > MOST_TYPED ? ['--all'] : logs);
 }
 
-/** Returns one flag for each risk, and collapses many `--accept-loss LOG` flags into `--accept-loss all`. */
-export function consentFlags(needs: readonly ConsentFlag[]): ConsentFlag[] {
+/**
+ * Returns one flag for each risk, and collapses many `--accept-loss LOG` flags into `--accept-loss all`,
+ * unless the plan's command reads `all` as the name of a log.
+ */
+export function consentFlags(needs: readonly ConsentFlag[], planKind?: string): ConsentFlag[] {
+  if (planKind === 'retire') return [...new Set(needs)];
   const risks = [...new Set(needs)].map(decodeConsent);
   const collapse = (risk: Risk): Risk =>
     isOfLog(risk) && risks.filter((one) => isOfLog(one) && one.kind === risk.kind).length > MOST_TYPED
@@ -73,6 +77,6 @@ function isOfLog(risk: Risk): risk is Risk & { readonly subject: string } {
 }
 
 /** Like `consentFlags`, but as command arguments. */
-export function consentArgs(needs: readonly ConsentFlag[]): string[] {
-  return consentFlags(needs).flatMap(toArguments);
+export function consentArgs(needs: readonly ConsentFlag[], planKind?: string): string[] {
+  return consentFlags(needs, planKind).flatMap(toArguments);
 }

@@ -62,6 +62,21 @@ function isKeyOf<Table extends object>(table: Table, key: string): key is string
   return Object.hasOwn(table, key);
 }
 
+/** The losses that the operator accepts. A set of names is one, in which `all` has no special meaning. */
+export interface AcceptedLoss {
+  /** `logs` are all logs of the plan. They are needed only if one of them can be named `all`. */
+  has(subject: string, logs?: readonly string[]): boolean;
+}
+
+/** Expands `all` to every log of the plan, unless one of the logs is itself named `all`. */
+export function expandAll<Name extends string>(
+  names: readonly string[],
+  logs: readonly Name[],
+): ReadonlySet<Name> {
+  const isAll = names.includes('all') && !logs.some((log) => log === 'all');
+  return new Set(isAll ? logs : (names as readonly Name[]));
+}
+
 export interface Consents {
   readonly needs: readonly ConsentFlag[];
   readonly given: readonly ConsentFlag[];

@@ -68,7 +68,7 @@ export interface PlanKind<P extends Plan, Context> extends Reviewable<P>, Requir
  * Throws if the plan's decision is `refuse`. The error lists the plan's problems and its missing consents.
  */
 export function refuseByDecision(
-  plan: Decision,
+  plan: Decision & { readonly kind?: string },
   code: ErrorCode = 'E_CONSENT_MISSING',
   hintFor = (missing: readonly ConsentFlag[]) =>
     `Fix the cause and plan again, or accept the risk with ${missing.join(' ')}.`,
@@ -77,15 +77,18 @@ export function refuseByDecision(
   const missing = missingFlags(plan);
   throw refusal(code, {
     message: plan.problems.join(' '),
-    ...(missing.length > 0 && { hint: hintFor(consentFlags(missing)) }),
+    ...(missing.length > 0 && { hint: hintFor(consentFlags(missing, plan.kind)) }),
     context: { needs: missing },
   });
 }
 
 /** Proposes the typed command with `--apply`, and with the consents that the plan lacks. */
-export function nextByDecision({ decision, needs = [], given = [] }: Plan, typed: Typed): Advice | undefined {
+export function nextByDecision(
+  { kind, decision, needs = [], given = [] }: Plan,
+  typed: Typed,
+): Advice | undefined {
   if (decision === 'nothing to do') return undefined;
-  const consents = consentArgs(missingFlags({ needs, given }));
+  const consents = consentArgs(missingFlags({ needs, given }), kind);
   return decision === 'apply' || consents.length > 0 ? sameCommand(typed, ...consents, '--apply') : undefined;
 }
 

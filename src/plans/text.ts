@@ -41,6 +41,7 @@ export function actionsText({ actions, assumptions }: PlanEnding): string[] {
 }
 
 interface DecidedPlan extends PlanEnding, Decision {
+  readonly kind?: string;
   readonly cluster: { readonly name: string };
 }
 
@@ -53,7 +54,7 @@ export function endingText(
   plan: DecidedPlan,
   { hasUnresolved = false, remedy = 'Resolve the problems above' } = {},
 ): string[] {
-  const missing = consentFlags(missingFlags(plan));
+  const missing = consentFlags(missingFlags(plan), plan.kind);
   const isRefused = plan.decision === 'refuse' && missing.length > 0;
   const idle = hasUnresolved ? 'This command cannot resolve the problems above.' : 'No action is needed.';
   return listOf(

@@ -1,4 +1,4 @@
-import { acceptedLogs } from '../../src/cli/options.ts';
+import { expandAll } from '../../src/core/consent.ts';
 import { backupNow } from '../../src/engines/native/backup/backupChains.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { verify } from '../../src/engines/native/verify/verify.ts';
@@ -70,7 +70,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     chore(world, typist, ({ cluster }) =>
       verify(cluster, {
         release: flags.has('--apply'),
-        acceptLoss: (logs) => acceptedLogs(typist.consents ? names : [], logs),
+        acceptLoss: (logs) => expandAll(typist.consents ? names : [], logs),
       }),
     ),
   backup: (world, typist) => chore(world, typist, ({ cluster }) => backUp(cluster)),

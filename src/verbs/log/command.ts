@@ -1,3 +1,4 @@
+import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
 import { type Command, confirmApply } from '../../cli/app.ts';
 import { parseLogId } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
@@ -64,7 +65,7 @@ function describeRange({ from, to }: Span): string {
 }
 
 export const logCreateCommand: Command<App, 'log create'> = async (app, [name = ''], options) => {
-  const givenUp = options.text('acceptLoss');
+  const [givenUp] = parseAcceptLoss(options, 'log create').names;
   if (givenUp !== undefined && givenUp !== name)
     throw usageError(`--accept-loss names log ${givenUp}, but the command creates log ${name}.`);
   const connection = await app.connect({ create: true });

@@ -1,6 +1,8 @@
+import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
 import type { Command } from '../../cli/app.ts';
 import { evidenceFrom, parseCheckTime } from '../../cli/evidence.ts';
-import { acceptedLogs, type Options, parseLogId } from '../../cli/options.ts';
+import { type Options, parseLogId } from '../../cli/options.ts';
+import { expandAll } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
@@ -60,8 +62,8 @@ function hasStartedEmpty({ description }: MetaStore, { registerReadable, registe
 
 export function consentFrom(options: Options<'rebuild-metastore'>, logs: readonly LogId[]): Consent {
   return {
-    acceptLoss: acceptedLogs(options.list('acceptLoss'), logs),
-    acceptUnproven: acceptedLogs(options.list('acceptUnproven'), logs),
+    acceptLoss: parseAcceptLoss(options, 'rebuild-metastore').expand(logs),
+    acceptUnproven: expandAll(options.list('acceptUnproven'), logs),
     oldMetaStoreDestroyed: options.flag('oldMetastoreDestroyed'),
     repositoryDestroyed: options.flag('repositoryDestroyed'),
     ...(options.texts('chooseSide').length > 0 && { chosenSides: chosenSides(options.list('chooseSide')) }),

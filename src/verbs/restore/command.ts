@@ -1,8 +1,8 @@
+import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
 import type { Command } from '../../cli/app.ts';
 import { type Options, parseLogId } from '../../cli/options.ts';
 import { replaceValue, sameCommand } from '../../cli/typed.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import { logId } from '../../core/ids.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
 import { AmbiguousHistory } from '../../engines/native/load/chooseHistory.ts';
@@ -21,7 +21,7 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
   const job = await chooseJob(app, name, options);
   switch (job.kind) {
     case 'native log': {
-      const acceptLoss = new Set(options.list('acceptLoss').map(logId));
+      const acceptLoss = parseAcceptLoss(options, 'restore LOG');
       const cluster = requireRepository(job.connection);
       const plan = await observeAndPlan(
         { cluster, archive: cluster.archive },
@@ -37,7 +37,7 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
         typed: options.required('to'),
         asCopy: options.flag('asCopy'),
         abandon: options.flag('abandon'),
-        acceptLoss: new Set(options.list('acceptLoss')),
+        acceptLoss: parseAcceptLoss(options, 'restore --to'),
       };
       const { plan, from } = await withChosenHistory(app, options, (chosen) =>
         observeAndPlanPoint(connection.cluster, openPoints(connection), { ...request, from: chosen }),
@@ -47,7 +47,7 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
       return await finishPlan(shown, connection, { plan, kind: restorePointKind }, options);
     }
     case 'native past': {
-      const acceptLoss = new Set(options.list('acceptLoss'));
+      const acceptLoss = parseAcceptLoss(options, 'restore --to');
       const request = { ...job, from: options.text('from') };
       const plan = planRestoreAs(await observePast(requireRepository(job.connection), request), acceptLoss);
       return await finishPlan(

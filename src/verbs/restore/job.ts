@@ -184,8 +184,7 @@ async function usesVolumes(
   const from = options.text('from');
   if (from !== undefined && from !== 'volumes' && from !== 'repository')
     throw usageError(`--from takes \`repository\` or \`volumes\`, not ${JSON.stringify(from)}.`);
-  const hasVolumeFlags =
-    from === 'volumes' || options.texts('lost').length + options.texts('acceptLoss').length > 0;
+  const hasVolumeFlags = from === 'volumes' || options.has('lost', 'acceptLoss');
   const hasRepositoryFlags =
     from === 'repository' ||
     options.flag('nearestProven') ||

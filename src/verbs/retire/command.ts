@@ -1,7 +1,8 @@
+import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
 import type { Command } from '../../cli/app.ts';
 import { type ConsentFlag, hasConsent } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { logId, serverId } from '../../core/ids.ts';
+import { serverId } from '../../core/ids.ts';
 import { intervals, listOf } from '../../core/text.ts';
 import { finishPlan, refuseByDecision } from '../../plans/flow.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
@@ -13,7 +14,7 @@ import type { RetirePlan } from './plan.ts';
 /** `retire SERVER`: takes a server out of service so that later verdicts stay provable. */
 export const retireCommand: Command<App, 'retire'> = async (app, [server = ''], options) => {
   const connection = await app.connect();
-  const acceptLoss = new Set(options.list('acceptLoss').map(logId));
+  const acceptLoss = parseAcceptLoss(options, 'retire');
   const consent = { acceptLoss, destroyed: options.flag('destroyed') };
   const plan = planRetire(await observeRetire(connection.cluster, serverId(server), consent));
   return finishPlan(app, connection, { plan, kind: retireKind }, options);

@@ -10,7 +10,7 @@ import {
   spanSchema,
   storeIdSchema,
 } from '../../core/codec/common.ts';
-import { planConsents } from '../../core/consent.ts';
+import { type AcceptedLoss, planConsents } from '../../core/consent.ts';
 import { describeRule } from '../../core/durability.ts';
 import { canContinue, logServerRules } from '../../core/ensemble.ts';
 import { type Copy, listLoglets, type Observation, type ServerAnswer } from '../../core/evidence.ts';
@@ -69,7 +69,7 @@ export const retireResultSchema = plannedResult(retirePlanSchema.shape, {
 });
 
 export interface RetireConsent {
-  readonly acceptLoss: ReadonlySet<LogId>;
+  readonly acceptLoss: AcceptedLoss;
   /** The operator states that every disk this server ever had is destroyed. */
   readonly destroyed: boolean;
 }

@@ -1,5 +1,6 @@
+import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
 import type { Command } from '../../cli/app.ts';
-import { acceptedLogs, type Options, theOnly } from '../../cli/options.ts';
+import { type Options, theOnly } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { logletId } from '../../core/ids.ts';
@@ -35,7 +36,7 @@ export const sealCommand: Command<App, 'seal'> = async (app, names, options) => 
       cluster: { id: cluster.clusterId, name: cluster.name },
       state: await observeSeal(cluster, { logId, logletId: loglet }),
       consent: {
-        acceptLoss: acceptedLogs(options.list('acceptLoss'), logs),
+        acceptLoss: parseAcceptLoss(options, 'seal').expand(logs),
         metaStoreDown: options.flag('metastoreDown'),
       },
     }),

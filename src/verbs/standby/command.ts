@@ -1,3 +1,4 @@
+import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
 import type { Command } from '../../cli/app.ts';
 import { openWebhook } from '../../cli/webhook.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
@@ -74,7 +75,7 @@ export const statusCommand: Command<App> = async (app) => {
 };
 
 export const promoteCommand: Command<App, 'standby promote'> = async (app, _, options) => {
-  const accepted = options.list('acceptLoss');
+  const accepted = parseAcceptLoss(options, 'standby promote').names;
   if (accepted.some((value) => value !== 'cluster'))
     throw usageError('The loss is accepted as a whole: use `--accept-loss cluster`.');
   const connection = await app.connectAny();

@@ -1,5 +1,6 @@
+import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
 import type { Command } from '../../cli/app.ts';
-import { acceptedLogs, type Options } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
@@ -36,8 +37,8 @@ export const verifyCommand: Command<App, 'verify'> = async (app, _, options) => 
 
 async function verifyAll(app: App, options: Options<'verify'>): Promise<ExitCode> {
   const release = options.flag('apply');
-  const losses = options.list('acceptLoss');
-  if (losses.length > 0 && !release) throw usageError('--accept-loss needs --apply.');
+  const losses = parseAcceptLoss(options, 'verify');
+  if (losses.names.length > 0 && !release) throw usageError('--accept-loss needs --apply.');
   const connection = await app.connectAny();
   if (connection.engine === 'restate')
     options.refuse(['apply'], 'does not apply to Restate, because recoveries do not freeze its logs');
@@ -45,7 +46,7 @@ async function verifyAll(app: App, options: Options<'verify'>): Promise<ExitCode
   const result =
     connection.engine === 'restate'
       ? await verifyRestate({ ...connection, probe })
-      : await verify(connection.cluster, { release, acceptLoss: (logs) => acceptedLogs(losses, logs) });
+      : await verify(connection.cluster, { release, acceptLoss: losses.expand });
   app.out.result(result, () => verifyText(result), nextAfterVerify(result));
   return VERDICT_EXIT[result.verdict];
 }

@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { type LossJob, parseAcceptLoss } from '../../../src/cli/acceptLoss.ts';
 import type { Command } from '../../../src/cli/app.ts';
+import { Options } from '../../../src/cli/options.ts';
 import { parseCommandLine } from '../../../src/cli/program.ts';
 import { typedIn } from '../../../src/cli/typed.ts';
 import { COMMAND_TABLE } from '../../../src/commands.ts';
@@ -8,6 +10,7 @@ import { logId } from '../../../src/core/ids.ts';
 import { type Advice, adviceText } from '../../../src/core/text.ts';
 import { backupData } from '../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../src/engines/native/backup/createPoint.ts';
+import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { objectOfKey } from '../../../src/repository/native/data/format.ts';
 import { toArray } from '../../../src/system/concurrency.ts';
 import type { App } from '../../../src/verbs/app.ts';
@@ -19,7 +22,6 @@ import { sealCommand } from '../../../src/verbs/seal/command.ts';
 import { promoteCommand } from '../../../src/verbs/standby/command.ts';
 import { verifyCommand } from '../../../src/verbs/verify/command.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';
-import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { RestoredSite } from '../../support/restoredSite.ts';
 
 const COMMANDS: Readonly<Record<string, Command<App, never>>> = {
@@ -76,7 +78,9 @@ type Accident = (site: RestoredSite, logs: readonly string[]) => Promise<void>;
 
 /** Each log has a sealed segment on all three servers. Only the first of its two entries is backed up. */
 async function afterAccident(logs: readonly string[], accident: Accident): Promise<RestoredSite> {
-  const site = new RestoredSite(await TestCluster.empty({ servers: 3, snapshots: 'best-effort', durability: { kind: 'majority' } }));
+  const site = new RestoredSite(
+    await TestCluster.empty({ servers: 3, snapshots: 'best-effort', durability: { kind: 'majority' } }),
+  );
   for (const id of logs.map(logId)) {
     const log = site.log(id);
     await log.create({ clusterId: CLUSTER_ID });
@@ -129,7 +133,7 @@ describe('--accept-loss all', () => {
     ['seal --all', loseMajority, ['1', '2'], ['all']],
     ['rebuild-metastore --from-loglets', loseMajority, ['1', '2'], ['all']],
     ['verify --apply', damageAllCopies, ['1', '2'], ['all']],
-    ['restore --to latest', loseClusterToo, ['1', '2'], ['1', 'all']],
+    ['restore --to latest', loseClusterToo, ['1', '2'], ['all']],
     ['restore 1 --to latest --as past', damageBackups, ['1'], ['1']],
     ['restore 1', damageAllCopies, [], []],
     ['retire s1', leaveOneCopy, [], ['all']],
@@ -149,4 +153,25 @@ describe('--accept-loss all', () => {
       message: expect.stringContaining('--accept-loss'),
     });
   });
+});
+
+test.each<[LossJob, string, string, boolean]>([
+  ['restore --resume-subscriptions', 'all', 'billing', false],
+  ['restore --resume-subscriptions', 'billing,audit', 'billing', false],
+  ['restore --resume-subscriptions', 'billing,audit', 'billing,audit', true],
+  ['restore --from volumes', 'all', 'all', true],
+  ['restore --from volumes', '1', 'all', false],
+  ['rebuild-metastore', '1, 2', '2', true],
+])('in `%s`, whether `--accept-loss %s` gives up %s is %s', (job, value, subject, isAccepted) => {
+  expect(parseAcceptLoss(new Options({ acceptLoss: [value] }), job).has(subject)).toBe(isAccepted);
+});
+
+test.each<[string, Accident]>([
+  ['retire s1', leaveOneCopy],
+  ['restore --to latest', loseClusterToo],
+])('`%s` proposes consents that it accepts when many logs need one', async (line, accident) => {
+  const logs = ['1', '2', '3', '4', '5'];
+  const site = await afterAccident(logs, accident);
+  const [consents] = /--accept-loss .*(?= --apply)/.exec((await run(site, line)).next) ?? [];
+  expect(listAccepted(await run(site, `${line} ${consents}`))).toEqual(logs);
 });

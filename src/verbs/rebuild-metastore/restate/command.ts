@@ -1,3 +1,4 @@
+import { parseAcceptLoss } from '../../../cli/acceptLoss.ts';
 import type { Cli, Files } from '../../../cli/app.ts';
 import { evidenceFrom } from '../../../cli/evidence.ts';
 import { type Options, replicationIn } from '../../../cli/options.ts';
@@ -198,7 +199,7 @@ const MAX_PARTITIONS = 65_535;
 
 function registersConsent(options: Options<'rebuild-metastore'>): RegistersConsent {
   return {
-    acceptLoss: new Set(options.list('acceptLoss')),
+    acceptLoss: parseAcceptLoss(options, 'rebuild-metastore'),
     acceptUnproven: new Set(options.list('acceptUnproven')),
     lost: new Set(options.list('lost')),
     oldMetaStoreDestroyed: options.flag('oldMetastoreDestroyed'),

@@ -1,4 +1,4 @@
-import type { Risk } from '../../../core/consent.ts';
+import type { AcceptedLoss, Risk } from '../../../core/consent.ts';
 import { logId, type ServerId } from '../../../core/ids.ts';
 import { logletName } from '../../../core/restate/logs/loglets.ts';
 import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
@@ -14,7 +14,7 @@ import { distinctSets } from '../native/consent.ts';
 import type { NewEtcd } from './schema.ts';
 
 export interface RegistersConsent {
-  readonly acceptLoss: ReadonlySet<string>;
+  readonly acceptLoss: AcceptedLoss;
   /** Log ids, and `cluster` for guesses about registers that the log-servers know nothing about. */
   readonly acceptUnproven: ReadonlySet<string>;
   readonly oldMetaStoreDestroyed: boolean;
@@ -80,7 +80,7 @@ export function isGiven(
   { acceptLoss, acceptUnproven, lost, oldMetaStoreDestroyed }: RegistersConsent,
   nodes: RebuiltSet['nodes'],
 ): boolean {
-  if (kind === 'accept-loss') return acceptLoss.has(subject) || acceptLoss.has('all');
+  if (kind === 'accept-loss') return acceptLoss.has(subject);
   if (kind === 'accept-unproven')
     return acceptUnproven.has(subject) || (subject !== 'cluster' && acceptUnproven.has('all'));
   if (kind === 'lost')

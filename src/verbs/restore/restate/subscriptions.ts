@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { parseAcceptLoss } from '../../../cli/acceptLoss.ts';
 import { type Cli, confirmApply } from '../../../cli/app.ts';
 import type { Options } from '../../../cli/options.ts';
 import { sameCommand } from '../../../cli/typed.ts';
@@ -37,7 +38,8 @@ export async function resumePausedSubscriptions(
     return paused.every(({ position }) => position === 'rewound') ? EXIT.done : EXIT.attention;
   }
   app.reporter.text(text);
-  assertRewound(paused.filter(({ group }) => !options.texts('acceptLoss').includes(group)));
+  const acceptLoss = parseAcceptLoss(options, 'restore --resume-subscriptions');
+  assertRewound(paused.filter(({ group }) => !acceptLoss.has(group)));
   await confirmApply(
     app,
     connection.config.cluster,

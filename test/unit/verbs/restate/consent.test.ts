@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest';
+import { parseAcceptLoss } from '../../../../src/cli/acceptLoss.ts';
+import { Options } from '../../../../src/cli/options.ts';
 import { consentFlagSchema } from '../../../../src/core/codec/common.ts';
 import { decodeConsent } from '../../../../src/core/consent.ts';
 import { isGiven } from '../../../../src/verbs/rebuild-metastore/restate/consent.ts';
@@ -7,7 +9,8 @@ import { node } from '../../../support/restate/evidence.ts';
 const nodes = [1, 2, 3].map((id) => node(id));
 const given = (flag: string, ...words: readonly string[]) => {
   const accepted = new Set(words);
-  const consent = { acceptLoss: accepted, acceptUnproven: accepted, lost: accepted };
+  const acceptLoss = parseAcceptLoss(new Options({ acceptLoss: words }), 'rebuild-metastore');
+  const consent = { acceptLoss, acceptUnproven: accepted, lost: accepted };
   return isGiven(
     decodeConsent(consentFlagSchema.parse(flag)),
     { ...consent, oldMetaStoreDestroyed: false },

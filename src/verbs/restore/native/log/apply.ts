@@ -1,5 +1,6 @@
 import type { Output } from '../../../../cli/app.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
+import type { AcceptedLoss } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
 import { deriveState } from '../../../../core/findings/native/clusterState.ts';
@@ -202,7 +203,7 @@ const planRestore = planner(draftRestore, restoreSteps);
 export async function observeAndPlan(
   { cluster, archive }: DataBackup,
   logId: LogId,
-  acceptLoss: ReadonlySet<LogId>,
+  acceptLoss: AcceptedLoss,
 ): Promise<RestorePlan> {
   const register = await requireRegister(cluster, logId);
   // The register decides where the chain ends, so the plan does not depend on a fence in the repository.

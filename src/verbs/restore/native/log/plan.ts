@@ -9,7 +9,7 @@ import {
   spanSchema,
   versionSchema,
 } from '../../../../core/codec/common.ts';
-import { planConsents } from '../../../../core/consent.ts';
+import { type AcceptedLoss, planConsents } from '../../../../core/consent.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.ts';
 import { type RestoredSegment, restoredSegmentSchema } from '../../../../core/restoredSegment.ts';
 import { endAfterLoss } from '../../../../core/tail.ts';
@@ -63,7 +63,7 @@ interface RestorePlanInput {
   readonly final: ReadonlySet<LogletId>;
   /** Problems that block the restore regardless of what the repository holds. */
   readonly barred: readonly string[];
-  readonly acceptLoss: ReadonlySet<LogId>;
+  readonly acceptLoss: AcceptedLoss;
 }
 
 /**

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import type { Frozen } from '../../../../core/codec/common.ts';
 import { logIdSchema, positionSchema } from '../../../../core/codec/common.ts';
-import { planConsents } from '../../../../core/consent.ts';
+import { type AcceptedLoss, planConsents } from '../../../../core/consent.ts';
 import type { LogId } from '../../../../core/ids.ts';
 import { findPointDoubt } from '../../../../core/restorePoint.ts';
 import { listOf } from '../../../../core/text.ts';
@@ -43,15 +43,12 @@ export interface PastObservation extends Pick<OpenCut, 'point' | 'isArchived'> {
 }
 
 /** Pure. */
-export function draftRestoreAs(
-  observed: PastObservation,
-  acceptLoss: ReadonlySet<string>,
-): Draft<RestoreAsPlan> {
+export function draftRestoreAs(observed: PastObservation, acceptLoss: AcceptedLoss): Draft<RestoreAsPlan> {
   const { cluster, repository, point, source, logId, obstacles } = observed;
   const { unreadable } = source;
   const { needs, given } = planConsents(
     unreadable === undefined ? [] : [{ kind: 'accept-loss', subject: source.logId } as const],
-    ({ subject }) => ['all', subject].some((name) => acceptLoss.has(name)),
+    ({ subject }) => acceptLoss.has(subject),
   );
   const isRefused = obstacles.length > 0 || given.length < needs.length;
   return {

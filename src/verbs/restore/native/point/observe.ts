@@ -1,3 +1,4 @@
+import type { AcceptedLoss } from '../../../../core/consent.ts';
 import { refusal } from '../../../../core/errors.ts';
 import type { ClusterProgress } from '../../../../core/lineage.ts';
 import { formatTime } from '../../../../core/moment.ts';
@@ -29,7 +30,7 @@ export interface PointRequest extends Pick<Destination, 'asCopy' | 'from'> {
   /** The same value as it was typed. */
   readonly typed?: string;
   readonly abandon?: boolean;
-  readonly acceptLoss: ReadonlySet<string>;
+  readonly acceptLoss: AcceptedLoss;
 }
 
 /** Selects the point or the moment, reads it, and plans its restore. Changes nothing. */

@@ -14,7 +14,7 @@ import {
 } from '../../../../core/codec/common.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
-import { planConsents } from '../../../../core/consent.ts';
+import { type AcceptedLoss, planConsents } from '../../../../core/consent.ts';
 import { type ClusterId, type LogId, clusterId as toClusterId } from '../../../../core/ids.ts';
 import { progressSchema } from '../../../../core/lineage.ts';
 import { formatTime } from '../../../../core/moment.ts';
@@ -115,7 +115,7 @@ interface PointInput
   /** Remarks that do not prevent the restore. */
   readonly notes?: readonly string[];
   readonly unreadable?: ReadonlyMap<LogId, readonly Span[]>;
-  readonly acceptLoss?: ReadonlySet<string>;
+  readonly acceptLoss?: AcceptedLoss;
 }
 
 /** Plans to restore all logs or none, because entries in one log may depend on entries in another. Pure. */
@@ -142,9 +142,10 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
   ];
   const hasWork = isResumed || logs.some(({ state }) => state !== 'there');
   const damaged = [...(observed.unreadable ?? [])];
+  const damagedLogs = damaged.map(([logId]) => logId);
   const { needs, given } = planConsents(
-    damaged.map(([logId]) => ({ kind: 'accept-loss', subject: logId }) as const),
-    ({ subject }) => ['all', subject].some((name) => observed.acceptLoss?.has(name)),
+    damagedLogs.map((logId) => ({ kind: 'accept-loss', subject: logId }) as const),
+    ({ subject }) => observed.acceptLoss?.has(subject, damagedLogs) === true,
   );
   const isRefused = problems.length > 0 || given.length < needs.length;
   const decision = isRefused ? 'refuse' : hasWork ? 'apply' : 'nothing to do';

@@ -1,3 +1,4 @@
+import { parseAcceptLoss } from '../../../../cli/acceptLoss.ts';
 import type { Options } from '../../../../cli/options.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
 import { ignorePortError } from '../../../../core/errors.ts';
@@ -30,7 +31,7 @@ export async function restoreOntoVolumes(
   const subscriptions = (await planSubscriptions(set.registers, records, point)) ?? 'unreadable';
   const plan = planRestore(observed, {
     plannedAt: Math.floor(app.clock.now() / 1_000),
-    acceptLoss: new Set(options.list('acceptLoss')),
+    acceptLoss: parseAcceptLoss(options, 'restore --from volumes'),
     subscriptions,
     ingestion: hasIngestionApi(readRequirements(set))
       ? await findProducers(records, point, listKnownSubscriptions(subscriptions))

@@ -6,7 +6,7 @@ import {
   positionSchema,
   serverIdSchema,
 } from '../../../../core/codec/common.ts';
-import { planConsents, type Risk } from '../../../../core/consent.ts';
+import { type AcceptedLoss, planConsents, type Risk } from '../../../../core/consent.ts';
 import {
   type FoundProducers,
   listProducerAssumptions,
@@ -103,7 +103,7 @@ export type PlannedNode = RestoreRegistersPlan['nodes'][number];
 
 interface Request {
   readonly plannedAt: number;
-  readonly acceptLoss: ReadonlySet<string>;
+  readonly acceptLoss: AcceptedLoss;
   readonly subscriptions?: FoundSubscriptions;
   readonly ingestion?: FoundProducers;
   readonly areProducersStopped?: boolean;
