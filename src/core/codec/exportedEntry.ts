@@ -41,7 +41,7 @@ type ExportedLine =
   /** `problem` continues a sentence that begins with the number of the line. */
   | { readonly kind: 'invalid'; readonly problem: string; readonly hint?: string | undefined };
 
-/** The other fields only tell the reader where the entry came from. `jq` writes an absent field as `null`. */
+/** The other fields only record where the entry came from. `jq` writes an absent field as `null`. */
 const exportedSchema = z.looseObject({
   sha256: z.string().nullish(),
   text: z.string().nullish(),
