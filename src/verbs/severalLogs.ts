@@ -188,6 +188,8 @@ export function severalLogsKind<P extends LogPlan>(verb: LogVerb<P>): NativePlan
       steps: logs.filter(hasWork).flatMap((log) => forLog(log.logId, verb.steps(log).steps)),
     }),
     text: (plan, out) => severalLogsText(plan, verb, out),
+    wayWithoutLoss: ({ logs }, typed) =>
+      logs.map((log) => verb.wayWithoutLoss?.(log, typed)).find((advice) => advice !== undefined),
     exitCode: ({ logs, unplanned }) =>
       unplanned.length > 0 || logs.some((part) => part.decision === 'refuse') ? EXIT.attention : EXIT.done,
     refuseUnlessApplicable: (plan) => {

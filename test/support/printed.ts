@@ -24,7 +24,11 @@ const problems = new Map<string, string | null>();
 
 function problemFound(command: string): string | undefined {
   try {
-    const { invocation, printed } = parseCommandLine(COMMAND_TABLE, shellWords(command).slice(1), {
+    // The shell, not the program, reads `< FILE`.
+    const args = shellWords(command).filter(
+      (word, at, words) => at > 0 && word !== '<' && words[at - 1] !== '<',
+    );
+    const { invocation, printed } = parseCommandLine(COMMAND_TABLE, args, {
       version: '0.0.0',
       columns: 80,
     });

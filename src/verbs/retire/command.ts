@@ -1,6 +1,7 @@
 import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
 import type { Command } from '../../cli/app.ts';
-import { type ConsentFlag, hasConsent } from '../../core/consent.ts';
+import { nextCommand } from '../../core/commandLine.ts';
+import { type ConsentFlag, hasConsent, missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { serverId } from '../../core/ids.ts';
 import { intervals, listOf } from '../../core/text.ts';
@@ -23,6 +24,13 @@ export const retireCommand: Command<App, 'retire'> = async (app, [server = ''], 
 export const retireKind: NativePlanKind<RetirePlan> = {
   steps: retireSteps,
   text: retireText,
+  wayWithoutLoss: ({ server, needs, given }, { command }) => {
+    const missing = missingFlags({ needs, given });
+    if (hasConsent(missing, 'destroyed'))
+      return `start ${server} with its data, and plan again: \`${command}\``;
+    const canBeCopied = hasConsent(missing, 'accept-loss') && !hasConsent(needs, 'destroyed');
+    return canBeCopied ? nextCommand('repair', '--replace', server) : undefined;
+  },
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, 'E_STILL_NEEDED', (missing) => suggestNext(plan, missing)),
   apply: async (plan, { cluster, journal }) => {

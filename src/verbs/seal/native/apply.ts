@@ -3,6 +3,7 @@ import { hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import { type SealStep, sealStepSchema } from '../../../core/seal.ts';
+import { anyOfText } from '../../../core/text.ts';
 import {
   assertLossRemains,
   completeTail,
@@ -77,6 +78,12 @@ export const sealKind: LogVerb<SealPlan, SealStep> = {
   summary: sealSummary,
   isClean,
   text: sealText,
+  wayWithoutLoss: ({ members, wouldSettle, needs, given }, { command }) => {
+    const silent = members.filter(({ state }) => state === 'silent').map(({ id }) => id);
+    const able = wouldSettle.filter((servers) => servers.every((id) => silent.includes(id)));
+    if (able.length === 0 || missingFlags({ needs, given }).length === 0) return undefined;
+    return `bring back ${anyOfText(able)} with the old data, and plan again: \`${command}\``;
+  },
   exitCode: (plan) =>
     plan.sealable && !hasConsent(plan.given, 'accept-loss') ? exitByDecision(plan) : EXIT.attention,
   refuseUnlessApplicable,

@@ -1,0 +1,161 @@
+import { readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { onTestFinished } from 'vitest';
+import { CliSandbox } from '../cli.ts';
+import type { NativeCase, NativeLab } from './nativeLab.ts';
+
+const ALL = 's1 s2 s3';
+
+async function listObjects(lab: NativeLab, pattern: RegExp): Promise<string[]> {
+  const keys = await readdir(lab.repository, { recursive: true });
+  return keys
+    .filter((key) => pattern.test(key))
+    .sort()
+    .map((key) => join(lab.repository, key));
+}
+
+/** Puts every server back from a copy that lacks ten backed-up entries. */
+async function rollBack(lab: NativeLab): Promise<void> {
+  const putBack = await lab.snapshotDisks(ALL);
+  await lab.append();
+  await lab.must('backup --data');
+  await putBack();
+}
+
+async function loseEverything(lab: NativeLab): Promise<void> {
+  await lab.replaceDisks(ALL);
+  await lab.must('sandbox lose-metastore');
+}
+
+const unmount = (lab: NativeLab) => rename(lab.repository, `${lab.repository}.old`);
+const mount = (lab: NativeLab) => rename(`${lab.repository}.old`, lab.repository);
+
+export const BACKUP_CASES: readonly NativeCase[] = [
+  {
+    accident: 'all servers are put back from older copies',
+    codes: ['TAIL_WENT_BACK', 'SEGMENT_LOST'],
+    cause: rollBack,
+    consents: /accept-loss/,
+  },
+  {
+    accident: 'a client appends to a server that was put back from an older copy',
+    codes: ['POSITIONS_REUSED'],
+    cause: async (lab) => {
+      await rollBack(lab);
+      await lab.append();
+    },
+  },
+  {
+    accident: 'all machines are put back from before a reconfiguration',
+    codes: ['METASTORE_STALE', 'SEGMENT_LOST'],
+    cause: async (lab) => {
+      await lab.must('sandbox copy-metastore');
+      const putBack = await lab.snapshotDisks(ALL);
+      await lab.must('reconfigure 1 --apply');
+      await lab.append();
+      await lab.must('backup --data');
+      await putBack();
+      await lab.must('sandbox lose-metastore --restore-copy');
+    },
+    consents: /accept-(loss|unproven)/,
+  },
+  {
+    accident: 'all disks are lost after a restore point',
+    codes: ['CLUSTER_LOST'],
+    cause: async (lab) => {
+      await lab.must('restore-point create');
+      await loseEverything(lab);
+    },
+  },
+  {
+    accident: 'all disks are lost after a backup of the entries',
+    codes: ['ENTRIES_ONLY_IN_REPOSITORY'],
+    cause: async (lab) => {
+      await lab.must('backup --data');
+      await loseEverything(lab);
+    },
+    consents: /accept-(loss|unproven)/,
+  },
+  {
+    accident: 'a restore is killed',
+    codes: ['RESTORE_UNFINISHED'],
+    cause: async (lab) => {
+      await lab.must('restore-point create');
+      await loseEverything(lab);
+      await lab.sandbox.run(['restore', '--to', 'latest', '--apply', '--yes'], { killAtRecord: 9 });
+    },
+  },
+  {
+    accident: 'a rehearsal is not marked as a copy',
+    codes: ['RESTORED_ELSEWHERE'],
+    cause: async (lab) => {
+      await lab.must('restore-point create');
+      const rehearsal = await CliSandbox.up(
+        '--servers',
+        '3',
+        '--logs',
+        '0',
+        '--repo',
+        `file://${lab.repository}`,
+      );
+      onTestFinished(() => rehearsal.down());
+      await rehearsal.must(0, 'restore', '--to', 'latest', '--apply', '--yes');
+    },
+    tasks: [[/which cluster your applications use/, (lab) => lab.must('backup --as-production')]],
+  },
+  {
+    accident: 'the repository is not mounted',
+    codes: ['REPOSITORY_UNREACHABLE'],
+    cause: unmount,
+    tasks: [[/address, credentials or mount/, mount]],
+  },
+  {
+    accident: 'a required repository is not mounted',
+    codes: ['REPOSITORY_UNREACHABLE'],
+    cluster: ['--repo-mode', 'required'],
+    cause: unmount,
+    tasks: [[/address, credentials or mount|Bring it back/, mount]],
+  },
+  {
+    accident: 'the snapshots of a log are deleted',
+    codes: ['BACKUP_MISSING'],
+    cause: async (lab) => {
+      for (const dir of await listObjects(lab, /\/logs$/)) await rm(dir, { recursive: true });
+    },
+  },
+  {
+    accident: 'a log is reconfigured while the repository is away',
+    codes: ['BACKUP_BEHIND'],
+    cause: async (lab) => {
+      await unmount(lab);
+      await lab.must('reconfigure 1 --apply');
+      await mount(lab);
+    },
+  },
+  {
+    accident: 'the newest snapshot is damaged',
+    codes: ['SNAPSHOT_BROKEN'],
+    cause: async (lab) => writeFile((await listObjects(lab, /\/logs\/.*\.json$/)).at(-1), 'garbage'),
+    tasks: [
+      [/move the damaged object/, async (lab) => rm((await listObjects(lab, /\/logs\/.*\.json$/)).at(-1))],
+    ],
+  },
+  {
+    accident: 'an object of the newest restore point is deleted',
+    codes: ['RESTORE_POINT_DAMAGED'],
+    cause: async (lab) => {
+      await lab.must('restore-point create');
+      for (const object of await listObjects(lab, /\.entries$/)) await rm(object);
+    },
+  },
+  {
+    accident: 'the check of a test restore fails, and a test without it passes',
+    codes: ['TEST_RESTORE_FAILED'],
+    cause: async (lab) => {
+      await lab.must('restore-point create');
+      await lab.run(['backups', 'test-restore', '--record', '--check', 'false']);
+      await lab.must('backups test-restore --record');
+    },
+    tasks: [[/Add `--check`/, (lab) => lab.must('backups test-restore --record --check true')]],
+  },
+];
