@@ -100,6 +100,24 @@ export function isClosedConnection(error: unknown): boolean {
   return errorCodes(error).some((code) => ['UND_ERR_SOCKET', 'ECONNRESET', 'EPIPE'].includes(code));
 }
 
+const PROXY_REFUSALS: Readonly<Record<number, string>> = {
+  401: 'Unauthorized',
+  403: 'Forbidden',
+  407: 'Proxy Authentication Required',
+  429: 'Too Many Requests',
+};
+
+/**
+ * Describes an HTTP error that lacks the body which the `expected` kind of server would send. That server may
+ * still be running, behind a proxy.
+ */
+export function describeBareStatus(status: number, expected: string): string {
+  const refusal = PROXY_REFUSALS[status];
+  return refusal === undefined
+    ? `answered ${status} without an explanation, so the reply is from a proxy or another service, not from a ${expected}`
+    : `answered ${status} ${refusal}, possibly from a proxy`;
+}
+
 /** A proxy sends these statuses if the server behind it is down. Any other status shows that something runs. */
 export function isBackendDown(status: number): boolean {
   return status >= 502 && status <= 504;

@@ -3,7 +3,7 @@ import { tryDecodeJson } from '../../core/codec/chain.ts';
 import { compiled, SameText } from '../../core/codec/remembered.ts';
 import { messageOf, NotOffered, PortError, UnexpectedReply } from '../../core/errors.ts';
 import { Semaphore } from '../../system/concurrency.ts';
-import { isBackendDown } from '../../system/network.ts';
+import { describeBareStatus, isBackendDown } from '../../system/network.ts';
 import type { Answer } from '../logServer.ts';
 import { isUnsupportedCall, upgradeDamageLists } from '../wire/earlierReplies.ts';
 import { errorBodySchema, refusedSchema } from '../wire/logServer.ts';
@@ -189,7 +189,7 @@ export function assertAnswered(call: Call, reply: Reply): Reply {
 function refused(call: Call, status: number, text: string): PortError {
   const reason = tryDecodeJson(errorBodySchema, text)?.error;
   const { subject } = call;
-  const message = reason?.message ?? `answered ${status} without an explanation, so it is not a LogServer`;
+  const message = reason?.message ?? describeBareStatus(status, 'LogServer');
   if (status === 401 || status === 403) return new PortError('denied', { subject, message });
   if (reason?.code === 'corrupt') return new PortError('corrupt', { subject, message });
   if (reason !== undefined && isUnsupportedCall(status, reason))

@@ -23,7 +23,7 @@ import {
 import { compareMoments } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { RegisterLimit } from '../../core/registerSize.ts';
-import { isBackendDown } from '../../system/network.ts';
+import { describeBareStatus, isBackendDown } from '../../system/network.ts';
 import { type BatchedCall, batchCalls } from '../http/batchedCalls.ts';
 import {
   type Call,
@@ -212,7 +212,7 @@ function refused(call: Call, status: number, text: string): PortError | DrError 
   const decoded = decodeJson(failureReplySchema, text);
   const subject = call.subject;
   if (!decoded.ok) {
-    const message = `answered ${status} without an explanation, so it is not a MetaStore server`;
+    const message = describeBareStatus(status, 'MetaStore server');
     if (status === 401 || status === 403) return new PortError('denied', { subject, message });
     const Failure = isBackendDown(status) ? PortError : UnexpectedReply;
     return new Failure(call.changes === true ? 'outcomeUnknown' : 'unavailable', { subject, message });

@@ -160,6 +160,14 @@ test('rejects replies from a server that is not a LogServer', async () => {
   await expect(forbidding.seal(GENERATION, [ID])).rejects.toEqual(failing('denied'));
 });
 
+test.each(['401 Unauthorized', '403 Forbidden', '429 Too Many Requests'])(
+  'does not conclude from a bare %s that the address has no LogServer',
+  async (status) => {
+    const client = await clientOf(answer('no', status));
+    await expect(client.status()).rejects.toThrow(`answered ${status}, possibly from a proxy`);
+  },
+);
+
 test('rejects entries that were corrupted in transit or were not requested', async () => {
   const sound = encodeFrame({ mark: 2n, entries: entries(0n, 2n) });
   expect((await (await clientOf(answer(sound))).read(READ)).ok).toBe(true);
