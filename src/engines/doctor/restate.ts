@@ -15,6 +15,7 @@ import type { NodeControl } from '../restate/cluster.ts';
 import type { RestateContext } from '../restate/context.ts';
 import { cachedNodes } from '../restate/observe/identity.ts';
 import { detectStoreKind } from '../restate/observe/observe.ts';
+import { probeSnapshots } from '../restate/observe/partitionSnapshots.ts';
 import { assertTakesChains } from '../restate/registers/extend.ts';
 import { findCurrentCluster, observeStandby } from '../restate/standby/observe.ts';
 import { readState } from '../restate/standby/state.ts';
@@ -45,6 +46,7 @@ export async function examineRestate(context: RestateContext): Promise<DoctorChe
     preventing(await checkAdminApi(context), 'objects'),
     await checkStore(context),
     preventing(await checkBackups(context), 'restore', 'objects'),
+    ...(await checkPartitionSnapshots(context)),
     preventing(await checkProcessControl(context), 'nodes'),
   ];
 }
@@ -217,6 +219,18 @@ async function checkBackups({
     if (!isPortError(error)) throw error;
     return failed(check, error.message);
   }
+}
+
+async function checkPartitionSnapshots({ partitionSnapshots }: RestateContext): Promise<DoctorCheck[]> {
+  if (partitionSnapshots === undefined) return [];
+  const check = 'Partition snapshots';
+  const { url } = partitionSnapshots;
+  const error = await attempt(() => probeSnapshots(partitionSnapshots));
+  if (!isPortError(error)) return [passed(check, `${url} can be read and listed`)];
+  const detail =
+    `${url} cannot be read (${error.message}). ` +
+    'Check `partitionSnapshots` in the configuration, and its credentials';
+  return [preventing(failed(check, detail), 'restore')];
 }
 
 /** Reports who would stop and start the nodes if a recovery required it: this tool or the operator. */

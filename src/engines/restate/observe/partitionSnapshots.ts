@@ -28,6 +28,12 @@ export async function readNewest(
   throw unreadable(repository, latestOf(partitionId), decoded.problem);
 }
 
+/** Throws `PortError` unless the snapshots can be read and listed. No snapshot needs to exist. */
+export async function probeSnapshots(repository: Repository): Promise<void> {
+  await repository.get(latestOf(0));
+  for await (const _ of repository.list('0/')) return;
+}
+
 /** Whether the snapshot's files exist. Restate deletes the files of a snapshot that it no longer retains. */
 export async function isThere(
   repository: Repository,

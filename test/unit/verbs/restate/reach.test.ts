@@ -1,9 +1,12 @@
 import { expect, test } from 'vitest';
+import { PortError } from '../../../../src/core/errors.ts';
 import type { Drivers } from '../../../../src/engines/clusters/drivers.ts';
 import { examineRestate } from '../../../../src/engines/doctor/restate.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
 import { withoutLauncher } from '../../../../src/engines/restate/nodes/local.ts';
+import { withMethods } from '../../../../src/system/ports.ts';
 import { discoverRoutes, parseAddress } from '../../../../src/verbs/init/restate.ts';
+import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { realClock } from '../../../support/realClock.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 
@@ -39,4 +42,23 @@ test("npm's launcher of restate-server is replaced by the binary that it starts"
   const launcher = new URL('../../../../node_modules/.bin/restate-server', import.meta.url).pathname;
   expect(await withoutLauncher(launcher)).toMatch(/restate-server-\w+-\w+\/bin\/restate-server$/);
   expect(await withoutLauncher(process.execPath)).toBe(process.execPath);
+});
+
+test.each([
+  ['ok', []],
+  ['failed', ['get']],
+  ['failed', ['list']],
+])('doctor reports the partition snapshots as %s if their bucket denies %j', async (state, calls) => {
+  const deny = () => {
+    throw new PortError('denied', { subject: 'bucket', message: 'AccessDenied (403)' });
+  };
+  const denied = Object.fromEntries(calls.map((call) => [call, deny]));
+  const checks = await examineRestate({
+    cluster: { ...cluster, admins: async () => [] },
+    processControl: { controlledBy: 'tool', locations: [] } as unknown as NodeControl,
+    partitionSnapshots: withMethods(new MemoryRepository(), denied),
+    name: 'lab',
+    clock: realClock,
+  });
+  expect(checks).toContainEqual(expect.objectContaining({ check: 'Partition snapshots', state }));
 });
