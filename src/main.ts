@@ -44,7 +44,9 @@ async function runCommand(app: App, invocation: Invocation<App>): Promise<ExitCo
   const isRecovery = spec.options?.some(([flags]) => flags === '--apply');
   if (!isRecovery) return await runInvocation(app, invocation);
   const { withUnusableServers } = await import('./verbs/unusableServers.ts');
-  return await withUnusableServers(app, runInvocation(app, invocation), values.apply !== true);
+  // Without --apply, `verify` prints a report instead of a plan, and names the unusable servers itself.
+  const isPlanOnly = values.apply !== true && spec.path !== 'verify';
+  return await withUnusableServers(app, runInvocation(app, invocation), isPlanOnly);
 }
 
 async function reportFailure(error: unknown, argv: readonly string[], io: ProcessIo): Promise<ExitCode> {

@@ -2,9 +2,11 @@ import { type Options, parseLogId } from '../cli/options.ts';
 import { lastSegment, type Segment } from '../core/chain.ts';
 import { commandOn, consentFlags } from '../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
-import { DrError, isFailure, usageError } from '../core/errors.ts';
+import { DrError, isFailure, refusal, usageError } from '../core/errors.ts';
 import { commandFor, verbFor } from '../core/findings/causes.ts';
-import { severityOf } from '../core/findings/finding.ts';
+import { type Finding, isAccessCode, severityOf } from '../core/findings/finding.ts';
+import { NOT_EXAMINED } from '../core/findings/margin.ts';
+import type { LogState } from '../core/findings/native/clusterState.ts';
 import type { LogId } from '../core/ids.ts';
 import type { ServerStatus } from '../core/logletState.ts';
 import { plural } from '../core/text.ts';
@@ -67,9 +69,15 @@ export async function planForLogs<P extends LogPlan>(
   if (only !== undefined && named.length === 1)
     return finishPlan(app, connection, { plan: await planOne(cluster, only, named), kind }, options);
   const logServers = new Map([...cluster.logServers].map(([id, server]) => [id, askedOnce(server)]));
-  const logs = named.length > 0 ? named : await logsThatNeed(cluster, command, isAsRequested);
+  const { logs, unexamined } =
+    named.length > 0 ? { logs: named, unexamined: [] } : await selectLogs(cluster, command, isAsRequested);
   const planned = await planEach(logs, (log) => planOne({ ...cluster, logServers }, log, logs));
-  const plan = planSeveral({ cluster: { id: cluster.clusterId, name: cluster.name }, command, ...planned });
+  const plan = planSeveral({
+    cluster: { id: cluster.clusterId, name: cluster.name },
+    command,
+    ...planned,
+    unexamined,
+  });
   return finishPlan(app, connection, { plan, kind: severalLogsKind(kind) }, options);
 }
 
@@ -112,13 +120,14 @@ function askedOnce(server: LogServer): LogServer {
 
 /**
  * The logs that `--all` selects: every log for which `assess` recommends this command and, if servers or a
- * policy were requested, every log that does not match the request yet.
+ * policy were requested, every log that does not match the request yet. `unexamined` lists the other logs
+ * that may need the command, because it is unknown whether they take appends.
  */
-export async function logsThatNeed(
+export async function selectLogs(
   cluster: Cluster,
   verb: 'reconfigure' | 'seal',
   isAsRequested: (last: Segment) => boolean = () => true,
-): Promise<LogId[]> {
+): Promise<{ readonly logs: LogId[]; readonly unexamined: SeveralLogsPlan['unplanned'] }> {
   const { state, findings } = await judge(cluster);
   const asked = new Set(
     findings
@@ -126,9 +135,42 @@ export async function logsThatNeed(
       .filter((finding) => verbFor({ ...finding, next: commandFor(finding) }) === verb)
       .map((finding) => finding.logId),
   );
-  return state.logs
+  const logs = state.logs
     .filter(({ logId, register }) => asked.has(logId) || (register && !isAsRequested(lastSegment(register))))
     .map(({ logId }) => logId);
+  if (logs.length === 0 && !state.observation.registerReadable)
+    throw refusal('E_METASTORE_UNAVAILABLE', {
+      message:
+        `The MetaStore cannot be read (${state.metaStore.problem ?? 'no detail'}), ` +
+        `so it is unknown which logs need \`${verb}\`.`,
+    });
+  const selected = new Set(logs);
+  const others = state.logs.filter(({ logId }) => !selected.has(logId));
+  return { logs, unexamined: others.flatMap((log) => explainUnexamined(log, findings)) };
+}
+
+/** A sequencer whose release is too old to be probed is only a note in `assess`, so it is not reported here. */
+function explainUnexamined(
+  { logId, last }: LogState,
+  findings: readonly Finding[],
+): SeveralLogsPlan['unplanned'] {
+  if (last?.taking !== NOT_EXAMINED) return [];
+  const needed = new Set<string>([...last.missing, ...(last.paths?.unknown ?? []).map(({ from }) => from)]);
+  const causes = findings
+    .filter(
+      ({ code }) =>
+        isAccessCode(code) || code === 'SERVER_UNREACHABLE_FROM_HERE' || code === 'LOG_NOT_EXAMINED',
+    )
+    .filter((finding) => severityOf(finding) !== 'info' && finding.serverIds?.some((id) => needed.has(id)))
+    .map(({ message }) => message);
+  return causes.length === 0
+    ? []
+    : [
+        {
+          logId,
+          because: `Its last loglet could not be examined, and appends may fail. ${causes.join(' ')}`,
+        },
+      ];
 }
 
 /** Enough that one slow server does not make hundreds of logs wait in line. */

@@ -13,7 +13,7 @@ export const severalLogsShape = {
   ...planHead,
   kind: z.literal('several-logs'),
   command: z.enum(['reconfigure', 'seal']),
-  /** Logs for which no plan can be made: they are forked, or their registers are out of date. */
+  /** Logs for which no plan can be made: they are forked, have outdated registers, or could not be examined. */
   unplanned: z.array(z.strictObject({ logId: logIdSchema, because: z.string() })),
 };
 
@@ -34,7 +34,10 @@ export const severalLogsResultSchema = z.object({
 export type SeveralLogsResult = Frozen<z.infer<typeof severalLogsResultSchema>>;
 
 type SeveralLogsInput<P extends LogPlan> = Pick<SeveralLogsPlan<P>, 'cluster' | 'command' | 'logs'> &
-  Partial<Pick<SeveralLogsPlan, 'unplanned'>>;
+  Partial<Pick<SeveralLogsPlan, 'unplanned'>> & {
+    /** Logs that may need the command. They need attention, but are no reason to refuse the plan. */
+    readonly unexamined?: SeveralLogsPlan['unplanned'];
+  };
 
 /**
  * Combines the plans of several logs. A log that cannot be handled now is left unchanged and does not block
@@ -42,7 +45,7 @@ type SeveralLogsInput<P extends LogPlan> = Pick<SeveralLogsPlan<P>, 'cluster' | 
  * is pure.
  */
 export function planSeveral<P extends LogPlan>(input: SeveralLogsInput<P>): SeveralLogsPlan<P> {
-  const { cluster, command, logs, unplanned = [] } = input;
+  const { cluster, command, logs, unplanned = [], unexamined = [] } = input;
   const union = <T>(pick: (plan: P) => readonly T[]) => [...new Set(logs.flatMap(pick))];
   const has = (decision: SeveralLogsPlan['decision']) => logs.some((plan) => plan.decision === decision);
   const isRefused = has('refuse') || unplanned.length > 0;
@@ -55,6 +58,7 @@ export function planSeveral<P extends LogPlan>(input: SeveralLogsInput<P>): Seve
     problems: [
       ...union((plan) => (plan.decision === 'refuse' ? plan.problems : [])),
       ...unplanned.map(({ because }) => because),
+      ...new Set(unexamined.map(({ because }) => because)),
     ],
     needs: union((plan) => plan.needs),
     given: union((plan) => plan.given),
@@ -63,7 +67,7 @@ export function planSeveral<P extends LogPlan>(input: SeveralLogsInput<P>): Seve
       actions.map((action) => ({ ...action, step: encodeLogStep({ logId, action: action.step }) })),
     ),
     logs,
-    unplanned,
+    unplanned: [...unplanned, ...unexamined],
   });
 }
 
@@ -84,7 +88,7 @@ export function severalLogsText<P extends LogPlan>(
       ? logs.flatMap((part) => ['', verb.text(part, out)])
       : byLogs(logs.map((part) => ({ logId: part.logId, text: summarize(part) })))),
     ...byLogs(unplanned.map(({ logId, because }) => ({ logId, text: `NOT CHANGED. ${because}` }))),
-    ...endingText(ending),
+    ...endingText(ending, { hasUnresolved: unplanned.length > 0 }),
   ].join('\n');
 }
 

@@ -5,7 +5,7 @@ import { verify } from '../../src/engines/native/verify/verify.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
 import type { Journal } from '../../src/runs/journal.ts';
 import { applyDismiss, planDismiss } from '../../src/verbs/log/dismissal.ts';
-import { logsThatNeed } from '../../src/verbs/severalLogs.ts';
+import { selectLogs } from '../../src/verbs/severalLogs.ts';
 import { exportInMemory } from '../support/memory/exports.ts';
 import type { Chore } from './chores.ts';
 import { admit, chore, fence, reconfigure, repair, seal } from './chores.ts';
@@ -100,7 +100,7 @@ async function ofLogs(
   let logs: readonly string[] = names;
   if (flags.has('--all'))
     await chore(world, typist, async ({ cluster }) => {
-      logs = await logsThatNeed(cluster, verb);
+      ({ logs } = await selectLogs(cluster, verb));
     });
   for (const logId of logs) await chore(world, typist, (work) => run({ ...work, logId: logId as never }));
 }

@@ -76,3 +76,7 @@ export const ACCESS_CODES: Readonly<Record<AccessFailure, FindingCode>> = {
   tls: 'TLS_FAILED',
   reply: 'UNEXPECTED_REPLY',
 };
+
+export function isAccessCode(code: string | undefined): boolean {
+  return Object.values(ACCESS_CODES).some((one) => one === code);
+}

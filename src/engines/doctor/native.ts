@@ -1,6 +1,7 @@
 import { describeDegraded } from '../../core/ensemble.ts';
 import { asFailure, attempt, isPortError, reasonOf } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
+import { isAccessCode } from '../../core/findings/finding.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { logsText, plural } from '../../core/text.ts';
@@ -8,6 +9,7 @@ import type { LogServer } from '../../log/logServer.ts';
 import type { ClockReading } from '../../system/ports.ts';
 import { assessNative } from '../assess/native.ts';
 import type { Cluster } from '../native/cluster.ts';
+import { findFailingRequest } from '../native/observe/requestProbe.ts';
 import { clockChecks } from './clocks.ts';
 import { type DoctorCheck, failed, passed, preventing, warned } from './result.ts';
 
@@ -56,6 +58,12 @@ async function checkServer(cluster: Cluster, server: LogServer, software: string
   if (status.retired) return warned(check, 'its store is retired: remove it from the configuration');
   if (status.generation === undefined)
     return warned(check, `its store is new and empty: run \`vlog-dr admit ${server.serverId}\``);
+  const failure = await findFailingRequest(server);
+  if (failure !== undefined)
+    return failed(
+      check,
+      `it reports its status, but fails a request that recoveries need (${failure.message})`,
+    );
   if (place !== undefined && place !== status.location)
     return warned(
       check,
@@ -75,8 +83,12 @@ async function checkServer(cluster: Cluster, server: LogServer, software: string
 }
 
 function withState(serverId: ServerId, one: DoctorCheck, observed: Assessment | string): DoctorCheck {
-  const server =
-    typeof observed === 'string' ? undefined : observed.logServers.find(({ id }) => id === serverId);
+  if (typeof observed === 'string' || one.state === 'failed') return one;
+  const unusable = observed.findings.find(
+    ({ code, servers }) => isAccessCode(code) && servers?.includes(serverId),
+  );
+  if (unusable !== undefined) return failed(one.check, unusable.message);
+  const server = observed.logServers.find(({ id }) => id === serverId);
   return one.state === 'ok' && server?.state === 'stale'
     ? { ...one, state: 'warning', detail: 'it missed a recovery: run `vlog-dr fence`' }
     : one;

@@ -1,4 +1,4 @@
-import { attempt, messageOf } from '../../core/errors.ts';
+import { attempt, isPortError, messageOf } from '../../core/errors.ts';
 import { inflect, listed } from '../../core/text.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import { classifyAccessFailure } from '../../system/accessFailure.ts';
@@ -6,6 +6,7 @@ import type { Clock } from '../../system/ports.ts';
 import { rest } from '../../system/retry.ts';
 import type { AnyConnection } from '../clusters/connection.ts';
 import type { Cluster } from '../native/cluster.ts';
+import { findFailingRequest } from '../native/observe/requestProbe.ts';
 import { findMetaStoreObstacle } from '../native/observe/usableMetaStore.ts';
 import type { RestateCluster } from '../restate/cluster.ts';
 
@@ -34,7 +35,8 @@ export async function describeUnusableServers(
 function askNative({ logServers, metaStore }: Cluster, found: Map<string, string>): Promise<void>[] {
   const askServer = async (server: LogServer): Promise<void> => {
     const status = await attempt(() => server.status());
-    if (classifyAccessFailure(status) !== undefined) found.set(server.serverId, messageOf(status));
+    const error = isPortError(status) ? status : await findFailingRequest(server);
+    if (classifyAccessFailure(error) !== undefined) found.set(server.serverId, messageOf(error));
   };
   const askMetaStore = async (): Promise<void> => {
     const obstacle = await findMetaStoreObstacle(metaStore);

@@ -2,6 +2,7 @@ import type { Command } from '../../cli/app.ts';
 import { type Options, replicationIn } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
+import { isRunningUnseen } from '../../core/evidence.ts';
 import type { ClusterObservation } from '../../core/findings/native/clusterState.ts';
 import { MIB, SECOND_MS } from '../../core/quantities.ts';
 import { observeCluster } from '../../engines/native/observe/clusterState.ts';
@@ -43,6 +44,11 @@ function assertReachable({ observation, metaStore }: ClusterObservation): void {
         'so it is uncertain which segments have ended.',
     });
   if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
+  if (observation.servers.some((server) => isRunningUnseen(server)))
+    throw refusal('E_UNREACHABLE', {
+      message: 'No LogServer of the cluster could be examined.',
+      hint: 'Run `vlog-dr doctor`, which names the requests that fail.',
+    });
   throw refusal('E_UNREACHABLE', {
     message: 'No LogServer of the cluster is reachable.',
     hint: 'Start the servers; `vlog-dr assess` lists them.',

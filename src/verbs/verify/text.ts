@@ -1,5 +1,6 @@
 import { nextCommand } from '../../core/commandLine.ts';
 import { groupByCause } from '../../core/findings/causes.ts';
+import { isAccessCode } from '../../core/findings/finding.ts';
 import { type Advice, capital, folded, intervals, listOf, logsText, plural } from '../../core/text.ts';
 import type { Verification, VerifyProblem } from '../../core/verification.ts';
 import { SEVERITY_WORD } from '../../plans/text.ts';
@@ -73,6 +74,13 @@ function headline({ verdict, checked, problems }: Verification): string {
   const codes = problems.map(({ code }) => code);
   if (verdict === 'risk' && codes.includes('SEGMENT_UNREADABLE'))
     return 'ATTENTION, some entries are on no reachable server';
+  if (verdict === 'risk' && problems.some(({ kind }) => kind === 'unreachable'))
+    return 'ATTENTION, some entries could not be read, so they are not verified';
+  const isUnexamined = codes.some(isAccessCode);
+  if (verdict === 'unreachable' && isUnexamined)
+    return 'UNKNOWN, no server could be examined; nothing was read';
+  if (verdict === 'risk' && (isUnexamined || problems.some(({ kind }) => kind === 'unreadable copy')))
+    return `ATTENTION, no ${codes.includes('LOSS_RECORDED') ? 'new ' : ''}loss was found, but some copies could not be read`;
   if (verdict === 'risk' && codes.includes('LOSS_RECORDED'))
     return 'ATTENTION, nothing is lost except for the accepted losses, but action is needed';
   return HEADLINE[verdict];

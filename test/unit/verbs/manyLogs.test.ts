@@ -10,7 +10,7 @@ import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/
 import { planReconfigure } from '../../../src/verbs/reconfigure/apply.ts';
 import { reconfigureKind } from '../../../src/verbs/reconfigure/command.ts';
 import { matchesRequest } from '../../../src/verbs/reconfigure/plan.ts';
-import { applySeveral, logsThatNeed, planEach } from '../../../src/verbs/severalLogs.ts';
+import { applySeveral, planEach, selectLogs } from '../../../src/verbs/severalLogs.ts';
 import { planSeveral, severalDoneText, severalLogsText } from '../../../src/verbs/severalLogsPlan.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
@@ -61,7 +61,7 @@ it('summarizes the findings, plan and result for a dead server, and reconfigures
   `);
   expect(assessment.findings.filter(({ code }) => code === 'LOG_NOT_WRITABLE')).toHaveLength(LOGS / 2);
 
-  const logs = await logsThatNeed(ops, 'reconfigure');
+  const logs = (await selectLogs(ops, 'reconfigure')).logs;
   const plan = await planFor(ops, logs);
   expect(severalLogsText(plan, reconfigureKind, { isVerbose: false } as Output)).toMatchInlineSnapshot(`
     "Plan 63ff619af0e8 for test: reconfigure 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …)
@@ -77,9 +77,10 @@ it('summarizes the findings, plan and result for a dead server, and reconfigures
   );
   expect(journal.report().map(({ step }) => step)).toContain(`log ${LOGS - 1}: reconfigure`);
   expect((await assess(ops)).logs.every((log) => log.writable)).toBe(true);
-  expect(await logsThatNeed(ops, 'reconfigure')).toEqual([]);
+  expect((await selectLogs(ops, 'reconfigure')).logs).toEqual([]);
   expect(
-    await logsThatNeed(ops, 'reconfigure', (last) => matchesRequest(last, { exclude: [serverId('s3')] })),
+    (await selectLogs(ops, 'reconfigure', (last) => matchesRequest(last, { exclude: [serverId('s3')] })))
+      .logs,
   ).toHaveLength(LOGS);
 });
 
@@ -132,7 +133,7 @@ it('`reconfigure --all` selects the logs that `assess` reports when sequencers f
   const { next, findings } = await assess(ops);
   expect(next?.command.toString()).toBe('vlog-dr reconfigure --all');
   const named = findings.filter(({ next }) => next?.verb === 'reconfigure').map(({ logId }) => logId);
-  expect(await logsThatNeed(ops, 'reconfigure')).toEqual([...new Set(named)].sort());
+  expect((await selectLogs(ops, 'reconfigure')).logs).toEqual([...new Set(named)].sort());
 });
 
 it('skips a log that cannot be planned, and plans the others', async () => {

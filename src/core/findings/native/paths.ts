@@ -1,3 +1,4 @@
+import type { AccessFailure } from '../../evidence.ts';
 import type { ServerId } from '../../ids.ts';
 import { isHosted } from '../../logletKinds.ts';
 import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
@@ -5,11 +6,20 @@ import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
 /** Why one server cannot store entries on another. */
 export type PathProblem = 'no address' | 'unreachable' | 'denied' | 'timeout' | 'other server';
 
+/** A request that a running server denied, or answered unexpectedly. */
+export interface FailedRequest {
+  readonly accessFailure: AccessFailure;
+  readonly detail: string;
+}
+
+/** Why a server gave no report about its peers. */
+type NoReport = 'too old' | 'no answer' | FailedRequest;
+
 /**
  * What one server reported about its peers: the problem of each peer that it cannot use. `too old` means that
  * its release cannot probe peers.
  */
-export type PeerReport = ReadonlyMap<ServerId, PathProblem> | 'too old' | 'no answer';
+export type PeerReport = ReadonlyMap<ServerId, PathProblem> | NoReport;
 
 /** A connection that the sequencer on one server needs to another server. */
 export interface Path {
@@ -27,7 +37,7 @@ export interface BrokenPath extends Path {
 export interface Paths {
   readonly broken: readonly BrokenPath[];
   /** The paths whose sequencer could not be asked. */
-  readonly unknown: readonly (Path & { readonly because: 'too old' | 'no answer' })[];
+  readonly unknown: readonly (Path & { readonly because: NoReport })[];
 }
 
 /**
@@ -54,7 +64,7 @@ export function judgePaths(paths: readonly Path[], reports: ReadonlyMap<ServerId
   const unknown: Paths['unknown'][number][] = [];
   for (const path of paths) {
     const report = reports.get(path.from) ?? 'no answer';
-    if (typeof report === 'string') {
+    if (typeof report === 'string' || 'accessFailure' in report) {
       unknown.push({ ...path, because: report });
       continue;
     }

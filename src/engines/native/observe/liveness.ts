@@ -4,11 +4,12 @@ import { DrError, messageOf, refusal } from '../../../core/errors.ts';
 import type { Observation, Sighting } from '../../../core/evidence.ts';
 import type { ServerId, StoreId } from '../../../core/ids.ts';
 import { listed } from '../../../core/text.ts';
-import { askEach, askStatus } from '../../../log/askAll.ts';
+import { askEach, askStatus, valuesIn } from '../../../log/askAll.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { classifyAccessFailure } from '../../../system/accessFailure.ts';
 import type { Cluster } from '../cluster.ts';
 import { hasFormerId } from './formerStores.ts';
+import { findFailingRequest } from './requestProbe.ts';
 
 type Servers = Pick<Cluster, 'logServers' | 'clusterId'>;
 
@@ -54,7 +55,7 @@ async function findSightings(
 
 /**
  * Throws `E_SERVER_ALIVE` if a store that is about to be given up is demonstrably running: another server
- * reaches it, its address answers but cannot be used, or it is a split ensemble. A server that runs on a new
+ * reaches it, its address answers but fails a request that a recovery needs, or it is a split ensemble. A server that runs on a new
  * disk is no obstacle, because the old store is gone.
  */
 export async function assertNotAlive(
@@ -70,13 +71,10 @@ export async function assertNotAlive(
     (id) => !witnesses.includes(id),
   );
   const sightings = await findSightings(cluster, { unreachable, witnesses });
-  const alive = unreachable.flatMap((serverId) => {
+  const unseen = unreachable.flatMap((serverId) => {
     const reply = replies.find((one) => one.serverId === serverId);
     if (reply?.kind === 'nothing' && classifyAccessFailure(reply.error) !== undefined)
-      return {
-        serverId,
-        proof: `${serverId} is running, but access to it failed (${messageOf(reply.error)}).`,
-      };
+      return proveByFailure(serverId, reply.error);
     if (reply?.kind === 'nothing' && reply.error instanceof EnsembleSplit)
       return { serverId, proof: `${serverId} is running, but ${reply.error.detail}.` };
     const sighting = sightings.get(serverId);
@@ -86,6 +84,15 @@ export async function assertNotAlive(
       proof: `${serverId} is running with its data: ${listed(sighting.seenBy)} can reach it.`,
     };
   });
+  const answering = valuesIn(replies).flatMap(({ serverId, storeId }) =>
+    witnesses.includes(serverId) && stores.some((store) => store.storeId === storeId) ? serverId : [],
+  );
+  const denying = (await askEach(cluster.logServers, answering, findFailingRequest)).flatMap((reply) =>
+    reply.kind === 'yes' && classifyAccessFailure(reply.value) !== undefined
+      ? proveByFailure(reply.serverId, reply.value)
+      : [],
+  );
+  const alive = [...unseen, ...denying];
   if (alive.length === 0) return;
   throw new DrError('E_SERVER_ALIVE', {
     message:
@@ -93,6 +100,10 @@ export async function assertNotAlive(
       'No loss was recorded.',
     context: { servers: alive.map(({ serverId }) => serverId) },
   });
+}
+
+function proveByFailure(serverId: ServerId, error: unknown): { serverId: ServerId; proof: string } {
+  return { serverId, proof: `${serverId} is running, but access to it failed (${messageOf(error)}).` };
 }
 
 /**

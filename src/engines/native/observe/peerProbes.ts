@@ -1,10 +1,11 @@
-import { attempt, isPortError, NotOffered } from '../../../core/errors.ts';
+import { attempt, isPortError, NotOffered, type PortError } from '../../../core/errors.ts';
 import type { ClusterState } from '../../../core/findings/native/clusterState.ts';
 import { pathsToProbe } from '../../../core/findings/native/lastLoglet.ts';
 import type { PathProblem, PeerReport } from '../../../core/findings/native/paths.ts';
 import type { ServerId } from '../../../core/ids.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
 import type { LogServer, ProbedPeer, ReachedPeer } from '../../../log/logServer.ts';
+import { classifyAccessFailure } from '../../../system/accessFailure.ts';
 import type { Cluster } from '../cluster.ts';
 
 /**
@@ -36,13 +37,18 @@ async function askAboutPeers(
   const ids = peers.map(({ serverId }) => serverId);
   const probed = await attempt(async () => server.probePeers?.(ids));
   if (probed === undefined || probed instanceof NotOffered) return await askEarlierServer(server, peers);
-  if (isPortError(probed)) return 'no answer';
+  if (isPortError(probed)) return explainMissingReport(probed);
   return listProblems(peers, (peer) =>
     judgeProbe(
       peer,
       probed.find(({ serverId }) => serverId === peer.serverId),
     ),
   );
+}
+
+function explainMissingReport(error: PortError): PeerReport {
+  const accessFailure = classifyAccessFailure(error);
+  return accessFailure === undefined ? 'no answer' : { accessFailure, detail: error.message };
 }
 
 /** The incarnation distinguishes a server from another process that runs on a copy of its disk. */
@@ -62,7 +68,7 @@ async function askEarlierServer(server: LogServer, peers: readonly ServerStatus[
   for (let round = 0; round < 2; round += 1) {
     const missing = peers.filter((peer) => find(peer) === undefined).map(({ serverId }) => serverId);
     const answer = missing.length === 0 ? [] : await attempt(() => server.reachPeers(missing));
-    if (isPortError(answer)) return answer instanceof NotOffered ? 'too old' : 'no answer';
+    if (isPortError(answer)) return answer instanceof NotOffered ? 'too old' : explainMissingReport(answer);
     reached.push(...answer);
   }
   return listProblems(peers, (peer) => {

@@ -133,6 +133,7 @@ function isAccepted({ kind, logId }: VerifyProblem, accepted: Verification['acce
 function withNext(problem: VerifyProblem, problems: readonly VerifyProblem[]): VerifyProblem {
   const { code, logId } = problem;
   if (code !== 'RECOVERY_NOT_VERIFIED' || logId === undefined) return problem;
+  if (hasFailedReads(logId, problems)) return { ...problem, next: null };
   const losses = findLosses(logId, problems);
   if (losses.length === 0) return problem;
   return {
@@ -265,7 +266,14 @@ function withLost(segment: Segment, all: readonly LostSpan[]): Segment {
  * forgotten.
  */
 function isHeld(logId: LogId, { problems, accepted }: ReadOutcome): boolean {
+  if (hasFailedReads(logId, problems)) return true;
   return findLosses(logId, problems).some((loss) => !isAcceptable(loss) || !accepted.has(logId));
+}
+
+/** Whether reads failed and no other copy supplied those positions, so that the log is not verified. */
+function hasFailedReads(logId: LogId, problems: readonly VerifyProblem[]): boolean {
+  const kinds = problems.filter((one) => one.logId === logId).map(({ kind }) => kind);
+  return kinds.includes('unreadable copy') && kinds.includes('unreachable');
 }
 
 function findLosses(logId: LogId, problems: readonly VerifyProblem[]): VerifyProblem[] {

@@ -178,7 +178,7 @@ export function repairText(plan: RepairPlan): string {
     titleOf(plan, segments === 0 ? 'no segment can be repaired' : `repair ${plural(segments, 'segment')}`),
     ...leftText(plan.left),
     ...silentText(plan),
-    ...endingText(plan, { hasUnresolved: plan.left.length > 0 }),
+    ...endingText(plan, { hasUnresolved: plan.problems.length + plan.left.length > 0 }),
   ].join('\n');
 }
 

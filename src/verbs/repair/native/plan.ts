@@ -3,6 +3,7 @@ import { type Chain, findSegment } from '../../../core/chain.ts';
 import { type Frozen, logIdSchema, logletIdSchema, serverIdSchema } from '../../../core/codec/common.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import type { NodesetMember } from '../../../core/durability.ts';
+import { isAccessCode } from '../../../core/findings/finding.ts';
 import { damagedDescriptors } from '../../../core/findings/native/checks/servers.ts';
 import {
   type ClusterObservation,
@@ -89,6 +90,8 @@ export function draftRepair(input: RepairInput): Draft<RepairPlan> {
     ...barred(state, findings),
     ...unknown.map((id) => `There is no server ${id}: neither the configuration nor any loglet names it.`),
   ];
+  // A server that could not be examined may lack copies, but that does not prevent the other repairs.
+  const unexamined = findings.filter(({ code }) => isAccessCode(code)).map(({ message }) => message);
   const usable = state.logs.filter((log) => isUsable(log, findings));
   const planned = usable.map((log) => ({ log, segments: planRedundancy(state, log, new Set(replace)) }));
   const descriptors = damagedDescriptors(state).map(({ sources, server, record }) => ({
@@ -107,7 +110,7 @@ export function draftRepair(input: RepairInput): Draft<RepairPlan> {
     cluster,
     decision:
       logs.length + descriptors.length > 0 ? 'apply' : problems.length > 0 ? 'refuse' : 'nothing to do',
-    problems,
+    problems: [...problems, ...unexamined],
     needs: [],
     given: [],
     assumptions: [],

@@ -1,10 +1,12 @@
 import { nextCommand } from '../../../commandLine.ts';
 import type { AccessFailure, ObservedServer } from '../../../evidence.ts';
+import type { ServerId } from '../../../ids.ts';
 import { listed } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import { ACCESS_CODES } from '../../finding.ts';
 import { describeUnusable } from '../../metaStore.ts';
 import type { ClusterState } from '../clusterState.ts';
+import type { FailedRequest } from '../paths.ts';
 import { eachServer } from './each.ts';
 
 const ADVICE: Readonly<Record<AccessFailure, string>> = {
@@ -23,10 +25,8 @@ function findAccessProblem({ serverId, answer }: ObservedServer): Finding | unde
   const { accessFailure, sighting, detail } = answer;
   const serverIds = [serverId];
   const unexamined = 'Its copies were not examined.';
-  if (accessFailure !== undefined) {
-    const message = `${describeFailure(accessFailure, serverId)} (${detail}). ${unexamined} ${ADVICE[accessFailure]}`;
-    return { code: ACCESS_CODES[accessFailure], serverIds, message };
-  }
+  if (accessFailure !== undefined)
+    return reportFailedRequest(serverId, { accessFailure, detail }, unexamined);
   if (sighting === undefined) return undefined;
   return {
     code: 'SERVER_UNREACHABLE_FROM_HERE',
@@ -37,6 +37,16 @@ function findAccessProblem({ serverId, answer }: ObservedServer): Finding | unde
       `${unexamined} Do not give it up. ` +
       'Correct its address in the configuration, or the network path to it.',
   };
+}
+
+/** `effect` is a sentence that says what remains unknown because the request failed. */
+export function reportFailedRequest(
+  serverId: ServerId,
+  { accessFailure, detail }: FailedRequest,
+  effect: string,
+): Finding {
+  const message = `${describeFailure(accessFailure, serverId)} (${detail}). ${effect} ${ADVICE[accessFailure]}`;
+  return { code: ACCESS_CODES[accessFailure], serverIds: [serverId], message };
 }
 
 function describeFailure(failure: AccessFailure, name: string, subject = name): string {

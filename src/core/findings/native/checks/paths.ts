@@ -6,6 +6,7 @@ import { NOT_EXAMINED } from '../../margin.ts';
 import type { ClusterState } from '../clusterState.ts';
 import { CUT_OFF, type LastLoglet, mayTakeAppends } from '../lastLoglet.ts';
 import type { BrokenPath, PathProblem } from '../paths.ts';
+import { reportFailedRequest } from './access.ts';
 
 const PROBLEMS: Readonly<Record<PathProblem, (from: ServerId, to: string) => string>> = {
   'no address': (from, to) => `${from} has no address for ${to}`,
@@ -88,15 +89,31 @@ const pathBroken: Check<ClusterState> = (state) => {
   };
 };
 
+/** Reports each sequencer that denied the question about its peers, or answered it unexpectedly. */
+const probeFailed: Check<ClusterState> = (state) => {
+  const { unknown } = select(state, isUnprobed);
+  const reasons = new Map(unknown.map(({ from, because }) => [from, because]));
+  const effect = 'It is unknown whether its sequencers reach their members, so appends may fail.';
+  return [...reasons].flatMap(([serverId, because]) =>
+    typeof because === 'string' ? [] : reportFailedRequest(serverId, because, effect),
+  );
+};
+
+function isUnprobed(last: LastLoglet): boolean {
+  return last.taking === NOT_EXAMINED && mayTakeAppends(last);
+}
+
 /** An earlier release is no fault of the cluster, but a server that fails to answer may be one. */
 const pathUnknown: Check<ClusterState> = (state) => {
   const { count, logs, about, unknown } = select(
     state,
-    (last) => last.taking === NOT_EXAMINED && mayTakeAppends(last),
+    (last) =>
+      isUnprobed(last) && last.paths?.unknown.some(({ because }) => typeof because === 'string') === true,
   );
   if (count === 0) return [];
   const silent = sources(unknown.filter(({ because }) => because === 'no answer'));
-  const serverIds = silent.length > 0 ? silent : sources(unknown);
+  const serverIds =
+    silent.length > 0 ? silent : sources(unknown.filter(({ because }) => because === 'too old'));
   const reason =
     silent.length > 0
       ? 'did not answer when asked'
@@ -112,4 +129,4 @@ const pathUnknown: Check<ClusterState> = (state) => {
   };
 };
 
-export const pathChecks: readonly Check<ClusterState>[] = [cutOff, pathBroken, pathUnknown];
+export const pathChecks: readonly Check<ClusterState>[] = [cutOff, pathBroken, probeFailed, pathUnknown];
