@@ -7,6 +7,7 @@ import { describeUnusableServers } from '../../../src/engines/doctor/unusable.ts
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observeCluster } from '../../../src/engines/native/observe/clusterState.ts';
 import { assertNotAlive } from '../../../src/engines/native/observe/liveness.ts';
+import { findFailingRequest } from '../../../src/engines/native/observe/requestProbe.ts';
 import { changeChain } from '../../../src/engines/native/registers/currentRegister.ts';
 import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
@@ -17,6 +18,7 @@ import { selectLogs, severalLogsKind } from '../../../src/verbs/severalLogs.ts';
 import { planSeveral } from '../../../src/verbs/severalLogsPlan.ts';
 import { verifyText } from '../../../src/verbs/verify/text.ts';
 import { LOG, payloads, seenThrough, TestCluster } from '../../support/cluster.ts';
+import { startWithEnsemble } from '../../support/ensemble.ts';
 import { around } from '../../support/faults.ts';
 import { realClock } from '../../support/realClock.ts';
 import { operationsOn } from '../../support/recovery.ts';
@@ -151,4 +153,9 @@ it.each([
     state: 'failed',
     detail: expect.stringContaining(call),
   });
+});
+
+it('finds no failing request on healthy LogServers or on a healthy ensemble', async () => {
+  const { ops } = await startWithEnsemble();
+  for (const server of ops.logServers.values()) expect(await findFailingRequest(server)).toBeUndefined();
 });
