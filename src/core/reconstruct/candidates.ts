@@ -38,11 +38,6 @@ export interface UnseenSuccessor {
   readonly nonWitnesses: readonly NonWitness[];
 }
 
-/** Readers ask the stores of the nodeset anyway, so the chain does not list a later copy on one of them. */
-export function isMemberStore({ nodeset }: Pick<LogletInfo, 'nodeset'>, storeId: StoreId): boolean {
-  return nodeset.some((member) => member.storeId === storeId);
-}
-
 /**
  * Returns the copies that count towards quorums. Their store is the one that the nodeset names, is in
  * service, and answers now.

@@ -7,8 +7,7 @@ import type { LogId, LogletId, Position } from '../ids.ts';
 import { separateStripes } from '../stripes.ts';
 import { committedLowerBound, tailAnswers } from '../tail.ts';
 import type { Branching } from './branch.ts';
-import { isMemberStore } from './candidates.ts';
-import { highestCommitted, highestTail, type LogletInfo } from './logletInfo.ts';
+import { highestCommitted, highestTail, isMemberStore, type LogletInfo } from './logletInfo.ts';
 
 /** The entries that servers hold of a loglet outside the chain. */
 export const holdingSchema = z.strictObject({

@@ -5,7 +5,7 @@ import { type Descriptor, isStandIn, knownKind, type LineageEntry, type LogletKi
 import type { Durability, NodesetMember } from '../durability.ts';
 import type { ChainEvidence, Copy, ObservedArchive, RejectedEvidence } from '../evidence.ts';
 import { compareGenerations, compareMoments, type Generation, type RegisterMoment } from '../generation.ts';
-import type { LogletId, Position } from '../ids.ts';
+import type { LogletId, Position, StoreId } from '../ids.ts';
 import type { CloseRecord } from '../logletState.ts';
 import { separateStripes } from '../stripes.ts';
 import { once } from './order.ts';
@@ -331,4 +331,9 @@ export function highestCommitted(copies: readonly Copy[], least: Position): Posi
 export function findKind({ descriptor, segment, copies, nodeset }: LogletInfo): LogletKind {
   const recorded = descriptor?.kind ?? (segment && knownKind(segment)) ?? copies[0]?.state.descriptor.kind;
   return recorded ?? (separateStripes(nodeset) === undefined ? 'native' : 'striped');
+}
+
+/** Readers ask the stores of the nodeset anyway, so the chain does not list a later copy on one of them. */
+export function isMemberStore({ nodeset }: Pick<LogletInfo, 'nodeset'>, storeId: StoreId): boolean {
+  return nodeset.some((member) => member.storeId === storeId);
 }

@@ -13,11 +13,18 @@ import { byName } from '../text.ts';
 import { type BeyondEnd, backedUpOf, findBeyondEnd, findTrimAboveTail } from './beyondEnd.ts';
 import { type BlindSpots, findBlindSpots } from './blindSpots.ts';
 import { type Branching, chooseBranch, isForkedOnServers } from './branch.ts';
-import { isMemberStore, liveCopies, liveMembers, storesByServer } from './candidates.ts';
+import { liveCopies, liveMembers, storesByServer } from './candidates.ts';
 import type { Consent } from './consent.ts';
 import { type EndOfChain, endOfChain } from './end.ts';
 import { findHiddenSibling } from './hiddenSiblings.ts';
-import { findKind, type LogletInfo, type MergedLoglets, mergeLoglets, successorTerms } from './logletInfo.ts';
+import {
+  findKind,
+  isMemberStore,
+  type LogletInfo,
+  type MergedLoglets,
+  mergeLoglets,
+  successorTerms,
+} from './logletInfo.ts';
 import { computeLoss, findAcceptedLoss, type Loss, lossFrom } from './loss.ts';
 import { chainsOf, copiesOf, inOrder, logletsIn, once } from './order.ts';
 import { findProblems, type LogProblem } from './problems.ts';

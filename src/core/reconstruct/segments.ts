@@ -6,8 +6,7 @@ import type { Copy, ObservedServer } from '../evidence.ts';
 import type { Interval, LogletId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
 import { copiesOf, membersOf, ownPart, ownSpans, type Stripe, storedStripes } from '../stripes.ts';
-import { isMemberStore } from './candidates.ts';
-import { highestTail, type InstallEvidence, type LogletInfo } from './logletInfo.ts';
+import { highestTail, type InstallEvidence, isMemberStore, type LogletInfo } from './logletInfo.ts';
 
 /** One segment of the rebuilt chain: its state, the evidence for it, and how much of its data survives. */
 export interface SegmentVerdict {

@@ -8,6 +8,7 @@ import { askAll } from '../../log/askAll.ts';
 import { ChainView, metaStoreFailed } from '../../log/client/chainView.ts';
 import { DEFAULT_PATIENCE, type LogContext, type LogletPolicy } from '../../log/client/context.ts';
 import { assertOurs, type CreateLogRequest } from '../../log/client/createLog.ts';
+import type { ExportRecords } from '../../log/exportRecords.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import type { ChainCache, MetaStore } from '../../log/metaStore.ts';
 import { assertNotRestoring } from '../../log/restoreState.ts';
@@ -15,7 +16,6 @@ import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Clock, Random, Reporter } from '../../system/ports.ts';
-import type { ExportRecords } from './exportRecords.ts';
 
 /** The ensemble for ZooKeeper loglets. */
 export interface Ensemble {

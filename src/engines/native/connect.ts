@@ -9,6 +9,7 @@ import { ENSEMBLE_LOCATION } from '../../core/ensemble.ts';
 import { DrError, isPortError, reasonOf } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { FileChainCache } from '../../log/chainCacheFile.ts';
+import { openExportRecords } from '../../log/exportRecords.ts';
 import type { Credentials } from '../../log/http/connection.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -25,7 +26,6 @@ import { credentialsNow, etcdOptions, warnOfRenewal, zooKeeperOptions } from '..
 import { type ConnectOptions, openConfiguredRepository } from '../common/openRepository.ts';
 import type { Cluster } from './cluster.ts';
 import type { Connection } from './connection.ts';
-import { openExportRecords } from './exportRecords.ts';
 import { readRequirements } from './observe/ownRepository.ts';
 
 interface OpenConnection {

@@ -36,7 +36,7 @@ export function readServerStatus(
     socket.on('error', (error: NodeJS.ErrnoException) => {
       isClosedByServer = isClosedConnection(error);
       refusal = tlsFailure(errorCodes(error));
-      reason = refusal ?? error.code ?? error.message;
+      reason = refusal ?? (isClosedByServer ? reason : (error.code ?? error.message));
     });
     socket.on('close', () => {
       clearTimeout(timer);

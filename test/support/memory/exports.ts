@@ -1,7 +1,7 @@
 import type { LogId, LogletId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import type { ExportRecords } from '../../../src/engines/native/exportRecords.ts';
 import { openExport } from '../../../src/engines/native/observe/heldEntries.ts';
+import type { ExportRecords } from '../../../src/log/exportRecords.ts';
 import { toArray } from '../../../src/system/concurrency.ts';
 
 /** The records of one operator's exports. */

@@ -89,7 +89,6 @@ it('lists the worst finding first and the next command last when the MetaStore i
     LogServers  OK    s1, s3, s4, s5
                 WARN  unreachable: s2
     Backup      none
-    Total loss  INFO  would cost every entry (4 now): none is backed up
 
     Log 1: takes no appends (members missing); tail 4 to 6; possibly version 3
       The MetaStore has no chain of this log. Servers and backups show this one:

@@ -20,8 +20,9 @@ import { verifyText } from '../../../src/verbs/verify/text.ts';
 import { LOG, payloads, seenThrough, TestCluster } from '../../support/cluster.ts';
 import { startWithEnsemble } from '../../support/ensemble.ts';
 import { around } from '../../support/faults.ts';
+import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { realClock } from '../../support/realClock.ts';
-import { operationsOn } from '../../support/recovery.ts';
+import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
 const ALL = ['s1', 's2', 's3'];
 const forbid = (subject: string) => new PortError('denied', { subject, message: 'answered 403' });
@@ -158,4 +159,16 @@ it.each([
 it('finds no failing request on healthy LogServers or on a healthy ensemble', async () => {
   const { ops } = await startWithEnsemble();
   for (const server of ops.logServers.values()) expect(await findFailingRequest(server)).toBeUndefined();
+});
+
+it('an unproven chain is not installed while servers deny their inventory', async () => {
+  const { ops } = await start(['s2', 's3'], /inventory/);
+  const into = new MemoryMetaStore();
+  const lost = { ...ops, metaStore: into };
+  const plan = await planned(lost, {
+    consent: { acceptUnproven: new Set([LOG]), oldMetaStoreDestroyed: true },
+  });
+  expect(plan.logs).toMatchObject([{ verdict: 'unproven', decision: 'install' }]);
+  await expect(applied(lost, plan, { into })).rejects.toMatchObject({ code: 'E_SERVER_ALIVE' });
+  expect(await into.list()).toEqual([]);
 });

@@ -9,8 +9,8 @@ import type { Position, ServerId } from '../../ids.ts';
 import { LIMITS } from '../../limits.ts';
 import { isHosted } from '../../logletKinds.ts';
 import { type CloseRecord, toCloseRecord } from '../../logletState.ts';
-import { isActiveOnQuorum, isMemberStore, liveCopies, liveMembers } from '../../reconstruct/candidates.ts';
-import { findKind, type LogletInfo } from '../../reconstruct/logletInfo.ts';
+import { isActiveOnQuorum, liveCopies, liveMembers } from '../../reconstruct/candidates.ts';
+import { findKind, isMemberStore, type LogletInfo } from '../../reconstruct/logletInfo.ts';
 import {
   copiesOffEnsemble,
   givenTail,

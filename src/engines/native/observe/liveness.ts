@@ -55,8 +55,8 @@ async function findSightings(
 
 /**
  * Throws `E_SERVER_ALIVE` if a store that is about to be given up is demonstrably running: another server
- * reaches it, its address answers but fails a request that a recovery needs, or it is a split ensemble. A server that runs on a new
- * disk is no obstacle, because the old store is gone.
+ * reaches it, its address answers but fails a request that a recovery needs, or it is a split ensemble. A server
+ * that runs on a new disk is no obstacle, because the old store is gone.
  */
 export async function assertNotAlive(
   cluster: Servers,
@@ -87,12 +87,23 @@ export async function assertNotAlive(
   const answering = valuesIn(replies).flatMap(({ serverId, storeId }) =>
     witnesses.includes(serverId) && stores.some((store) => store.storeId === storeId) ? serverId : [],
   );
-  const denying = (await askEach(cluster.logServers, answering, findFailingRequest)).flatMap((reply) =>
-    reply.kind === 'yes' && classifyAccessFailure(reply.value) !== undefined
-      ? proveByFailure(reply.serverId, reply.value)
-      : [],
+  refuseIfAlive(unseen);
+  await assertNoneDenies(cluster, answering);
+}
+
+/** Throws `E_SERVER_ALIVE` if one of these servers denies a request, or answers it unexpectedly. */
+export async function assertNoneDenies({ logServers }: Servers, servers: readonly ServerId[]): Promise<void> {
+  const replies = await askEach(logServers, servers, findFailingRequest);
+  refuseIfAlive(
+    replies.flatMap((reply) =>
+      reply.kind === 'yes' && classifyAccessFailure(reply.value) !== undefined
+        ? proveByFailure(reply.serverId, reply.value)
+        : [],
+    ),
   );
-  const alive = [...unseen, ...denying];
+}
+
+function refuseIfAlive(alive: readonly { readonly serverId: ServerId; readonly proof: string }[]): void {
   if (alive.length === 0) return;
   throw new DrError('E_SERVER_ALIVE', {
     message:

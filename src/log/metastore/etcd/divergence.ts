@@ -5,7 +5,7 @@ import { messageOf } from '../../../core/errors.ts';
 import { isMajority } from '../../../core/placement/tolerance.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
 import { EtcdError } from './failures.ts';
-import { type Call, encodeText, keyAfter, rangeRequest, statusReply } from './gateway.ts';
+import { type Call, encodeText, rangeRequest, statusReply } from './gateway.ts';
 
 /**
  * Finds the members of one etcd cluster whose data differs, as happens if a member skips writes after a crash.
@@ -156,4 +156,9 @@ async function list(
 function toRange(prefix: string | undefined): { key: string; range_end: string } {
   if (prefix === undefined) return { key: encodeText('\0'), range_end: encodeText('\0') };
   return { key: encodeText(`${prefix}/`), range_end: encodeText(`${prefix}0`) };
+}
+
+/** Returns the smallest key that follows `key`. Both are in base64. */
+export function keyAfter(key: string): string {
+  return Buffer.concat([Buffer.from(key, 'base64'), Buffer.of(0)]).toString('base64');
 }

@@ -395,8 +395,3 @@ export const encodeText = (plain: string): string => Buffer.from(plain, 'utf8').
 
 /** etcd's default limit of a request. */
 export const MAX_REQUEST_BYTES = 1_572_864;
-
-/** Returns the smallest key that follows `key`. Both are in base64. */
-export function keyAfter(key: string): string {
-  return Buffer.concat([Buffer.from(key, 'base64'), Buffer.of(0)]).toString('base64');
-}

@@ -14,7 +14,7 @@ import {
   writtenFileSchema,
 } from '../../../core/reconstruct/rebuild.ts';
 import { logsText, plural } from '../../../core/text.ts';
-import { assertNotAlive } from '../../../engines/native/observe/liveness.ts';
+import { assertNoneDenies, assertNotAlive } from '../../../engines/native/observe/liveness.ts';
 import { observe } from '../../../engines/native/observe/observe.ts';
 import { assertDestroyed } from '../../../engines/native/observe/usableMetaStore.ts';
 import {
@@ -51,11 +51,12 @@ import { isResumed } from '../../../runs/journal.ts';
 import { type Step, StepResult, type Steps, stepResult } from '../../../runs/step.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Applying, NativePlanKind } from '../../planTarget.ts';
+import { adviseBringingBack, nextForRebuild } from './advice.ts';
 import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
 import { exitOfRebuild, outOfDate, refuseUnlessApplicable } from './refusals.ts';
 import { rebuildRequirements } from './requirements.ts';
 import { extendedStepSchema, planSchema, type RebuildPlan } from './schema.ts';
-import { adviseBringingBack, nextAfterRebuild, nextForRebuild, rebuildText, restoredText } from './text.ts';
+import { nextAfterRebuild, rebuildText, restoredText } from './text.ts';
 
 export type ApplyInput = RebuildInput & Applying<RebuildPlan>;
 
@@ -173,6 +174,12 @@ async function assertPlanHolds(input: ApplyInput): Promise<void> {
     input.cluster,
     givenUp.flatMap(({ segments }) => segments.at(-1)?.nodeset ?? []),
   );
+  // A server that answers may hold the evidence that an unproven chain lacks.
+  if (plan.logs.some(({ decision, verdict }) => decision === 'install' && verdict === 'unproven'))
+    await assertNoneDenies(
+      input.cluster,
+      plan.servers.filter(({ state }) => state === 'silent').map(({ id }) => id),
+    );
 }
 
 async function planAgain(

@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { z } from 'zod';
 import { PortError } from '../../../../core/errors.ts';
+import { keyAfter } from '../../../../log/metastore/etcd/divergence.ts';
 import { EtcdError, isLoginDisabled, translated } from '../../../../log/metastore/etcd/failures.ts';
-import { encodeText, keyAfter, STATUS } from '../../../../log/metastore/etcd/gateway.ts';
+import { encodeText, STATUS } from '../../../../log/metastore/etcd/gateway.ts';
 import { throwIfUnparsed } from '../../../../log/metastore/etcd/unparsedReply.ts';
 import { TaskPool } from '../../../../system/concurrency.ts';
 import { rest } from '../../../../system/retry.ts';

@@ -1,7 +1,6 @@
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { LogletId } from '../../core/ids.ts';
-import { logletId } from '../../core/ids.ts';
+import { type LogletId, logletId } from '../core/ids.ts';
 
 /** Records which loglets this machine has exported, so that their dismissal is advised only afterwards. */
 export interface ExportRecords {

@@ -1,0 +1,54 @@
+import { sameCommand, type Typed } from '../../../cli/typed.ts';
+import { consentArgs } from '../../../core/commandLine.ts';
+import { type Advice, anyOfText, listed, logsText } from '../../../core/text.ts';
+import type { RebuildPlan } from './schema.ts';
+
+export function nextForRebuild({ logs, consent, servers }: RebuildPlan, typed: Typed): Advice | undefined {
+  const left = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
+  const refused = logs.filter(({ decision }) => decision === 'refuse');
+  if (refused.length === 0) {
+    if (!logs.some(({ decision }) => decision === 'install')) return undefined;
+    const apply = sameCommand(typed, '--apply');
+    return left.length === 0 ? apply : `for all but ${logsText(left)}, \`${apply}\``;
+  }
+  const forked = logs.find((log) => log.problems.some(({ kind }) => kind === 'fork'));
+  const [side] = forked?.sides ?? [];
+  if (forked !== undefined && side !== undefined) {
+    // A single command must choose the sides for all logs, so repeat the earlier choices. Otherwise it would
+    // ask for them again.
+    const earlier = (consent.chosenSides ?? []).filter(({ logId }) => logId !== forked.logId);
+    const sides = [...earlier, { logId: forked.logId, logletId: side.logletId }]
+      .map(({ logId, logletId }) => `${logId}=${logletId}`)
+      .join(' --choose-side ');
+    return (
+      'find out which side is correct (`vlog-dr playbook run split-brain`), then keep it, ' +
+      `for example with \`vlog-dr rebuild-metastore --from-loglets --choose-side ${sides}\``
+    );
+  }
+  if (logs.some((log) => log.verdict === 'contradiction'))
+    return (
+      'do not change or wipe anything, and find out which side is correct: ' +
+      '`vlog-dr playbook run split-brain`'
+    );
+  if (refused.some(({ tooLarge }) => tooLarge !== undefined))
+    return 'make room for the chain as described above, then plan again';
+  const needs = consentArgs(refused.flatMap((log) => log.needs));
+  const isAnyDown = servers.some(({ state }) => state === 'silent');
+  if (needs.length === 0)
+    return isAnyDown ? 'bring back the servers listed above' : 'resolve the problems above';
+  const accept = sameCommand(typed, ...needs, '--apply');
+  return isAnyDown ? accept : `resolve the problems above, or accept the listed risks: \`${accept}\``;
+}
+
+/** Returns `undefined` unless the plan needs a consent that the return of unreachable servers could spare. */
+export function adviseBringingBack({ logs, servers }: RebuildPlan, { command }: Typed): string | undefined {
+  const silent = servers.filter(({ state }) => state === 'silent').map(({ id }) => id);
+  const refused = logs.filter(({ decision }) => decision === 'refuse');
+  const hasOtherObstacle = logs.some(
+    ({ verdict, tooLarge }) => verdict === 'contradiction' || tooLarge !== undefined,
+  );
+  const waiting = refused.find(({ needs }) => needs.length > 0);
+  if (silent.length === 0 || waiting === undefined || hasOtherObstacle) return undefined;
+  const wanted = waiting.wouldSettle.length > 0 ? anyOfText(waiting.wouldSettle) : listed(silent);
+  return `bring back ${wanted} with the old data, and plan again: \`${command}\``;
+}
