@@ -1,4 +1,5 @@
-import { sameCommand, type Typed } from '../../../cli/typed.ts';
+import type { Typed } from '../../../cli/app.ts';
+import { sameCommand } from '../../../cli/typed.ts';
 import { consentArgs } from '../../../core/commandLine.ts';
 import { type Advice, anyOfText, listed, logsText } from '../../../core/text.ts';
 import type { RebuildPlan } from './schema.ts';
