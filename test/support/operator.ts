@@ -68,6 +68,8 @@ export class Operator {
       if (unchanged >= PATIENCE) throw new Error(`the same again: ${next}\n${looked.stdout}`);
       before = looked.stdout;
       const playbook = this.#findPlaybook(looked);
+      // The MetaStore is only stopped, and will return.
+      if (playbook === undefined && /^Next: start the MetaStore/m.test(looked.stdout)) return;
       if (!(await (playbook === undefined ? this.#type(next, isAll) : this.#play(playbook, isAll)))) return;
     }
     throw new Error(`no end after ${MOST_LOOKS} looks`);
@@ -125,7 +127,8 @@ export class Operator {
 
   /** Returns the proposed playbook, if it asks about a disaster that only the operator knows of. */
   #findPlaybook({ stdout }: CliResult): string | undefined {
-    const [, playbook] = /\(playbook ([a-z-]+)\)\s*$/.exec(stdout) ?? [];
+    const [, playbook] =
+      /(?:\(playbook |If you cannot: `vlog-dr playbook run )([a-z-]+).*\s*$/.exec(stdout) ?? [];
     const isKnown =
       (playbook === 'metastore-majority-lost' && this.known.majorityGone) ||
       (playbook === 'repository-lost' && this.known.repositoryGone !== undefined);

@@ -140,12 +140,20 @@ export function nextAfterAssess(assessment: Assessment): string {
     );
   if (next === null && findings.some(({ code }) => code === 'METASTORE_FILLING'))
     return 'free space in the MetaStore as described above, and assess again.';
+  // A split ensemble counts as unreachable, but its members run, and must not be retired.
+  if (findings[0]?.code === 'ENSEMBLE_SPLIT') return adviseRemedy(findings);
   if (next === null && assessment.logs.some(({ taking }) => taking === CUT_OFF))
     return 'restore the connections between the servers as described above, and assess again.';
   if (next === null) return withoutCommand(assessment);
   // A backup cannot replace a damaged object that occupies the key of the current version.
   if (next.command.verb === 'backup' && findings[0]?.code === 'SNAPSHOT_BROKEN')
     return adviseRemedy(findings);
+  const isOnlyDiagnosed = next.because === 'METASTORE_UNREACHABLE' && isDiagnostic(next.command);
+  if (isOnlyDiagnosed && cluster.engine === 'native' && next.playbook !== null)
+    return (
+      'start the MetaStore with its data, or correct its address. ' +
+      `If you cannot: \`vlog-dr playbook run ${next.playbook}\``
+    );
   const playbook =
     next.playbook === null || next.command.verb === 'playbook run' ? '' : ` (playbook ${next.playbook})`;
   const command = `\`${next.command}\`${playbook}`;

@@ -29,6 +29,8 @@ export interface RemedyCase<Lab extends RemedyLab> {
   readonly answers?: Readonly<Record<string, string>>;
   /** The consents that `Next:` may carry, because no way without them exists. */
   readonly consents?: RegExp;
+  /** Throws if anything other than the entries was lost. */
+  check?(lab: Lab): Promise<unknown>;
 }
 
 const MOST_LINES = 25;
@@ -78,7 +80,11 @@ export async function followNext<Lab extends RemedyLab>(lab: Lab, remedy: Remedy
       screen = '';
       continue;
     }
-    const [command = fail('The line names neither a command nor an expected task.')] = commandsIn(line);
+    // Only a case that expects a consent may take a plan's last resort.
+    const lastResort = remedy.consents && /^Last resort.*/m.exec(screen)?.[0];
+    const [command = fail('The line names neither a command nor an expected task.')] = commandsIn(
+      lastResort ?? line,
+    );
     for (const consent of command.match(CONSENT) ?? [])
       if (!remedy.consents?.test(consent)) fail(`The line carries ${consent}.`);
     const args = shellWords(command).slice(1);
@@ -91,6 +97,7 @@ export async function followNext<Lab extends RemedyLab>(lab: Lab, remedy: Remedy
   if (unseen.length > 0) fail(`The accident did not cause ${unseen}, but ${[...seen]}.`);
   if (tasks.size > 0) fail(`No line asked for ${[...tasks].map(([asked]) => asked)}.`);
   await lab.assertNothingLost(commands).catch((error: Error) => fail(error.message));
+  await remedy.check?.(lab).catch((error: Error) => fail(error.message));
   if (process.env.REMEDIES_VERBOSE) console.info(screens.join('\n'));
 }
 

@@ -7,6 +7,7 @@ import { storesOf } from '../../../src/log/loglets/kinds.ts';
 import type { MetaStore } from '../../../src/log/metaStore.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
+import { nextAfterAssess } from '../../../src/verbs/assess/text.ts';
 import { rebuildText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
@@ -90,4 +91,13 @@ test('a rebuild that would not fit is refused before the fence, and succeeds in 
   expect(plan.generation.number).toBe(refused.generation.number);
   expect(await applied(ops, plan, { into })).toMatchObject([{ verdict: 'proven', writable: true }]);
   expect(await texts(cluster.client({ metaStore: into }))).toEqual(['a', 'b']);
+});
+
+test('the next step for a filling register deletes no entry', async () => {
+  const { cluster, filledTo } = await setUp();
+  const assessment = await assess(operationsOn(cluster, { metaStore: filledTo(0.6) }));
+  const findings = assessment.findings.filter(({ code }) => code === 'REGISTER_FILLING');
+  const next = nextAfterAssess({ ...assessment, findings, next: findings[0].next && assessment.next });
+  expect(next).toMatch(/^resolve REGISTER_FILLING\. Raise/);
+  expect(next).not.toMatch(/trim/i);
 });

@@ -361,7 +361,8 @@ export const SERVER_FINDINGS = {
       `The chains of ${logs} take more than half of the size that the MetaStore accepts. ` +
       'A log whose register is full cannot be reconfigured. ' +
       '`vlog-dr assess --verbose` shows the sizes and the remedies.',
-    remedy: "Trim the log, or raise the MetaStore's size limit both on its members and in the configuration.",
+    remedy:
+      "Raise the MetaStore's size limit, both on its members and in the configuration, or move to another MetaStore.",
   },
   METASTORE_DEGRADED: {
     severity: 'warning',
