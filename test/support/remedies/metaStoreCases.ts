@@ -111,6 +111,8 @@ export const METASTORE_CASES: readonly NativeCase[] = [
       for (const name of ['m2', 'm3']) await rm(lab.file('metastore', name), { recursive: true });
       for (const start of starts) await start();
       await untilReported(lab, 'METASTORE_STARTED_EMPTY');
+      const { stdout } = await lab.must('rebuild-metastore --from-loglets');
+      expect(stdout).toMatch(/^Next: `vlog-dr force-new-cluster /m);
     },
   }),
   sharingEtcd({

@@ -313,7 +313,7 @@ export function adviseBringingBack({ logs, servers }: RebuildPlan, { command }: 
   const waiting = refused.find(({ needs }) => needs.length > 0);
   if (silent.length === 0 || waiting === undefined || hasOtherObstacle) return undefined;
   const wanted = waiting.wouldSettle.length > 0 ? anyOfText(waiting.wouldSettle) : listed(silent);
-  return `bring back ${wanted} with the old data, and plan again: \`${command}\``;
+  return `bring back ${wanted} (with the original disks), and plan again: \`${command}\``;
 }
 
 /** Formats the result of a rebuild. */
