@@ -51,5 +51,5 @@ export function adviseBringingBack({ logs, servers }: RebuildPlan, { command }: 
   const waiting = refused.find(({ needs }) => needs.length > 0);
   if (silent.length === 0 || waiting === undefined || hasOtherObstacle) return undefined;
   const wanted = waiting.wouldSettle.length > 0 ? anyOfText(waiting.wouldSettle) : listed(silent);
-  return `bring back ${wanted} with the old data, and plan again: \`${command}\``;
+  return `bring back ${wanted} (with the original disks), and plan again: \`${command}\``;
 }

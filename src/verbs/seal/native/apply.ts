@@ -82,7 +82,7 @@ export const sealKind: LogVerb<SealPlan, SealStep> = {
     const silent = members.filter(({ state }) => state === 'silent').map(({ id }) => id);
     const able = wouldSettle.filter((servers) => servers.every((id) => silent.includes(id)));
     if (able.length === 0 || missingFlags({ needs, given }).length === 0) return undefined;
-    return `bring back ${anyOfText(able)} with the old data, and plan again: \`${command}\``;
+    return `bring back ${anyOfText(able)} (with the original disks), and plan again: \`${command}\``;
   },
   exitCode: (plan) =>
     plan.sealable && !hasConsent(plan.given, 'accept-loss') ? exitByDecision(plan) : EXIT.attention,
