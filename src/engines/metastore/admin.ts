@@ -119,6 +119,12 @@ export interface SurvivorSource {
   readonly isRebuilt?: true;
 }
 
+/** The writes that etcd has not compacted, in ascending order. Both lists have one element for each revision. */
+export interface WriteHistory {
+  readonly revisions: readonly number[];
+  readonly checksums: readonly number[];
+}
+
 export interface SurvivorCopy {
   readonly engine: 'etcd' | 'zookeeper' | 'file';
   readonly revision?: string;
@@ -126,8 +132,8 @@ export interface SurvivorCopy {
    * The number of keys that vlog-dr does not manage. A cluster built from this survivor keeps them unchanged.
    */
   readonly otherKeys: number;
-  /** etcd only: the revision of the last write to each key that has no lease. */
-  readonly writes?: ReadonlyMap<string, bigint>;
+  /** etcd only, and only if it has keys of other applications. */
+  readonly writes?: WriteHistory;
   /**
    * False if a register is damaged. The intact registers still serve as evidence, but no new cluster is built
    * from this survivor.

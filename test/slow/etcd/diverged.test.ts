@@ -2,6 +2,9 @@ import { resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { logId } from '../../../src/core/ids.ts';
+import type { SurvivorCopy } from '../../../src/engines/metastore/admin.ts';
+import { haveDiverged } from '../../../src/engines/metastore/etcd/diverged.ts';
+import { databaseFile, readWriteHistory } from '../../../src/engines/metastore/etcd/private/database.ts';
 import type { MetaStoreHealth } from '../../../src/log/metaStore.ts';
 import { EtcdRegisterStore } from '../../../src/log/metastore/etcd/etcdRegisterStore.ts';
 import { aChain } from '../../support/chains.ts';
@@ -50,6 +53,34 @@ describeWith(['etcd', 'etcdctl'], 'an etcd member that has skipped writes', () =
     await expect.poll(compare, PATIENTLY).toEqual(['m3 from majority']);
     await etcd.kill('m2');
     await expect.poll(compare, PATIENTLY).toEqual(['m1 from others', 'm3 from others']);
+  }, 180_000);
+
+  test('has a history that differs from the others, unlike a member that only lags', async () => {
+    const etcd = await Etcd.start();
+    onTestFinished(() => etcd.stop());
+    const put = (key: string) =>
+      expect
+        .poll(
+          () => etcd.call('/v3/kv/put', { key: base64(key) }, etcd.endpointOf('m1')).catch(() => undefined),
+          PATIENTLY,
+        )
+        .toBeDefined();
+    const stop = async (name: string) => {
+      // This read waits for the member to catch up, and the defragmentation writes its database to its disk.
+      await etcd.call('/v3/kv/range', { key: base64('/a') }, etcd.endpointOf(name));
+      await etcd.call('/v3/maintenance/defragment', {}, etcd.endpointOf(name));
+      await etcd.kill(name);
+      return { writes: await readWriteHistory(databaseFile(etcd.dataDirOf(name))) } as SurvivorCopy;
+    };
+    await put('/a');
+    const lagging = await stop('m3');
+    await put('/skipped');
+    await skipWrites(etcd.dataDirOf('m3'), etcd.endpointOf('m1'));
+    await etcd.begin('m3');
+    await put('/b');
+    const diverged = await stop('m3');
+    const correct = await stop('m1');
+    expect([haveDiverged(correct, lagging), haveDiverged(correct, diverged)]).toEqual([false, true]);
   }, 180_000);
 
   test('is replaced by the command that `assess` proposes, but only while a majority agrees', async () => {

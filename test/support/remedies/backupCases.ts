@@ -1,4 +1,4 @@
-import { readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { CliSandbox } from '../cli.ts';
@@ -115,6 +115,32 @@ export const BACKUP_CASES: readonly NativeCase[] = [
     cluster: ['--repo-mode', 'required'],
     cause: unmount,
     tasks: [[/address, credentials or mount|Bring it back/, mount]],
+  },
+  {
+    accident: 'a required repository is replaced by a new one',
+    codes: ['WRONG_REPOSITORY'],
+    cluster: ['--repo-mode', 'required'],
+    cause: async (lab) => {
+      await unmount(lab);
+      await mkdir(lab.repository);
+    },
+    consents: /repository-destroyed/,
+  },
+  {
+    accident: 'the repository goes away before a restored segment is copied to the servers',
+    codes: ['RESTORED_ENTRIES_UNREADABLE', 'SEGMENT_ONLY_IN_REPOSITORY'],
+    cluster: ['--servers', '4', '--nodeset-size', '2', '--min-nodeset-size', '2'],
+    cause: async (lab) => {
+      await lab.must('reconfigure 1 --servers s3,s4 --apply');
+      await lab.append();
+      await lab.must('reconfigure 1 --servers s1,s2 --apply');
+      await lab.must('backup --data');
+      await lab.replaceDisks('s3 s4');
+      await lab.must('admit --all --apply');
+      await lab.must('restore 1 --apply');
+      await unmount(lab);
+    },
+    tasks: [[/address, credentials or mount|Configure the repository/, mount]],
   },
   {
     accident: 'the snapshots of a log are deleted',

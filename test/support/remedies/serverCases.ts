@@ -165,6 +165,25 @@ export const SERVER_CASES: readonly NativeCase[] = [
       await lab.must('sandbox start s3 s4');
     },
   },
+  {
+    accident: 'one server of a majority is put back from an older copy',
+    codes: ['COPY_SHORT'],
+    cluster: ['--durability', 'majority'],
+    cause: async (lab) => {
+      const { logs } = JSON.parse((await lab.run(['assess', '--json'])).stdout);
+      const putBack = await lab.snapshotDisks(logs[0].segments[0].sequencer === 's3' ? 's2' : 's3');
+      await lab.append();
+      await putBack();
+    },
+  },
+  misconfigured(
+    {
+      accident: 'servers are removed from the configuration',
+      codes: ['SUCCESSOR_IMPOSSIBLE'],
+      asked: /add it to the configuration|bring back the servers/,
+    },
+    async (config) => config.logServers.splice(1),
+  ),
   misconfigured(
     {
       accident: 'a gateway demands a login for a server',

@@ -8,15 +8,15 @@ const NAMES = ['m1', 'm2', 'm3'];
 const RULES = { count: () => 1, compare: () => 0 };
 const FAILURE = { subject: 'the data', message: 'it cannot be used' };
 
-function aCopy(revision: number, writes: Record<string, number> = {}) {
-  const entries = Object.entries(writes).map(([key, at]) => [key, BigInt(at)] as const);
-  const otherKeys = entries.length;
+/** `writes` has the checksum of the write at each revision. */
+function aCopy(revision: number, writes: Record<number, number> = {}) {
+  const history = { revisions: Object.keys(writes).map(Number), checksums: Object.values(writes) };
   return {
     engine: 'etcd',
     revision: `${revision}`,
     sound: true,
-    otherKeys,
-    writes: new Map(entries),
+    otherKeys: 1,
+    writes: history,
     problems: [],
   };
 }
@@ -72,13 +72,12 @@ describe('members that do not answer this machine', () => {
 });
 
 describe('a survivor that is not chosen', () => {
-  const chosen = aCopy(9, { a: 2, b: 5, c: 9 });
+  const chosen = aCopy(9, { 2: 20, 5: 50, 9: 90 });
 
   test.each([
-    ['lags', aCopy(4, { a: 2 }), false],
-    ['has keys that were changed or deleted later', aCopy(6, { a: 2, b: 5, c: 3, d: 6 }), false],
-    ['has other writes at the same revisions', aCopy(6, { a: 2, d: 5, b: 6 }), true],
-    ['lacks a write below its own revision', aCopy(8, { a: 2, d: 8 }), true],
+    ['lags', aCopy(4, { 2: 20 }), false],
+    ['has writes that were compacted later', aCopy(6, { 2: 20, 3: 30, 5: 50, 6: 60 }), false],
+    ['has another write at the same revision', aCopy(6, { 2: 20, 3: 30, 5: 51 }), true],
   ])('is protected only if its history differs: it %s', async (_, other, isUnique) => {
     const remains = await inspect({ m1: chosen, m2: other }, []);
     expect(remains.chosen?.name).toBe('m1');

@@ -246,7 +246,7 @@ export const SERVER_FINDINGS = {
       `${servers} came back with entries of ${logs} that were given up, ` +
       'and still serve them to clients with an older chain.',
     remedy:
-      'Restart the clients that have an older chain, and let `repair` tell the servers where the segment ends.',
+      'Restart the clients that have an older chain, and let `repair` record the end of the segment on the servers.',
     weighs: 'risk',
   },
   DISK_FILLING: {

@@ -49,16 +49,12 @@ export function describeDiverged(members: readonly MemberStatus[], replace: read
     );
 }
 
-/**
- * Whether neither copy is an earlier state of the other. If one were, it would have every write of the later copy
- * up to its own revision.
- */
-export function haveDiverged(a: SurvivorCopy, b: SurvivorCopy): boolean {
-  const revisionOf = ({ revision }: SurvivorCopy): bigint => BigInt(revision ?? 0);
-  const lacks = (earlier: SurvivorCopy, later: SurvivorCopy): boolean => {
-    const [known, until] = [earlier.writes, revisionOf(earlier)];
-    if (known === undefined || until > revisionOf(later)) return false;
-    return [...(later.writes ?? [])].some(([key, at]) => at <= until && known.get(key) !== at);
-  };
-  return lacks(a, b) || lacks(b, a);
+/** Whether the copies have different writes at one revision, so that neither is an earlier state of the other. */
+export function haveDiverged({ writes: a }: SurvivorCopy, { writes: b }: SurvivorCopy): boolean {
+  if (a === undefined || b === undefined) return false;
+  let inB = 0;
+  return a.revisions.some((revision, inA) => {
+    while ((b.revisions[inB] ?? Infinity) < revision) inB += 1;
+    return b.revisions[inB] === revision && b.checksums[inB] !== a.checksums[inA];
+  });
 }

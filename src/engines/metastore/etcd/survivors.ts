@@ -14,7 +14,12 @@ import type { EtcdCalls } from './cluster.ts';
 import type { Closable, Engine, EtcdAdminOptions } from './options.ts';
 import { damagedSnapshot } from './private/boltFile.ts';
 import type { SurvivorState } from './private/carryOver.ts';
-import { type DatabaseSummary, databaseFile, summarizeDatabase } from './private/database.ts';
+import {
+  type DatabaseSummary,
+  databaseFile,
+  readWriteHistory,
+  summarizeDatabase,
+} from './private/database.ts';
 import { type PrivateContext, withIsolated } from './private/server.ts';
 import { checkSnapshotFile, hasChecksum, restoreSnapshot, saveSnapshot } from './private/snapshots.ts';
 
@@ -182,7 +187,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
       revision: String(revision),
       sound: problems.length === 0,
       otherKeys: all - ours,
-      ...(all > ours && { writes: await etcd.listWrites() }),
+      ...(all > ours && { writes: await readWriteHistory(snapshot) }),
       problems: listOf(
         !hasChecksum(summary.sizeBytes) && 'It has no checksum, so its integrity cannot be verified.',
         ...problems,

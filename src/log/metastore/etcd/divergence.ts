@@ -139,7 +139,7 @@ async function digestKeys(request: ComparisonRequest, member: ComparedMember, at
     for (const { key, mod_revision, version } of kvs) hash.update(`${key} ${mod_revision} ${version}\n`);
     const last = kvs.at(-1);
     if (!more || last === undefined) return hash.digest('hex');
-    from = keyAfter(last.key);
+    from = Buffer.concat([Buffer.from(last.key, 'base64'), Buffer.of(0)]).toString('base64');
   }
 }
 
@@ -156,9 +156,4 @@ async function list(
 function toRange(prefix: string | undefined): { key: string; range_end: string } {
   if (prefix === undefined) return { key: encodeText('\0'), range_end: encodeText('\0') };
   return { key: encodeText(`${prefix}/`), range_end: encodeText(`${prefix}0`) };
-}
-
-/** Returns the smallest key that follows `key`. Both are in base64. */
-export function keyAfter(key: string): string {
-  return Buffer.concat([Buffer.from(key, 'base64'), Buffer.of(0)]).toString('base64');
 }

@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { z } from 'zod';
 import { PortError } from '../../../../core/errors.ts';
-import { keyAfter } from '../../../../log/metastore/etcd/divergence.ts';
 import { EtcdError, isLoginDisabled, translated } from '../../../../log/metastore/etcd/failures.ts';
 import { encodeText, STATUS } from '../../../../log/metastore/etcd/gateway.ts';
 import { throwIfUnparsed } from '../../../../log/metastore/etcd/unparsedReply.ts';
@@ -11,7 +10,6 @@ import type { EtcdAdminOptions, Gateway } from '../options.ts';
 
 const SUBJECT = 'on a copy';
 const ALARM = '/v3/maintenance/alarm';
-const KEYS_PER_PAGE = 10_000;
 const RENEWALS_AT_ONCE = 16;
 /** etcd's shortest lease lasts two seconds. */
 const RENEWAL_TICK_MS = 250;
@@ -21,12 +19,6 @@ const alarmsReply = z.object({
   alarms: z.array(z.object({ memberID: z.string().default('0'), alarm: z.string() })).default([]),
 });
 const countReply = z.object({ count: z.coerce.number().default(0) });
-const keysReply = z.object({
-  kvs: z
-    .array(z.object({ key: z.string(), mod_revision: z.coerce.bigint(), lease: z.string().default('0') }))
-    .default([]),
-  more: z.boolean().default(false),
-});
 const usersReply = z.object({ users: z.array(z.string()).default([]) });
 const rolesReply = z.object({ roles: z.array(z.string()).default([]) });
 const leasesReply = z.object({ leases: z.array(z.object({ ID: z.string() })).default([]) });
@@ -151,19 +143,6 @@ export class PrivateEtcd {
     const key = encodeText(prefix === undefined ? '\0' : `${prefix}/`);
     const end = encodeText(prefix === undefined ? '\0' : `${prefix}0`);
     return (await this.#ask('/v3/kv/range', { key, range_end: end, count_only: true }, countReply)).count;
-  }
-
-  /** Lists the revision of the last write to each key, in base64. It skips keys with a lease, which may expire here. */
-  async listWrites(): Promise<Map<string, bigint>> {
-    const writes = new Map<string, bigint>();
-    const range = { range_end: encodeText('\0'), keys_only: true, limit: String(KEYS_PER_PAGE) };
-    for (let from = encodeText('\0'); ; ) {
-      const { kvs, more } = await this.#ask('/v3/kv/range', { ...range, key: from }, keysReply);
-      for (const { key, mod_revision, lease } of kvs) if (lease === '0') writes.set(key, mod_revision);
-      const last = kvs.at(-1);
-      if (!more || last === undefined) return writes;
-      from = keyAfter(last.key);
-    }
   }
 
   async close(): Promise<void> {

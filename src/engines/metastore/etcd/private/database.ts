@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { toArray } from '../../../../system/concurrency.ts';
+import type { WriteHistory } from '../../admin.ts';
 import { BoltFile, damagedSnapshot } from './boltFile.ts';
 
 /**
@@ -88,6 +89,23 @@ interface KeyState {
 
 /** The bucket `key` is ordered by revision. The revision of a deletion has one more byte than this. */
 const REVISION_BYTES = 17;
+const SUB_REVISION_OFFSET = 9;
+
+/**
+ * Reads the first write of each revision. It skips deletions, because the private etcd that saved the copy may
+ * have let a lease expire.
+ */
+export function readWriteHistory(path: string): Promise<WriteHistory> {
+  return BoltFile.with(path, 'r', async (file) => {
+    const history = { revisions: [] as number[], checksums: [] as number[] };
+    for await (const { key, value } of file.entries('key')) {
+      if (key.length > REVISION_BYTES || key.readBigInt64BE(SUB_REVISION_OFFSET) > 0n) continue;
+      history.revisions.push(Number(key.readBigInt64BE()));
+      history.checksums.push(crc32c(value.bytes));
+    }
+    return history;
+  });
+}
 
 async function readState(file: BoltFile) {
   const keys = new Map<string, KeyState>();
