@@ -7,7 +7,8 @@ import { ignoreDrError, refusal } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { groupByCause } from '../core/findings/causes.ts';
 import { needsNewStart } from '../core/findings/native/checks/clusterLost.ts';
-import { inflect, listOf, momentText, plural } from '../core/text.ts';
+import { adviseOnSilentNodes } from '../core/findings/restate/silentNodes.ts';
+import { capital, inflect, listOf, momentText, plural } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
 import { chooseExit } from '../verbs/assess/command.ts';
@@ -60,7 +61,7 @@ export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
   if (assessment.verdict === 'unreachable')
     throw refusal('E_UNREACHABLE', {
       message: `No part of ${config.cluster.name} is reachable, so no playbook can be proposed.`,
-      hint: whereNothingAnswers(config),
+      hint: whereNothingAnswers(config, assessment),
     });
   const [unfinished] = guidance.open;
   if (unfinished && (await isNext(guide, assessment, guidance)) && (await askToResume(guide, unfinished)))
@@ -275,8 +276,11 @@ async function ask(
   });
 }
 
-function whereNothingAnswers({ driver, repository }: AnyConfig): string {
-  const check = 'Check the network and the addresses: `vlog-dr doctor`.';
+function whereNothingAnswers({ driver, repository }: AnyConfig, { metaStore }: Assessment): string {
+  const check =
+    driver === 'restate'
+      ? capital(adviseOnSilentNodes(metaStore.kind))
+      : 'Check the network and the addresses: `vlog-dr doctor`.';
   // Without a repository there are no restore points.
   if (repository === undefined) return `${check} Keep every disk: no repository is configured.`;
   const lost =
@@ -332,7 +336,7 @@ function guidanceText(
 }
 
 function withoutProposal({ verdict, practice }: Guidance, assessment: Assessment, config: AnyConfig): string {
-  if (verdict === 'unreachable') return whereNothingAnswers(config);
+  if (verdict === 'unreachable') return whereNothingAnswers(config, assessment);
   if (verdict !== 'ok') return adviseWithoutPlaybook(assessment);
   const unchecked = assessment.findings.find(({ code }) => code === 'PARTITIONS_NOT_CALLED');
   if (unchecked !== undefined) return `${unchecked.message}\nNext: \`vlog-dr doctor\``;

@@ -1,6 +1,7 @@
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { CUT_OFF } from '../../core/findings/native/lastLoglet.ts';
 import { findRemedy, isDiagnostic } from '../../core/findings/remedies.ts';
+import { adviseOnSilentNodes, withTaskFirst } from '../../core/findings/restate/silentNodes.ts';
 import { describeService } from '../../core/findings/service.ts';
 import { capital, folded, listOf, logsText } from '../../core/text.ts';
 import { MOST_IN_FULL, SEVERITY_WORD } from '../../plans/text.ts';
@@ -133,6 +134,8 @@ export function nextAfterAssess(assessment: Assessment): string {
       `ask the standby whether ${cluster.name} has stopped: \`${next.command}\`. ` +
       'If it has not, `vlog-dr doctor` checks the addresses and the network.'
     );
+  if (verdict === 'unreachable' && cluster.engine === 'restate')
+    return `${adviseOnSilentNodes(assessment.metaStore.kind)}${ifAllIsLost(assessment)}`;
   if (verdict === 'unreachable')
     return (
       `check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.` +
@@ -157,7 +160,8 @@ export function nextAfterAssess(assessment: Assessment): string {
     next.because !== 'METASTORE_DIVERGED' &&
     next.command.args.includes('--replace') &&
     findings.some(({ severity }) => severity === 'critical');
-  return isSecond ? `bring back the servers named above. Meanwhile: ${command}` : command;
+  if (isSecond) return `bring back the servers named above. Meanwhile: ${command}`;
+  return cluster.engine === 'restate' ? withTaskFirst(assessment, command) : command;
 }
 
 function ifAllIsLost({ restorePoint, archive }: Assessment): string {

@@ -1,15 +1,16 @@
-import type { Cli, Files } from '../../../cli/app.ts';
+import type { Cli, Files, Typed } from '../../../cli/app.ts';
 import { evidenceFrom } from '../../../cli/evidence.ts';
 import { type Options, replicationIn } from '../../../cli/options.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../../core/errors.ts';
+import { adviseStartingFirst, IF_METADATA_DAMAGED } from '../../../core/findings/restate/silentNodes.ts';
 import { splitList } from '../../../core/quantities.ts';
 import { needsAttention } from '../../../core/restate/application/applicationText.ts';
 import { isIncomplete } from '../../../core/restate/application/recoveredServices.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/rebuild/provisioning.ts';
-import { inflect, plural } from '../../../core/text.ts';
+import { type Advice, adviceText, inflect, listOf, plural } from '../../../core/text.ts';
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
@@ -58,9 +59,11 @@ export async function rebuildRegisters(
       message:
         `None of the nodes at ${observation.nodes.map(({ address }) => address).join(', ')} is reachable. ` +
         'A rebuild needs reachable log-servers.',
-      hint:
-        'Start the nodes, or check their addresses. ' +
+      hint: listOf(
+        'Start the nodes, or check their addresses.',
         'Do not restart nodes that are still running, because they hold the registers in memory.',
+        observation.store.kind === 'builtin' && IF_METADATA_DAMAGED,
+      ).join(' '),
     });
   const { plan } = planRegisters({
     command,
@@ -108,8 +111,7 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
   // The operator should learn about an unusable etcd survivor before confirming.
   exitCode: (plan) =>
     isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,
-  // `assess` says whether the nodes must be emptied before the restore.
-  next: (plan, typed) => (shouldRestore(plan) ? nextCommand('assess') : nextByDecision(plan, typed)),
+  next: adviseAfterPlan,
   refuseUnlessApplicable,
   apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
     const admin = plan.newEtcd && (await registerStoreAdmin());
@@ -134,6 +136,20 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
     };
   },
 };
+
+function adviseAfterPlan(plan: RegistersPlan, typed: Typed): Advice | undefined {
+  // `assess` says whether the nodes must be emptied before the restore.
+  if (shouldRestore(plan)) return nextCommand('assess');
+  if (plan.newEtcd === undefined && plan.store.kind === 'etcd' && plan.store.state === 'lost')
+    return adviseStartingFirst(['etcd'], adviceText(nextCommand('force-new-cluster')));
+  const next = nextByDecision(plan, typed);
+  if (next === undefined || plan.decision !== 'refuse' || plan.stated.lost !== undefined) return next;
+  const settling = new Set(plan.logs.flatMap(({ wouldSettle }) => wouldSettle.flat()));
+  const names = plan.nodes
+    .filter(({ id, state }) => state === 'silent' && id !== undefined && settling.has(id))
+    .map(({ name }) => name);
+  return names.length === 0 ? next : adviseStartingFirst(names, adviceText(next));
+}
 
 function isClear({ decision, verdict, unknowns }: RegistersPlan): boolean {
   return (

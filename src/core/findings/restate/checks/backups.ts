@@ -87,11 +87,16 @@ const archiveMissing: Check<RestateState> = (state) => {
 };
 
 const archiveDamaged: Check<RestateState> = (state) => {
-  const { histories = [], restorable = [], problems: [first] = [] } = state.archive ?? {};
+  const { histories = [], restorable = [], problems = [] } = state.archive ?? {};
+  const [first] = problems;
   if (first === undefined) return [];
   const message = `${first.key} in the record archive is ${first.state}. ${first.problem}`;
   const [newest, range] = [histories.at(-1), restorable.at(-1)];
-  const isIntact = range !== undefined && range.history === newest?.number;
+  // A history ends at a missing batch, so its `completeUntil` does not show that later records were archived.
+  const endsAtHole = problems.some(({ records }) =>
+    newest?.logs.some(({ logId, to }) => logId === records?.logId && to === records.from),
+  );
+  const isIntact = range !== undefined && range.history === newest?.number && !endsAtHole;
   if (isIntact && range.until >= (newest.completeUntil ?? 0))
     return { code: 'ARCHIVE_DAMAGED', message, next: nextCommand('backups verify', '--data') };
   const reach = range ? `No moment after ${momentText(range.until)}` : 'No moment';
