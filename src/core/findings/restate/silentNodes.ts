@@ -8,7 +8,7 @@ import type { FindingCode } from '../finding.ts';
  */
 export const IF_METADATA_DAMAGED =
   'If no node starts, and the log of a node reports "building metadata store failed" with "Corruption", ' +
-  'that node needs no restore: rename its directory `replicated-metadata-server`, and keep that directory. ' +
+  'you may not need a restore: rename its directory `replicated-metadata-server`, and keep that directory. ' +
   'Start the node with `auto-provision = false`, and then rebuild the metadata with `vlog-dr rebuild-metastore`.';
 
 /** The operator's steps if no node of a Restate cluster answers. The sentence begins in lower case. */
@@ -30,7 +30,7 @@ export function adviseStartingFirst(names: readonly string[], command: string): 
 
 /**
  * Adds the operator's task that comes before the next command of an assessment, because that command cannot know
- * whether a silent server will return. `command` is the text of the command.
+ * whether an unreachable server will return. `command` is the text of the command.
  */
 export function withTaskFirst({ next, metaStore, findings }: Assessment, command: string): string {
   const because = next?.because;
@@ -47,8 +47,11 @@ export function withTaskFirst({ next, metaStore, findings }: Assessment, command
   const marked = listServers('STORAGE_DATA_LOSS');
   const down = listServers('SERVER_UNREACHABLE').filter((name) => !marked.includes(name));
   if (down.length === 0) return command;
-  if (because === 'LOGLET_UNSEALABLE' || (because === 'METASTORE_LOST' && metaStore.kind === 'restate'))
-    return adviseStartingFirst(down, command);
+  const isCausedByThem =
+    because === 'LOGLET_UNSEALABLE' ||
+    (because === 'LOG_NOT_WRITABLE' && next?.command.verb === 'reconfigure') ||
+    (because === 'METASTORE_LOST' && metaStore.kind === 'restate');
+  if (isCausedByThem) return adviseStartingFirst(down, command);
   const isOnlyBackup = because === 'BACKUP_BEHIND' || because === 'BACKUP_MISSING';
   return isOnlyBackup ? `bring back ${listed(down)}, and assess again. Meanwhile: ${command}` : command;
 }

@@ -99,7 +99,7 @@ describe('assess on a Restate cluster', () => {
     const context = { name: 'lab', cluster, processControl, clock: new VirtualClock() };
     const assessment = await assessRestate({ ...context, standbyConfig: 'standby.yaml' });
     expect(nextAfterAssess(assessment)).toMatch(/^ask the standby .*`vlog-dr assess --config standby.yaml`/);
-    expect(nextAfterAssess(await assessRestate(context))).toMatch(/^check the addresses/);
+    expect(nextAfterAssess(await assessRestate(context))).toMatch(/^start the nodes .* check the addresses/);
   });
 
   test('reports a lost metadata store first, and lists the registers that each node has cached', async () => {
