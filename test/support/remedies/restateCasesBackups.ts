@@ -1,0 +1,142 @@
+import { rename, rm, truncate, writeFile } from 'node:fs/promises';
+import { DAY_MS } from '../../../src/core/quantities.ts';
+import { MAX_LAG_MS } from '../../../src/core/restate/restore/archiveReport.ts';
+import { openTestRestores } from '../../../src/repository/checks/documents.ts';
+import { realClock } from '../realClock.ts';
+import { eventually } from '../restate.ts';
+import type { RestateCase } from './restateLab.ts';
+
+const SETS = /\/sets\/.*\.json$/;
+
+/** Accidents of the repository, and those that need a restore from it. */
+export const BACKUP_CASES: readonly RestateCase[] = [
+  {
+    accident: 'an expiry rule deletes the backups of the registers',
+    codes: ['BACKUP_MISSING'],
+    cause: async (lab) => {
+      for (const file of await lab.listObjects(SETS)) await rm(file);
+    },
+  },
+  {
+    accident: 'the volume of the repository is not mounted',
+    codes: ['REPOSITORY_UNREACHABLE'],
+    cause: async (lab) => {
+      await rename(lab.repository, `${lab.repository}.old`);
+      await writeFile(lab.repository, '');
+    },
+    tasks: [
+      [
+        /Correct the repository's address, credentials or mount/,
+        async (lab) => {
+          await rm(lab.repository);
+          await rename(`${lab.repository}.old`, lab.repository);
+        },
+      ],
+    ],
+  },
+  {
+    accident: 'the newest backup of the registers is truncated',
+    codes: ['SNAPSHOT_BROKEN'],
+    cause: async (lab) => truncate((await lab.listObjects(SETS)).at(-1), 100),
+  },
+  {
+    accident: 'a batch of records in the archive is deleted',
+    codes: ['ARCHIVE_DAMAGED'],
+    cause: async (lab) => {
+      await lab.must('backup --data');
+      await lab.pay();
+      await lab.must('backup --data');
+      const batches = await lab.listObjects(/^restate-records\/.*\.records$/);
+      await lab.pay();
+      await lab.must('backup --data');
+      await rm(batches.at(-1));
+    },
+  },
+  {
+    accident: 'the records of a restore point are deleted',
+    codes: ['RESTORE_POINT_DAMAGED'],
+    cause: async (lab) => {
+      await lab.must('restore-point create');
+      for (const file of await lab.listObjects(/\/chunks\/sha256-/)) await rm(file);
+    },
+  },
+  {
+    accident: 'a test restore fails because its temporary node cannot start',
+    codes: ['TEST_RESTORE_FAILED'],
+    cause: async (lab) => {
+      await lab.must('backup --data');
+      const env = { VLOG_DR_RESTATE_SERVER: '/bin/false' };
+      await lab.sandbox.cli.run(['backups', 'test-restore', '--record'], { env });
+    },
+  },
+  {
+    accident: 'the follower is killed',
+    codes: ['ARCHIVE_BEHIND'],
+    cause: async (lab) => {
+      await lab.follow();
+      await eventually('a base', async () => {
+        const { archive } = JSON.parse((await lab.must('backups list --json')).stdout);
+        return archive?.restorable.length > 0;
+      });
+      await lab.killFollower();
+      await lab.pay();
+      await realClock.sleep(MAX_LAG_MS);
+      await lab.awaitProblem('ARCHIVE_BEHIND');
+    },
+  },
+  {
+    accident: 'the only node comes back with an empty disk, and provisions itself',
+    codes: ['CLUSTER_LOST', 'NODES_NOT_EMPTY'],
+    cause: async (lab) => {
+      await lab.loseAllDisks();
+      await lab.provisionItself();
+    },
+  },
+  {
+    accident: 'the follower that ran daily test restores was replaced three days ago',
+    codes: ['TEST_RESTORE_OVERDUE'],
+    cause: async (lab) => {
+      await lab.must('backup --data');
+      const { repository, fingerprint } = await lab.openRepository();
+      const startedAt = Date.now() - 3 * DAY_MS;
+      const result = { ok: true, startedAt, durationMs: 1, hasCheck: false, everyMs: DAY_MS, problems: [] };
+      await openTestRestores(repository, fingerprint).add(result, startedAt);
+    },
+  },
+  {
+    accident: 'the base of the archive is deleted',
+    codes: ['ARCHIVE_WITHOUT_BASE'],
+    cause: async (lab) => {
+      await lab.must('backup --data');
+      for (const file of await lab.listObjects(/\/bases\/.*\.json$/)) await rm(file);
+    },
+  },
+  {
+    accident: 'the recovery time objective is shorter than any restore',
+    codes: ['RESTORE_TOO_SLOW'],
+    cause: async (lab) => {
+      await lab.must('backup --data');
+      await lab.east.configure({ recoveryTimeObjective: '1s' });
+    },
+    tasks: [[/raise `recoveryTimeObjective`/, (lab) => lab.east.configure({ recoveryTimeObjective: '1h' })]],
+  },
+  {
+    accident: 'signing is enabled for a repository that has backups',
+    codes: ['UNSIGNED_OBJECTS'],
+    cause: async (lab) => {
+      const { key } = JSON.parse((await lab.must('keys create --out signing.key --json')).stdout);
+      await lab.configure(({ repository }) => {
+        repository.keys = { trusted: [key], file: lab.file('signing.key') };
+      });
+    },
+  },
+  {
+    accident: 'a restore is killed',
+    codes: ['RESTORE_UNFINISHED'],
+    cause: async (lab) => {
+      await lab.loseAllDisks();
+      const env = { TEST_AT_RECORD_LIKE: '"done","step":"write chains"' };
+      await lab.sandbox.cli.run(['restore', '--to', 'latest', '--apply', '--yes'], { killAtRecord: 1, env });
+    },
+  },
+];
