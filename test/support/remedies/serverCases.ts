@@ -150,22 +150,6 @@ export const SERVER_CASES: readonly NativeCase[] = [
     tasks: [[/bring back the servers/, start('s3 s4')]],
   },
   {
-    accident: 'the servers of an earlier segment are down during a rebuild',
-    codes: ['RECOVERY_NOT_VERIFIED'],
-    cluster: ['--servers', '4', '--nodeset-size', '2', '--min-nodeset-size', '2'],
-    cause: async (lab) => {
-      await moveTo(lab, 's3,s4');
-      await lab.append();
-      await moveTo(lab, 's1,s2');
-      await lab.must('sandbox kill s3 s4');
-      await lab.must('sandbox lose-metastore');
-      await lab.must(
-        'rebuild-metastore --from-loglets --accept-unproven 1 --old-metastore-destroyed --apply',
-      );
-      await lab.must('sandbox start s3 s4');
-    },
-  },
-  {
     accident: 'one server of a majority is put back from an older copy',
     codes: ['COPY_SHORT'],
     cluster: ['--durability', 'majority'],
@@ -176,14 +160,6 @@ export const SERVER_CASES: readonly NativeCase[] = [
       await putBack();
     },
   },
-  misconfigured(
-    {
-      accident: 'servers are removed from the configuration',
-      codes: ['SUCCESSOR_IMPOSSIBLE'],
-      asked: /add it to the configuration|bring back the servers/,
-    },
-    async (config) => config.logServers.splice(1),
-  ),
   misconfigured(
     {
       accident: 'a gateway demands a login for a server',

@@ -128,7 +128,7 @@ test('given-up entries of a trimmed segment are reported until they are dismisse
   const written: ExportSummary = { entries: 0, missing: [] };
   for await (const line of heldLines(readers, [held], written)) expect(line).toContain(logletId);
   expect([held.from, written]).toEqual([1n, { entries: 3, missing: [] }]);
-  expect(await followAdvice(ops)).toEqual(['log dismiss']);
+  expect(await followAdvice(ops)).toEqual(['log export', 'log dismiss']);
   expect(await openFindings(ops)).toEqual([]);
   expect(await texts(cluster.client())).toEqual(['x', 'y', 'z']);
 });

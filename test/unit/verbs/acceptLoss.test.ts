@@ -60,8 +60,9 @@ async function run(site: RestoredSite, line: string): Promise<Printed> {
     connectAny: async () => connection,
     planTarget: () => ({ nameMetaStore: () => 'memory' }),
     out: {
-      result: (value: object, _: unknown, next?: Advice) => {
-        printed = { ...value, next: next === undefined ? '' : adviceText(next) };
+      result: (value: object, text: () => string, next?: Advice) => {
+        const lastResort = /^Last resort.*/m.exec(text())?.[0];
+        printed = { ...value, next: lastResort ?? (next === undefined ? '' : adviceText(next)) };
       },
     },
   };

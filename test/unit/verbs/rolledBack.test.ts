@@ -104,7 +104,7 @@ describe.each(EVERY_LAYOUT)('a %s loglet that ends below its backup', (layout) =
     expect((await assess(ops)).findings[0]).toMatchObject({ code, severity: 'critical' });
     expect((await verify(ops)).verdict).toBe('loss');
     expect(await exported(world)).toEqual(['c', 'd', 'e']);
-    expect(await followAdvice(ops)).toEqual(['log dismiss']);
+    expect(await followAdvice(ops)).toEqual(['log export', 'log dismiss']);
     expect((await verify(ops)).verdict).toBe('ok');
     expect(await exported(world)).toEqual(['c', 'd', 'e']);
     expect(await backUp()).toMatchObject({ outcome: 'done', upTo: 7n });
@@ -133,7 +133,7 @@ describe('a ZooKeeper loglet that has assigned backed-up positions again', () =>
     await append('x');
     await expect(runCommand(ops, nextCommand('restore'))).rejects.toThrow('"refuse"');
     await client().reconfigure({ kind: 'native' });
-    expect(await followAdvice(ops)).toEqual(['log dismiss']);
+    expect(await followAdvice(ops)).toEqual(['log export', 'log dismiss']);
     zookeeper.wipe();
     await followAdvice(ops);
     expect(await texts(client())).toEqual(['first', 'a', 'b', 'x']);
@@ -150,7 +150,7 @@ describe('a ZooKeeper loglet that has assigned backed-up positions again', () =>
       new SignedRepository(encrypted, { trusted: [key], own: key }),
     );
     await world.append('x');
-    expect(await followAdvice(world.ops)).toEqual(['log dismiss']);
+    expect(await followAdvice(world.ops)).toEqual(['log export', 'log dismiss']);
     expect(await openFindings(world.ops)).toEqual([]);
     expect(await exported(world)).toEqual(['c', 'd', 'e']);
   });

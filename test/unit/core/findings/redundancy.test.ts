@@ -169,12 +169,17 @@ describe('a new copy', () => {
     ],
     ['is made for a reachable server that is to be replaced', () => {}, ['s3'], ['s4'], 0],
     ['is not put on a server that is to be replaced', (world) => retire(world, 's3'), ['s4'], ['s5'], 0],
-    ['is not put on a store of the nodeset', (world) => world.drop('A', ['s3']), [], ['s4'], 0],
     ['is made only if an eligible server remains', () => {}, ['s2', 's3', 's4', 's5'], ['s6'], 1],
   ])('%s', (_, accident, replace, newCopies, short) => {
     const world = moved();
     accident(world);
     expect(planned(world, replace)).toMatchObject([{ newCopies, laterCopies: newCopies, short }]);
+  });
+
+  test('is put on a member that no longer holds the loglet, and the chain does not list it', () => {
+    const world = moved();
+    world.drop('A', ['s3']);
+    expect(planned(world)).toMatchObject([{ newCopies: ['s3'], laterCopies: [], short: 0 }]);
   });
 
   test('is not put on a server that missed a recovery, or on a store that the chain retired', () => {
