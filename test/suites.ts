@@ -71,6 +71,11 @@ export const VARIATIONS: Readonly<Record<string, readonly string[]>> = {
     'slow/restate/moments.test.ts',
     'slow/restate/worstDay.test.ts',
   ],
+  'the remedies of native findings': [
+    'slow/remedies/servers.test.ts',
+    'slow/remedies/backups.test.ts',
+    'slow/remedies/metaStore.test.ts',
+  ],
   'Restate nodes behind ssh': ['remote/restate/ssh.test.ts', 'remote/restate/onHosts.test.ts'],
 };
 

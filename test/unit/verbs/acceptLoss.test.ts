@@ -60,6 +60,7 @@ async function run(site: RestoredSite, line: string): Promise<Printed> {
     connectAny: async () => connection,
     planTarget: () => ({ nameMetaStore: () => 'memory' }),
     out: {
+      table: () => '',
       result: (value: object, text: () => string, next?: Advice) => {
         const lastResort = /^Last resort.*/m.exec(text())?.[0];
         printed = { ...value, next: lastResort ?? (next === undefined ? '' : adviceText(next)) };
