@@ -134,6 +134,8 @@ export interface SurvivorCopy {
   readonly otherKeys: number;
   /** etcd only, and only if it has keys of other applications. */
   readonly writes?: WriteHistory;
+  /** A checksum for each of those keys. Absent if they cannot be distinguished from the registers. */
+  readonly checksums?: ReadonlyMap<string, number>;
   /**
    * False if a register is damaged. The intact registers still serve as evidence, but no new cluster is built
    * from this survivor.

@@ -8,7 +8,8 @@ import {
   type SurvivorCopy,
   type SurvivorSource,
 } from './admin.ts';
-import { assertMajorityAgrees, describeDiverged, haveDiverged } from './etcd/diverged.ts';
+import { describeDifferences, hasOwnWrites } from './compareSurvivors.ts';
+import { assertMajorityAgrees, describeDiverged } from './etcd/diverged.ts';
 import type { Closable } from './etcd/options.ts';
 import { digestData } from './hosts/digests.ts';
 import { findDefect, isReplica, listClusters, type ServingCluster } from './newCluster/clusters.ts';
@@ -91,7 +92,7 @@ export async function inspectRemains<Registers extends Closable, Contents extend
     if (contents === undefined || contents === future || contents.otherKeys === 0) return false;
     // Data without registers is not an earlier state of the MetaStore, but that of another cluster.
     if (rules.count(contents) === 0) return true;
-    if (serving.length === 0 && future !== undefined && haveDiverged(contents, future)) return true;
+    if (future !== undefined && hasOwnWrites(contents, future)) return true;
     if (future === undefined || future.otherKeys === 0) return true;
     return (
       serving.length > 0 && (contents.otherKeys > future.otherKeys || rules.compare(contents, future) < 0)
@@ -111,7 +112,10 @@ export async function inspectRemains<Registers extends Closable, Contents extend
     caveats:
       serving.length > 0 || admin.kind === 'file'
         ? describeDiverged(members, replace)
-        : await admin.checkRestore(chosen?.contents),
+        : [
+            ...(await admin.checkRestore(chosen?.contents)),
+            ...(chosen ? describeDifferences(survivors, chosen) : []),
+          ],
     data,
     digests: await inventory.digest((one) => (one.contents === undefined ? hasData : !isUnique(one))),
   };

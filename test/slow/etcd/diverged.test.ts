@@ -2,8 +2,7 @@ import { resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { logId } from '../../../src/core/ids.ts';
-import type { SurvivorCopy } from '../../../src/engines/metastore/admin.ts';
-import { haveDiverged } from '../../../src/engines/metastore/etcd/diverged.ts';
+import { haveDiverged } from '../../../src/engines/metastore/compareSurvivors.ts';
 import { databaseFile, readWriteHistory } from '../../../src/engines/metastore/etcd/private/database.ts';
 import type { MetaStoreHealth } from '../../../src/log/metaStore.ts';
 import { EtcdRegisterStore } from '../../../src/log/metastore/etcd/etcdRegisterStore.ts';
@@ -70,7 +69,7 @@ describeWith(['etcd', 'etcdctl'], 'an etcd member that has skipped writes', () =
       await etcd.call('/v3/kv/range', { key: base64('/a') }, etcd.endpointOf(name));
       await etcd.call('/v3/maintenance/defragment', {}, etcd.endpointOf(name));
       await etcd.kill(name);
-      return { writes: await readWriteHistory(databaseFile(etcd.dataDirOf(name))) } as SurvivorCopy;
+      return await readWriteHistory(databaseFile(etcd.dataDirOf(name)));
     };
     await put('/a');
     const lagging = await stop('m3');

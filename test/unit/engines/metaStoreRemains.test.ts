@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
+import { hasOwnWrites } from '../../../src/engines/metastore/compareSurvivors.ts';
 import { ChangingData } from '../../../src/engines/metastore/hosts/fetch.ts';
 import { RejectedCopy } from '../../../src/engines/metastore/privateProcess.ts';
 import { inspectRemains } from '../../../src/engines/metastore/remains.ts';
@@ -82,5 +83,28 @@ describe('a survivor that is not chosen', () => {
     const remains = await inspect({ m1: chosen, m2: other }, []);
     expect(remains.chosen?.name).toBe('m1');
     expect(remains.data.get('m2')).toMatchObject({ isUnique });
+  });
+});
+
+describe('the keys of other applications', () => {
+  const withKeys = (copy: object, keys: Record<string, number>) => ({
+    ...copy,
+    checksums: new Map(Object.entries(keys)),
+  });
+
+  test('are named if a survivor differs from the chosen one, even if nothing proves a divergence', async () => {
+    const m1 = withKeys(aCopy(9), { '/same': 1, '/balance': 2, '/new': 3 });
+    const m2 = withKeys(aCopy(5), { '/same': 1, '/balance': 5, '/paid': 4 });
+    const { caveats } = await inspect({ m1, m2, m3: withKeys(aCopy(4), { '/same': 1 }) }, []);
+    expect(caveats).toEqual([expect.stringMatching(/^m2 holds 2 keys .* m1 .*\("\/balance", "\/paid"\)/)]);
+  });
+
+  test.each([
+    ['has written beyond the kept revision', aCopy(12, { 12: 1 }), { '/a': 2 }, true],
+    ['differs only in its registers', aCopy(5, { 5: 2 }), { '/a': 1 }, false],
+    ['is an earlier state', aCopy(5, { 5: 1 }), { '/a': 2 }, false],
+  ])('need a consent only if they are new: a copy that %s', (_, copy, keys, isNew) => {
+    const kept = withKeys(aCopy(9, { 5: 1 }), { '/a': 1 });
+    expect(hasOwnWrites(withKeys(copy, keys) as never, kept as never)).toBe(isNew);
   });
 });

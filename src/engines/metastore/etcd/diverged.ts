@@ -3,7 +3,7 @@ import { refusal } from '../../../core/errors.ts';
 import { WITHOUT_MAJORITY } from '../../../core/findings/divergence.ts';
 import { listed } from '../../../core/text.ts';
 import type { Comparison, Difference } from '../../../log/metastore/etcd/divergence.ts';
-import type { MemberStatus, SurvivorCopy } from '../admin.ts';
+import type { MemberStatus } from '../admin.ts';
 import { listClusters, type ServingCluster } from '../newCluster/clusters.ts';
 
 /**
@@ -38,23 +38,15 @@ export function assertMajorityAgrees(members: readonly MemberStatus[]): void {
   });
 }
 
-/** Names the members whose data differs, and that the operator has not asked to replace. */
+/** Names the members whose data differs, and says what replacing them does or why it is needed. */
 export function describeDiverged(members: readonly MemberStatus[], replace: readonly string[]): string[] {
   return members
-    .filter(({ name, differsFrom }) => differsFrom !== undefined && !replace.includes(name))
-    .map(
-      ({ name }) =>
-        `${name} holds different data than the majority, and a restart does not repair it. ` +
-        `Add \`${shellText(['--replace', name])}\`.`,
+    .filter(({ differsFrom }) => differsFrom !== undefined)
+    .map(({ name }) =>
+      replace.includes(name)
+        ? `${name} holds different data than the majority. If other applications have written keys that only ` +
+          `${name} has, these remain only in its old data directory, which is kept.`
+        : `${name} holds different data than the majority, and a restart does not repair it. ` +
+          `Add \`${shellText(['--replace', name])}\`.`,
     );
-}
-
-/** Whether the copies have different writes at one revision, so that neither is an earlier state of the other. */
-export function haveDiverged({ writes: a }: SurvivorCopy, { writes: b }: SurvivorCopy): boolean {
-  if (a === undefined || b === undefined) return false;
-  let inB = 0;
-  return a.revisions.some((revision, inA) => {
-    while ((b.revisions[inB] ?? Infinity) < revision) inB += 1;
-    return b.revisions[inB] === revision && b.checksums[inB] !== a.checksums[inA];
-  });
 }

@@ -17,6 +17,7 @@ import type { SurvivorState } from './private/carryOver.ts';
 import {
   type DatabaseSummary,
   databaseFile,
+  readChecksums,
   readWriteHistory,
   summarizeDatabase,
 } from './private/database.ts';
@@ -188,6 +189,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
       sound: problems.length === 0,
       otherKeys: all - ours,
       ...(all > ours && { writes: await readWriteHistory(snapshot) }),
+      ...(engine.prefix !== undefined && { checksums: await readChecksums(snapshot, engine.prefix) }),
       problems: listOf(
         !hasChecksum(summary.sizeBytes) && 'It has no checksum, so its integrity cannot be verified.',
         ...problems,

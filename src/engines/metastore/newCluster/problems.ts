@@ -78,7 +78,7 @@ function describeRisk(made: NewMetaStore, host: PlannedHost): string | undefined
       );
     case 'unique keys':
       return listOf(
-        `${name} holds ${plural(otherKeys, 'key')} of other applications that the MetaStore will not have in that form.`,
+        `${name} holds ${plural(otherKeys, 'key')} of other applications, and the MetaStore will not have all of them in that form.`,
         made.start === 'empty' && state === 'own cluster' && `To keep its data, stop ${name} and plan again.`,
         made.start !== 'empty' &&
           `To start from its data instead, stop all members, and name the others with --replace.`,

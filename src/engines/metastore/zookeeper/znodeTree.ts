@@ -1,6 +1,7 @@
 import { crc32c } from '@node-rs/crc32';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { ZooKeeperMetaStoreOptions } from '../../../log/metastore/zookeeper/zooKeeperMetaStore.ts';
+import { parseZooKeeperUrl } from '../../../log/zookeeper/address.ts';
 import type { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withSession } from './survivors.ts';
@@ -45,4 +46,11 @@ export function listDiffering(
     const found = restored.get(path);
     return found?.mzxid === mzxid && found.checksum === checksum ? [] : [path];
   });
+}
+
+/** Reads the checksum of each znode of other applications. */
+export async function readChecksums(options: ZooKeeperMetaStoreOptions): Promise<Map<string, number>> {
+  const { root } = parseZooKeeperUrl(options.url);
+  const others = [...(await readTree(options))].filter(([path]) => !`${path}/`.startsWith(`${root}/`));
+  return new Map(others.map(([path, { checksum }]) => [path, checksum]));
 }

@@ -62,6 +62,7 @@ import {
   revertUnconfirmed,
   unreadableMember,
 } from './survivors.ts';
+import { readChecksums } from './znodeTree.ts';
 
 export interface ZooKeeperAdminOptions extends Runtime {
   readonly config: ZooKeeperMetaStoreConfig;
@@ -184,7 +185,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
       await (saved === undefined ? this.#copy(source, scratch) : copyDataDirectory(saved, scratch));
       return await this.#withServer(scratch, async (options, { zxid }) => {
         const reverted = await revertUnconfirmed(options);
-        const contents = await readContents(options, zxid);
+        const contents = { ...(await readContents(options, zxid)), checksums: await readChecksums(options) };
         const problems = listOf(
           source.origin === 'snapshot' && WITHOUT_LOG,
           ...reverted,

@@ -107,6 +107,16 @@ export function readWriteHistory(path: string): Promise<WriteHistory> {
   });
 }
 
+/** Reads the checksum of each key outside `prefix`. It skips keys with a lease, which may expire at any time. */
+export async function readChecksums(path: string, prefix: string): Promise<Map<string, number>> {
+  const checksums = new Map<string, number>();
+  for (const [bytes, { checksum, lease }] of (await BoltFile.with(path, 'r', readState)).keys) {
+    const key = Buffer.from(bytes, 'latin1').toString();
+    if (lease === undefined && !key.startsWith(`${prefix}/`)) checksums.set(key, checksum);
+  }
+  return checksums;
+}
+
 async function readState(file: BoltFile) {
   const keys = new Map<string, KeyState>();
   let revision = 0n;

@@ -1,0 +1,49 @@
+import { ascending } from '../../core/compare.ts';
+import { listOf, plural } from '../../core/text.ts';
+import type { SurvivorCopy, WriteHistory } from './admin.ts';
+import type { FoundSurvivor } from './survivors.ts';
+
+const MOST_NAMED = 3;
+
+/** Lists the keys of other applications in `copy` that `kept` lacks or has changed, if both are known. */
+function listDifferingKeys({ checksums }: SurvivorCopy, kept: SurvivorCopy): string[] | undefined {
+  if (checksums === undefined || kept.checksums === undefined) return undefined;
+  return [...checksums].flatMap(([key, checksum]) => (kept.checksums?.get(key) === checksum ? [] : key));
+}
+
+/** Whether `copy` is demonstrably not an earlier state of `kept`, and has keys that would be lost. */
+export function hasOwnWrites(copy: SurvivorCopy, kept: SurvivorCopy): boolean {
+  if (copy.writes === undefined || kept.writes === undefined) return false;
+  if (listDifferingKeys(copy, kept)?.length === 0) return false;
+  const isAhead = (copy.writes.revisions.at(-1) ?? 0) > Number(kept.revision ?? Infinity);
+  return isAhead || haveDiverged(copy.writes, kept.writes);
+}
+
+/** Whether the histories have different writes at one revision. */
+export function haveDiverged(a: WriteHistory, b: WriteHistory): boolean {
+  let inB = 0;
+  return a.revisions.some((revision, inA) => {
+    while ((b.revisions[inB] ?? Infinity) < revision) inB += 1;
+    return b.revisions[inB] === revision && b.checksums[inB] !== a.checksums[inA];
+  });
+}
+
+/**
+ * Names the keys in which the other survivors differ from the chosen one. A key that was deleted looks like one
+ * that was never received, so only the operator can judge the difference.
+ */
+export function describeDifferences(
+  survivors: readonly FoundSurvivor<SurvivorCopy>[],
+  { name: chosen, contents: kept }: FoundSurvivor<SurvivorCopy>,
+): string[] {
+  return survivors.flatMap(({ name, contents }) => {
+    const keys = (contents && kept && listDifferingKeys(contents, kept)?.sort(ascending)) ?? [];
+    if (keys.length === 0) return [];
+    const named = keys.slice(0, MOST_NAMED).map((key) => JSON.stringify(key));
+    return (
+      `${name} holds ${plural(keys.length, 'key')} of other applications that ${chosen} lacks or has changed ` +
+      `(${listOf(...named, keys.length > MOST_NAMED && 'and others').join(', ')}). That is normal if ${name} ` +
+      `lagged. If ${chosen} has missed writes or has run on its own, add \`--replace\` with its member's name.`
+    );
+  });
+}
