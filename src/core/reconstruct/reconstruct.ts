@@ -1,5 +1,4 @@
 import { type Chain, chainProblems, type Segment, segmentsAfterTrim } from '../chain.ts';
-import { largest } from '../compare.ts';
 import { isRetired } from '../coverage.ts';
 import { toSegment } from '../descriptor.ts';
 import type { ChainEvidence, Observation, ObservedServer, RejectedEvidence, Verdict } from '../evidence.ts';
@@ -13,22 +12,16 @@ import { byName } from '../text.ts';
 import { type BeyondEnd, backedUpOf, findBeyondEnd, findTrimAboveTail } from './beyondEnd.ts';
 import { type BlindSpots, findBlindSpots } from './blindSpots.ts';
 import { type Branching, chooseBranch, isForkedOnServers } from './branch.ts';
-import { liveCopies, liveMembers, storesByServer } from './candidates.ts';
+import { liveMembers, storesByServer } from './candidates.ts';
 import type { Consent } from './consent.ts';
 import { type EndOfChain, endOfChain } from './end.ts';
 import { findHiddenSibling } from './hiddenSiblings.ts';
-import {
-  findKind,
-  isMemberStore,
-  type LogletInfo,
-  type MergedLoglets,
-  mergeLoglets,
-  successorTerms,
-} from './logletInfo.ts';
+import { laterCopiesIn } from './laterCopies.ts';
+import { findKind, type LogletInfo, type MergedLoglets, mergeLoglets, successorTerms } from './logletInfo.ts';
 import { computeLoss, findAcceptedLoss, type Loss, lossFrom } from './loss.ts';
 import { chainsOf, copiesOf, inOrder, logletsIn, once } from './order.ts';
 import { findProblems, type LogProblem } from './problems.ts';
-import { givenTail, judgeSegment, type SegmentVerdict, toLaterCopy } from './segments.ts';
+import { judgeSegment, type SegmentVerdict } from './segments.ts';
 import { dismissedIn, findTrim, listTrims, retiredStores, type TrimFinding, versionSeen } from './trim.ts';
 
 /** One log, rebuilt from evidence. */
@@ -356,32 +349,6 @@ function withLoss(segment: Segment, { end, trim: { claimed, trimPoint }, beyondE
   const live = new Set(liveMembers(end.tip).map((copy) => copy.serverId));
   const fencedOutside = end.tip.nodeset.map((member) => member.serverId).filter((id) => !live.has(id));
   return { ...segment, loss: { from, fencedOutside, reason: 'loss accepted by the operator' } };
-}
-
-/**
- * Later copies outlive the register that listed them, because each one records that it is a later copy and
- * where it ends. A copy on an unreachable server is assumed to be where a chain last listed it. Later copies
- * are not evidence of which entries were acknowledged.
- */
-function laterCopiesIn(
-  info: LogletInfo,
-  { trimPoint, end }: { readonly trimPoint: Position; readonly end: Position | undefined },
-  { servers }: Pick<Observation, 'servers'>,
-): Pick<Segment, 'copies'> {
-  if (end === undefined) return {};
-  if (info.laterCopies === undefined && !info.copies.some(({ state }) => state.later === true)) return {};
-  const from = largest(info.start, trimPoint);
-  const byId = new Map(servers.map((server) => [server.serverId, server]));
-  const found = liveCopies(info)
-    // A copy with lost or damaged entries is listed too, because it may be the only one of its other entries.
-    .filter(({ state }) => state.later === true && state.firstHeld <= from && givenTail(state) >= end)
-    .filter(({ storeId }) => !isMemberStore(info, storeId))
-    .map((copy) => toLaterCopy(copy, byId.get(copy.serverId)?.location ?? ''));
-  const listed = (info.laterCopies ?? []).filter(
-    ({ serverId }) => (byId.get(serverId)?.answer.kind ?? 'silent') === 'silent',
-  );
-  const copies = [...found, ...listed].sort((a, b) => (a.serverId < b.serverId ? -1 : 1));
-  return copies.length > 0 ? { copies } : {};
 }
 
 /**
