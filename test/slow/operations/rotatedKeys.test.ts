@@ -25,7 +25,8 @@ test('a running follower and a running application keep writing trusted backups 
   await keys.rotate(failOver);
   await cluster.createLog('later');
 
-  await expect.poll(() => follower.latest('following')?.logId).toBe('later');
+  // After a reload, the follower announces all logs again, in any order.
+  await expect.poll(() => follower.latest('following', 'later')).toBeDefined();
   await follower.kill(10_000);
   expect(follower.raised).toEqual([]);
   expect(await sandbox.json(0, 'keys', 'list')).toMatchObject({ unused: [] });

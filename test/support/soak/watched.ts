@@ -73,8 +73,8 @@ export class Watched {
     await this.start();
   }
 
-  latest(event: string): ReturnType<typeof JSON.parse> {
-    return this.#latest.get(event);
+  latest(event: string, logId?: string): ReturnType<typeof JSON.parse> {
+    return this.#latest.get(logId === undefined ? event : `${event} ${logId}`);
   }
 
   /** Whether `/health` answers with 200. */
@@ -100,7 +100,7 @@ export class Watched {
   }
 
   #receive(event: ReturnType<typeof JSON.parse>): void {
-    this.#latest.set(event.event, event);
+    this.#latest.set(event.event, event).set(`${event.event} ${event.logId}`, event);
     const key = `${event.kind} ${event.logId}`;
     if (event.error !== undefined) this.#log(JSON.stringify(event.error));
     if (event.event === 'cleared') this.active.delete(key);
