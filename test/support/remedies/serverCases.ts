@@ -55,7 +55,7 @@ export const SERVER_CASES: readonly NativeCase[] = [
     accident: 'the MetaStore is stopped',
     codes: ['METASTORE_UNREACHABLE'],
     cause: (lab) => lab.must('sandbox kill m1'),
-    tasks: [[/Start the MetaStore with its data/, start('m1')]],
+    tasks: [[/start the MetaStore with its data/, start('m1')]],
   },
   {
     accident: 'the file of a register is damaged',
