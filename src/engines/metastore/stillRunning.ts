@@ -30,7 +30,7 @@ export function assertNotStillRunning({ members, hosts, data, writing }: SeenFro
   if (first === undefined) return;
   const names = suspects.map(({ name }) => name);
   const sign = isQuorum
-    ? `${listed(names)} ${inflect(names.length, 'is', 'are')} running with intact data`
+    ? `${listed(names)} ${inflect(names.length, 'is', 'are')} running with data`
     : `The data of ${listed(names)} changed while it was copied`;
   throw refusal('E_SERVER_ALIVE', {
     message:
