@@ -57,16 +57,15 @@ describeWith(['etcd', 'etcdctl'], 'an etcd member that has skipped writes', () =
   test('has a history that differs from the others, unlike a member that only lags', async () => {
     const etcd = await Etcd.start();
     onTestFinished(() => etcd.stop());
-    const put = (key: string) =>
+    // If the killed member was the leader, etcd answers with an error until it has elected another.
+    const call = (path: string, key: string, name: string) =>
       expect
-        .poll(
-          () => etcd.call('/v3/kv/put', { key: base64(key) }, etcd.endpointOf('m1')).catch(() => undefined),
-          PATIENTLY,
-        )
-        .toBeDefined();
+        .poll(() => etcd.call(path, { key: base64(key) }, etcd.endpointOf(name)), PATIENTLY)
+        .toHaveProperty('header');
+    const put = (key: string) => call('/v3/kv/put', key, 'm1');
     const stop = async (name: string) => {
       // This read waits for the member to catch up, and the defragmentation writes its database to its disk.
-      await etcd.call('/v3/kv/range', { key: base64('/a') }, etcd.endpointOf(name));
+      await call('/v3/kv/range', '/a', name);
       await etcd.call('/v3/maintenance/defragment', {}, etcd.endpointOf(name));
       await etcd.kill(name);
       return await readWriteHistory(databaseFile(etcd.dataDirOf(name)));
