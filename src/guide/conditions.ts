@@ -97,7 +97,10 @@ const CHECKS: {
     ),
 
   metaStore: (wanted, { assessment: { metaStore } }) =>
-    unless(wanted.includes(metaStore.health), `The MetaStore is ${metaStore.health}.`),
+    unless(
+      wanted.includes(metaStore.health),
+      `The MetaStore ${metaStore.isUnusable ? 'cannot be used' : `is ${metaStore.health}`}.`,
+    ),
 
   metaStoreKind: (wanted, { assessment: { metaStore } }) => {
     // A file MetaStore is recovered in the same way whether or not it is accessed over HTTP.

@@ -1,5 +1,6 @@
 import type { Assessment } from '../core/findings/assessment.ts';
 import { describeService } from '../core/findings/service.ts';
+import { nameServerState } from '../core/findings/stateNames.ts';
 import { listOf } from '../core/text.ts';
 import type { DownMember } from '../engines/metastore/downMembers.ts';
 import type { DecideStep } from './format.ts';
@@ -7,6 +8,7 @@ import type { DecideStep } from './format.ts';
 const SERVER_STATES = {
   ok: 'answers',
   unreachable: 'UNREACHABLE',
+  'no access': 'answers, but cannot be used',
   stale: 'answers, but has missed a recovery',
   foreign: 'belongs to another cluster',
   unadmitted: 'answers with a new, empty disk',
@@ -47,9 +49,11 @@ function describeServers({ logServers }: Assessment): string[] {
   const inService = logServers.filter(({ state }) => state !== 'retired');
   const shown = inService.length > MOST_LISTED ? inService.filter(({ state }) => state !== 'ok') : inService;
   return listOf(
-    ...shown.map(({ id, location, state, detail, node }) =>
-      describe(location ? `${id} in ${location}` : id, SERVER_STATES[state], node?.signOfLife ?? detail),
-    ),
+    ...shown.map((server) => {
+      const { id, location, detail, node } = server;
+      const state = SERVER_STATES[nameServerState(server)];
+      return describe(location ? `${id} in ${location}` : id, state, node?.signOfLife ?? detail);
+    }),
     shown.length < inService.length && `healthy servers: ${inService.length - shown.length}`,
   );
 }

@@ -170,6 +170,8 @@ export const assessmentSchema = z.object({
     kind: z.string(),
     /** `health` is also `lost` if the MetaStore is reachable but has lost the chain of a log. */
     ...metaStoreHealthSchema.shape,
+    /** The MetaStore answers, but cannot be used. `health` is then `lost`, although its data may be intact. */
+    isUnusable: z.literal(true).exactOptional(),
     problem: z.string().nullable(),
     /** Restate only: the version of each register. Empty if none can be read. */
     registers: z.record(z.string(), z.number()).exactOptional(),
@@ -182,6 +184,8 @@ export const assessmentSchema = z.object({
        * cluster.
        */
       state: z.enum(['ok', 'unreachable', 'stale', 'foreign', 'unadmitted', 'retired', 'waiting']),
+      /** The server answers, but cannot be used. `state` is then `unreachable`, and `detail` gives the reason. */
+      isUnusable: z.literal(true).exactOptional(),
       /** Absent for a LogServer. */
       kind: z.literal('zookeeper').exactOptional(),
       location: z.string(),

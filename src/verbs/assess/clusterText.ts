@@ -1,6 +1,7 @@
 import { grouped } from '../../core/compare.ts';
 import type { AssessedServer, Assessment } from '../../core/findings/assessment.ts';
 import { ACCESS_CODES } from '../../core/findings/finding.ts';
+import { isBackupUnknown, listSilentMembers, nameServerState } from '../../core/findings/stateNames.ts';
 import { isEnsemble } from '../../core/logletKinds.ts';
 import { describeRates } from '../../core/restate/restore/restoreTime.ts';
 import { versionsText } from '../../core/restate/text.ts';
@@ -47,7 +48,7 @@ export function clusterText(assessment: Assessment, isVerbose = false): string[]
 function metaStoreText({ metaStore, cluster, findings, logs }: Assessment): string[] {
   const { kind, health, members } = metaStore;
   const generation = cluster.generation === null ? '' : `, generation ${cluster.generation.number}`;
-  const silent = members.filter((member) => member.state === 'unreachable').map((member) => member.id);
+  const silent = listSilentMembers(metaStore);
   const missing = silent.length > 0 && silent.length < members.length ? `; ${names(silent)} unreachable` : '';
   const without = logs.filter((log) => log.chainFrom === 'evidence').map((log) => log.logId);
   const wrong = findings.find(({ code }) => code in METASTORE_STATES);
@@ -84,7 +85,7 @@ function serversText({ logServers, findings }: Assessment): string[] {
 }
 
 function statesText(title: string, logServers: readonly AssessedServer[]): string[] {
-  return [...grouped(logServers, ({ state }) => state)].map(([state, servers], index) => {
+  return [...grouped(logServers, nameServerState)].map(([state, servers], index) => {
     const ids = servers.map(serverName);
     const word = state === 'ok' ? 'OK' : state === 'retired' ? 'INFO' : 'WARN';
     const shown = ids.length > 12 ? `${names(ids.slice(0, 12))} and ${ids.length - 12} more` : names(ids);
@@ -100,8 +101,9 @@ function serverName({ id, node }: AssessedServer): string {
   return node === undefined ? id : `${id} (${node.id ?? 'id not known'})`;
 }
 
-function backupText({ backup, findings }: Assessment): string {
-  if (backup.lastVersion === null && findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE'))
+function backupText(assessment: Assessment): string {
+  const { backup, findings } = assessment;
+  if (isBackupUnknown(assessment))
     return 'Backup      WARN  unknown, because the repository could not be read';
   if (backup.lastVersion === null)
     return findings.some(({ code }) => code === 'RESTORE_UNFINISHED')

@@ -2,7 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { parse, stringify } from 'yaml';
+import { replyHttp } from '../../support/answers/proxies.ts';
 import { FORCE, pasteBlock, run, runAndPaste } from '../../support/hosts/disaster.ts';
 import { type Host, until } from '../../support/hosts/host.ts';
 import { Lab } from '../../support/hosts/lab.ts';
@@ -81,6 +83,23 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     for (const one of undo) await one();
     await m2.run('systemctl disable etcd');
     expect(await doctor()).toMatch(/^warning: the unit etcd of m2 is disabled/);
+  });
+
+  test('members that run behind failing sidecars are not replaced', async () => {
+    const config = parse(await readFile(cluster.configFile, 'utf8'));
+    for (const member of config.metaStore.members) {
+      const sidecar = await replyHttp(503, 'no healthy upstream')(member.clientUrl);
+      onTestFinished(() => sidecar.close());
+      member.clientUrl = sidecar.address;
+    }
+    config.metaStore.endpoints = config.metaStore.members.map(({ clientUrl }) => clientUrl);
+    const configFile = `${cluster.configFile}.sidecars`;
+    await writeFile(configFile, stringify(config));
+    expect(JSON.parse((await run({ lab, configFile }, FORCE)).stdout).error).toMatchObject({
+      code: 'E_SERVER_ALIVE',
+      message: expect.stringMatching(/running with data.*503/),
+    });
+    await expectWhole();
   });
 
   test('a survivor that cannot be reached or read is not taken for a lost one', async () => {

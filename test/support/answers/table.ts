@@ -1,4 +1,4 @@
-import { writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
@@ -139,10 +139,13 @@ export const ANSWERS = {
 const FALSE_CLAIMS = [
   /\bLOST\b|_LOST\b|(?<![Nn]othing |If it )\b(is|are|was) lost|has no chain|lost its majority|no working majority/,
   /\b(is|are) empty|STARTED_EMPTY|No log is known|holds no |has no (archived|restore point|backup)/,
+  /WARN +unreachable:/,
   /BACKUP_MISSING|ARCHIVE_MISSING|Backup +none|none is backed up/,
   /LOGLET_UNSEALABLE|UNDER_REPLICATED|SERVER_UNREACHABLE:|MetaStore does not answer \(|members? .* not answer/,
   /^[Nn]ext: .*(force-new-cluster|rebuild-metastore|--accept-loss|retire|restore --to|empty-nodes)/m,
 ];
+
+const FALSE_LABEL = /MetaStore \([\w-]+\): lost|Backup: none|[ >]unreachable<\/span>/;
 
 export interface Service {
   readonly answers: Record<string, Cell>;
@@ -197,12 +200,14 @@ async function checkCell(
   const file = sandbox.file('through-proxies.yaml');
   await writeFile(file, stringify(config));
 
+  const page = sandbox.file('assessment.html');
   const { recoveries } = service;
   for (const command of cause === undefined ? checks : [...checks, ...recoveries]) {
     const { code, stdout, stderr } = await sandbox.run([
       ...command.replace('INTO', sandbox.file('into')).split(' '),
       '--config',
       file,
+      ...(command === 'assess' ? ['--html', page] : []),
     ]);
     // The title of a proposed playbook lists every case that it covers.
     const output = `${stdout}\n${stderr}`
@@ -216,6 +221,8 @@ async function checkCell(
     if (!service.mayPass?.includes(command)) expect.soft(code, label).not.toBe(0);
     expect.soft(output, label).toMatch(cause);
     for (const claim of FALSE_CLAIMS) expect.soft(output, label).not.toMatch(claim);
+    if (command === 'assess')
+      expect.soft(FALSE_LABEL.exec(await readFile(page, 'utf8'))?.[0]).toBeUndefined();
   }
 }
 

@@ -39,6 +39,7 @@ export function buildReport(input: ReportInput): Assessment {
   const { state, findings, takenAt } = input;
   const logs = state.logs.map((log) => reportLog(log, input));
   const hasLostLog = findings.some((finding) => finding.code === 'METASTORE_LOST');
+  const isUnusable = findings.some((finding) => finding.code === 'METASTORE_ACCESS_FAILED');
   const { problem, accessFailure: _, ...metaStore } = state.metaStore;
   const reported = findings.map(reportFinding);
   return {
@@ -48,6 +49,7 @@ export function buildReport(input: ReportInput): Assessment {
       ...metaStore,
       // A MetaStore that is reachable but has lost a chain must not be reported as healthy.
       ...(hasLostLog && { health: 'lost' }),
+      ...(isUnusable && { isUnusable: true }),
       problem: problem ?? null,
     },
     logServers: [...state.servers.values()].map(reportServer),
@@ -72,9 +74,11 @@ function decideVerdict(state: ClusterState, findings: readonly Finding[]): Asses
 function reportServer({ server, state }: ServerView): Assessment['logServers'][number] {
   const { answer, serverId, location, kind } = server;
   const generation = answer.kind === 'silent' ? undefined : answer.status.generation;
+  const hasAnswered = answer.kind === 'silent' && answer.accessFailure !== undefined;
   return {
     id: serverId,
     state,
+    ...(state === 'unreachable' && hasAnswered && { isUnusable: true }),
     ...(kind && { kind }),
     location,
     generation: generation ?? null,

@@ -1,6 +1,7 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import type { Assessment } from '../../../core/findings/assessment.ts';
 import { isFull } from '../../../core/findings/metaStore.ts';
+import { isStoreHidden } from '../../../core/findings/restate/checks/metaStore.ts';
 import { judgeCluster, reportFindings, runRestateChecks } from '../../../core/findings/restate/findings.ts';
 import { assessLog, assessPartitions } from '../../../core/findings/restate/report.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
@@ -94,6 +95,8 @@ export async function assessOnce(
   });
   const revised = await withRepository(context, { observation, findings: checked });
   const findings = [...revised, ...(reads?.report(revised) ?? [])];
+  const isUnusable =
+    store.state !== 'serves' && isStoreHidden({ ...state, storeAccessFailure: store.accessFailure });
   const assessment: Assessment = {
     cluster: {
       id: rebuilt.identity?.fingerprint.toString() ?? 'unknown',
@@ -102,6 +105,7 @@ export async function assessOnce(
       generation: null,
     },
     ...state,
+    ...(isUnusable && { metaStore: { ...state.metaStore, isUnusable } }),
     // The logs that such nodes report are empty or belong to another cluster, and their verdicts would
     // mislead.
     ...(findings.some(({ code }) => code === 'CLUSTER_LOST') && { logs: [], partitions: [] }),

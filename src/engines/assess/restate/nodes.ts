@@ -113,7 +113,13 @@ function assessServer(
     const { reason: detail, accessFailure } = answer;
     const sign = evidence.signsOfLife?.find((one) => one.nodeId === id && showsParticipation(one));
     const signs = omitUndefined({ signOfLife: sign && describeSign(sign), accessFailure });
-    return { ...head, state: 'unreachable', detail, node: { ...node, ...signs } };
+    return {
+      ...head,
+      state: 'unreachable',
+      ...(accessFailure && { isUnusable: true }),
+      detail,
+      node: { ...node, ...signs },
+    };
   }
   if (isForeign(observed, rebuilt))
     return { ...head, state: 'foreign', detail: `fingerprint ${cachedNodes(observed)?.fingerprint}`, node };

@@ -1,6 +1,12 @@
 import { fractionOf, MARKS, marksIn, type Part, type Picture } from '../../../cli/picture/picture.ts';
 import { grouped } from '../../../core/compare.ts';
 import type { AssessedServer, Assessment } from '../../../core/findings/assessment.ts';
+import {
+  isBackupUnknown,
+  nameMemberState,
+  nameMetaStoreHealth,
+  nameServerState,
+} from '../../../core/findings/stateNames.ts';
 import { durationText, interval } from '../../../core/text.ts';
 import { html, inline, type Markup, type Tone } from './markup.ts';
 
@@ -19,7 +25,7 @@ export function overviewFigure(assessment: Assessment): Markup {
   const caption = 'The servers by zone, the MetaStore and the backup.';
   return html`<figure aria-label="${caption}"><div class="boxes">${zoneBoxes(assessment)}</div><div class="boxes">${[
     metaStoreBox(assessment),
-    backupBox(assessment),
+    isBackupUnknown(assessment) ? box('warn', 'Backup: unknown', []) : backupBox(assessment),
   ]}</div></figure>\n`;
 }
 
@@ -30,19 +36,22 @@ function zoneBoxes({ logServers }: Assessment): Markup[] {
     const inService = servers.filter(({ state }) => state !== 'retired');
     const working = inService.filter(({ state }) => state === 'ok').length;
     const tone = working === inService.length ? 'good' : working === 0 ? 'bad' : 'warn';
-    const chips = servers.map(({ id, state }) => chip(SERVER_TONES[state], id, state));
+    const chips = servers.map((server) =>
+      chip(SERVER_TONES[server.state], server.id, nameServerState(server)),
+    );
     return box(tone, zone === '' ? 'LogServers' : `Zone ${zone}`, chips);
   });
 }
 
-function metaStoreBox({ metaStore: { kind, health, members } }: Assessment): Markup {
+function metaStoreBox({ metaStore }: Assessment): Markup {
+  const { kind, health, members } = metaStore;
   const tone = ({ ok: 'good', degraded: 'warn', lost: 'bad' } as const)[health];
   // A member of a lost MetaStore may be running with no data, so it must not look healthy.
   const running: Tone = health === 'lost' ? 'quiet' : 'good';
-  const chips = members.map(({ id, state }) =>
-    state === 'unreachable' ? chip('bad', id, state) : chip(running, id, 'reachable'),
+  const chips = members.map((member) =>
+    chip(member.state === 'ok' ? running : 'bad', member.id, nameMemberState(member, metaStore)),
   );
-  return box(tone, `MetaStore (${kind}): ${health}`, chips);
+  return box(tone, `MetaStore (${kind}): ${nameMetaStoreHealth(metaStore)}`, chips);
 }
 
 function backupBox({ backup: { lastVersion, behind, ageSeconds }, restorePoint }: Assessment): Markup {

@@ -1,5 +1,11 @@
 import type { AssessedLog, Assessment } from '../../../core/findings/assessment.ts';
 import { describeService } from '../../../core/findings/service.ts';
+import {
+  isBackupUnknown,
+  listSilentMembers,
+  nameMetaStoreHealth,
+  nameServerState,
+} from '../../../core/findings/stateNames.ts';
 import { versionsText } from '../../../core/restate/text.ts';
 import { durationText, inflect, intervals, momentText, names } from '../../../core/text.ts';
 import { logPicture, takingText } from '../logText.ts';
@@ -92,9 +98,10 @@ function nextSteps({ causes, verdict }: Assessment): Markup {
 
 const HEALTH = { ok: 'good', degraded: 'warn', lost: 'bad' } as const;
 
-function partsTable({ metaStore, logServers, backup }: Assessment): Markup {
-  const { kind, health, members, problem, registers } = metaStore;
-  const silent = members.filter((one) => one.state === 'unreachable').map((one) => one.id);
+function partsTable(assessment: Assessment): Markup {
+  const { metaStore, logServers } = assessment;
+  const { kind, health, problem, registers } = metaStore;
+  const silent = listSilentMembers(metaStore);
   const answering = logServers.filter((one) => one.state === 'ok').length;
   const about = [
     kind,
@@ -105,18 +112,24 @@ function partsTable({ metaStore, logServers, backup }: Assessment): Markup {
   return table(
     ['Part', 'State', ''],
     [
-      ['MetaStore', pill(HEALTH[health], health), about.filter((one) => one !== '').join('; ')],
+      [
+        'MetaStore',
+        pill(HEALTH[health], nameMetaStoreHealth(metaStore)),
+        about.filter((one) => one !== '').join('; '),
+      ],
       [
         'LogServers',
         answering === logServers.length ? pill('good', 'ok') : pill('warn', 'attention'),
         `${answering} of ${logServers.length} are reachable and in the current generation`,
       ],
-      ['Backup', ...backupCells(backup)],
+      ['Backup', ...backupCells(assessment)],
     ],
   );
 }
 
-function backupCells({ lastVersion, behind, ageSeconds }: Assessment['backup']): Cell[] {
+function backupCells(assessment: Assessment): Cell[] {
+  const { lastVersion, behind, ageSeconds } = assessment.backup;
+  if (isBackupUnknown(assessment)) return [pill('warn', 'unknown'), 'The repository could not be read.'];
   if (lastVersion === null) return [pill('quiet', 'none'), 'No snapshot of a chain was found.'];
   const age = ageSeconds === null ? '' : `, ${durationText(ageSeconds * 1_000)} old`;
   return behind !== null && behind > 0
@@ -128,9 +141,14 @@ function backupCells({ lastVersion, behind, ageSeconds }: Assessment['backup']):
 function serversTable({ logServers }: Assessment): Markup {
   return table(
     ['Server', 'State', 'Where', 'Detail'],
-    logServers.flatMap(({ id, state, location, detail = '' }) =>
-      state === 'ok' || state === 'retired' ? [] : [[id, pill('warn', state), location, detail]],
-    ),
+    logServers
+      .filter(({ state }) => state !== 'ok' && state !== 'retired')
+      .map((server) => [
+        server.id,
+        pill('warn', nameServerState(server)),
+        server.location,
+        server.detail ?? '',
+      ]),
   );
 }
 

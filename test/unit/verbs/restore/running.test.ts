@@ -286,6 +286,23 @@ test.each([false, true])(
   },
 );
 
+test.each(['moments/', 'restore-points/', `clusters/${CLUSTER_ID}/data/`])(
+  'the empty servers of a total loss are not admitted while %s cannot be listed',
+  async (denied) => {
+    const { site } = await lostSite();
+    const { repository } = site.world;
+    const restricted = withMethods(repository, {
+      async *list(prefix) {
+        if (prefix.startsWith(denied))
+          throw new PortError('denied', { subject: 'list', message: 'AccessDenied' });
+        yield* repository.list(prefix);
+      },
+    });
+    const { next } = await assess(site.open((port) => (port === repository ? restricted : port)).cluster);
+    expect(next).toMatchObject({ because: 'REPOSITORY_UNREACHABLE', command: { verb: 'doctor' } });
+  },
+);
+
 test('a log that automation has created again never takes the place of the lost one in the backups', async () => {
   const { site } = await lostSite();
   for (const server of site.world.servers.keys()) await admit(site.open().cluster, server);

@@ -159,7 +159,11 @@ const registersDiffer: Check<RestateState> = ({ problems, metaStore, renamed }) 
     : problems.map((message) => ({ code: 'REGISTERS_DIFFER', message }));
 
 /** Whether the store could not be read only because this machine was refused. */
-function isStoreHidden({ storeAccessFailure, logServers, metaStore }: RestateState): boolean {
+export function isStoreHidden({
+  storeAccessFailure,
+  logServers,
+  metaStore,
+}: Pick<RestateState, 'storeAccessFailure' | 'logServers' | 'metaStore'>): boolean {
   if (metaStore.kind === 'etcd') return storeAccessFailure !== undefined;
   const isRefused = logServers.some(({ node }) => node?.accessFailure !== undefined);
   return isRefused && logServers.every(({ state }) => state === 'unreachable');

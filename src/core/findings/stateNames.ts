@@ -1,0 +1,39 @@
+import type { AssessedServer, Assessment } from './assessment.ts';
+
+/*
+ * Scripts rely on the values of `health` and `state`, which only say that a service cannot be used. People must
+ * also see whether it has answered, so every report takes its words from here.
+ */
+
+const NO_ACCESS = 'no access';
+
+export function nameMetaStoreHealth({ health, isUnusable }: Assessment['metaStore']): string {
+  return isUnusable ? NO_ACCESS : health;
+}
+
+export function nameMemberState(
+  { state, obstacle }: Assessment['metaStore']['members'][number],
+  { isUnusable, members }: Assessment['metaStore'],
+): 'reachable' | 'unreachable' | typeof NO_ACCESS {
+  if (state === 'ok') return 'reachable';
+  // Only etcd and ZooKeeper give a reason for each member.
+  const isRefused = isUnusable && members.every((member) => member.obstacle === undefined);
+  return obstacle !== undefined || isRefused ? NO_ACCESS : state;
+}
+
+export function listSilentMembers(metaStore: Assessment['metaStore']): string[] {
+  const silent = metaStore.members.filter((member) => nameMemberState(member, metaStore) === 'unreachable');
+  return silent.map(({ id }) => id);
+}
+
+export function nameServerState({
+  state,
+  isUnusable,
+}: AssessedServer): AssessedServer['state'] | typeof NO_ACCESS {
+  return isUnusable ? NO_ACCESS : state;
+}
+
+/** Whether a backup may exist although none was found. */
+export function isBackupUnknown({ backup, findings }: Assessment): boolean {
+  return backup.lastVersion === null && findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE');
+}
