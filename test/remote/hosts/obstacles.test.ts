@@ -90,6 +90,7 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     for (const member of config.metaStore.members) {
       const sidecar = await replyHttp(503, 'no healthy upstream')(member.clientUrl);
       onTestFinished(() => sidecar.close());
+      member.host ??= new URL(member.clientUrl).hostname;
       member.clientUrl = sidecar.address;
     }
     config.metaStore.endpoints = config.metaStore.members.map(({ clientUrl }) => clientUrl);
