@@ -11,10 +11,10 @@ export function limitRequests(repository: Repository, most: number): Repository 
   return withMethods(repository, {
     get: (key) => turns.take(() => repository.get(key)),
     putIfAbsent: (...args) => turns.take(() => repository.putIfAbsent(...args)),
-    async *list(prefix) {
+    async *list(prefix, range) {
       // Hold a concurrency slot only for the first key, and release it before yielding: the caller may need a
       // slot to process a key.
-      const keys = repository.list(prefix)[Symbol.asyncIterator]();
+      const keys = repository.list(prefix, range)[Symbol.asyncIterator]();
       try {
         for (let key = await turns.take(() => keys.next()); key.done !== true; key = await keys.next())
           yield key.value;

@@ -2,6 +2,7 @@ import type { Decoded } from '../core/codec/chain.ts';
 import { isPortError, UnknownVersion } from '../core/errors.ts';
 import { capital } from '../core/text.ts';
 import { TaskPool } from '../system/concurrency.ts';
+import type { KeyRange } from './keyRange.ts';
 
 /**
  * A place for backups: immutable objects under keys. Every call may throw `PortError`. Keys are relative
@@ -41,8 +42,8 @@ export interface Repository {
    */
   get(key: string): Promise<Uint8Array | undefined>;
 
-  /** Keys that start with the prefix, ascending. Strongly consistent. */
-  list(prefix: string): AsyncIterable<string>;
+  /** The keys that start with the prefix and are within the range, ascending. Strongly consistent. */
+  list(prefix: string, range?: KeyRange): AsyncIterable<string>;
 
   /** Idempotent. Throws `denied` for an object that is still within its retention period. */
   delete(key: string): Promise<void>;

@@ -103,6 +103,17 @@ export function repositoryContract(name: string, start: () => Promise<Repository
       expect(await collect(repository.list('none/'))).toEqual([]);
     });
 
+    test('lists only the keys between two bounds, which need not exist', async () => {
+      const keys = ['r/a/1', 'r/a/3', 'r/b/1', 'r/b/3', 'r/c/1'];
+      for (const key of [...keys, 's/1']) await repository.putIfAbsent(key, bytes(key));
+      const list = (range) => collect(repository.list('r/', range));
+      expect(await list({ after: 'r/a/2' })).toEqual(keys.slice(1));
+      expect(await list({ before: 'r/b/2' })).toEqual(keys.slice(0, 3));
+      expect(await list({ after: 'r/a/3', before: 'r/c/1' })).toEqual(['r/b/1', 'r/b/3']);
+      expect(await list({ after: 'r/b/' })).toEqual(keys.slice(2));
+      expect(await list({ after: 'r/d' })).toEqual([]);
+    });
+
     test('deletes a key, and ignores a key that does not exist', async () => {
       await repository.putIfAbsent('a/k', bytes('x'));
       await repository.delete('a/k');

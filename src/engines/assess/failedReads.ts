@@ -19,9 +19,9 @@ export class WatchedReads {
     const record = (key: string, error: unknown): never => this.#record(key, error);
     this.view = withMethods(repository, {
       get: (key) => repository.get(key).catch((error: unknown) => record(key, error)),
-      async *list(prefix) {
+      async *list(prefix, range) {
         try {
-          yield* repository.list(prefix);
+          yield* repository.list(prefix, range);
         } catch (error) {
           record(prefix, error);
         }

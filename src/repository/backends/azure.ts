@@ -6,6 +6,7 @@ import {
   type ContainerClient,
   StorageSharedKeyCredential,
 } from '@azure/storage-blob';
+import { omitUndefined } from '../../core/compare.ts';
 import { messageOf, PortError } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
 import { filesNow } from '../../system/files.ts';
@@ -20,6 +21,7 @@ import {
   type BucketOptions,
   BucketRepository,
   type Page,
+  type PageRequest,
   type Part,
   type StagedPart,
   type Upload,
@@ -171,12 +173,12 @@ class AzureClient implements BucketClient {
     });
   }
 
-  async list(prefix: string, token: string | undefined, { signal, progress }: Attempt): Promise<Page> {
+  async list({ prefix, token, after, size }: PageRequest, { signal, progress }: Attempt): Promise<Page> {
     // A page can have several megabytes. The SDK passes `requestOptions` on to its HTTP client.
     const options = { prefix, abortSignal: signal, requestOptions: { onDownloadProgress: () => progress() } };
     const pages = this.#container
-      .listBlobsFlat(options)
-      .byPage(token === undefined ? {} : { continuationToken: token });
+      .listBlobsFlat({ ...options, ...omitUndefined({ startFrom: after }) })
+      .byPage(omitUndefined({ continuationToken: token, maxPageSize: size }));
     for await (const { segment, continuationToken } of pages)
       return { names: segment.blobItems.map(({ name }) => name), next: continuationToken || undefined };
     return { names: [], next: undefined };

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { toBuffer } from '../../core/codec/common.ts';
 import { ignorePortError, isPortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
+import { choosePageSize, isBeyond, isInRange, type KeyRange } from '../keyRange.ts';
 import {
   assertRepositoryKey,
   type ByteRange,
@@ -57,6 +58,14 @@ export interface Page {
   readonly next: string | undefined;
 }
 
+export interface PageRequest {
+  readonly prefix: string;
+  readonly token?: string | undefined;
+  /** The service may leave out the names up to this one. */
+  readonly after?: string | undefined;
+  readonly size?: number | undefined;
+}
+
 /**
  * The requests of one service. Each method tries once, and throws the SDK's own errors. A missing object is a
  * normal result, but a missing bucket is an error.
@@ -74,7 +83,7 @@ export interface BucketClient extends Service {
   joinParts(upload: Upload, parts: readonly StagedPart[], attempt: Attempt): Promise<void>;
   abortUpload?(upload: Upload, attempt: Attempt): Promise<void>;
   read(name: string, attempt: Attempt, range?: ByteRange): Promise<Uint8Array | undefined>;
-  list(prefix: string, token: string | undefined, attempt: Attempt): Promise<Page>;
+  list(request: PageRequest, attempt: Attempt): Promise<Page>;
   remove(name: string, attempt: Attempt): Promise<void>;
   modifiedAt(name: string, attempt: Attempt): Promise<number | undefined>;
   /** Returns the properties of this bucket that break the repository's guarantees, in whole sentences. */
@@ -175,15 +184,29 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
     return { digest, tag };
   }
 
-  async *list(prefix: string): AsyncIterable<string> {
+  async *list(prefix: string, range?: KeyRange): AsyncIterable<string> {
+    const bounds = this.toNames(range);
     let token: string | undefined;
-    do {
-      const page = await this.requests.read(`list ${this.prefix}${prefix}`, (attempt) =>
-        this.client.list(this.prefix + prefix, token, attempt),
+    for (let pages = 0; pages === 0 || token !== undefined; pages += 1) {
+      const request = {
+        prefix: this.prefix + prefix,
+        token,
+        after: bounds.after,
+        size: choosePageSize(pages, range),
+      };
+      const page = await this.requests.read(`list ${request.prefix}`, (attempt) =>
+        this.client.list(request, attempt),
       );
-      for (const name of page.names) yield name.slice(this.prefix.length);
+      for (const name of page.names) {
+        if (isBeyond(name, bounds)) return;
+        if (isInRange(name, bounds)) yield name.slice(this.prefix.length);
+      }
       token = page.next;
-    } while (token !== undefined);
+    }
+  }
+
+  protected toNames({ after, before }: KeyRange = {}): KeyRange {
+    return { after: after && this.prefix + after, before: before && this.prefix + before };
   }
 
   delete(key: string): Promise<void> {

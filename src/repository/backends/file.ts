@@ -14,6 +14,7 @@ import {
   makeDirectory,
   replaceFile,
 } from '../../system/durableFile.ts';
+import { isBeyond, isInRange, type KeyRange } from '../keyRange.ts';
 import {
   isRepositoryKey,
   type ObjectPart,
@@ -81,10 +82,10 @@ class FileRepository implements Repository {
     }
   }
 
-  async *list(prefix: string): AsyncIterable<string> {
+  async *list(prefix: string, range: KeyRange = {}): AsyncIterable<string> {
     // Start at the prefix's last directory. Descending from the root would read the names of all logs once
     // for each log.
-    yield* this.#below(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix);
+    yield* this.#below(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix, range);
   }
 
   async delete(key: string): Promise<void> {
@@ -127,13 +128,17 @@ class FileRepository implements Repository {
    * Yields keys in ascending order, one directory at a time, so only the directories along one path are held
    * in memory.
    */
-  async *#below(parent: string, prefix: string): AsyncIterable<string> {
+  async *#below(parent: string, prefix: string, range: KeyRange): AsyncIterable<string> {
     const names = await this.#names(parent);
     if (names.length === 0) await this.#assertExists(`list ${prefix}`);
     for (const name of names) {
       const key = parent + name;
       if (!key.startsWith(prefix)) continue;
-      if (name.endsWith('/')) yield* this.#below(key, prefix);
+      if (isBeyond(key, range)) return;
+      const isDirectory = name.endsWith('/');
+      const holdsStart = isDirectory && range.after?.startsWith(key);
+      if (!isInRange(key, range) && !holdsStart) continue;
+      if (isDirectory) yield* this.#below(key, prefix, range);
       else yield key;
     }
   }

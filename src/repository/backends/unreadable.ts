@@ -12,7 +12,10 @@ interface Store {
   readonly requests: Pick<Requester, 'read'>;
   readonly client: Pick<Service, 'describe'> & {
     read(name: string, attempt: Attempt): Promise<Uint8Array | undefined>;
-    list(prefix: string, token: undefined, attempt: Attempt): Promise<{ readonly names: readonly string[] }>;
+    list(
+      request: { readonly prefix: string },
+      attempt: Attempt,
+    ): Promise<{ readonly names: readonly string[] }>;
   };
   readonly prefix: string;
 }
@@ -74,7 +77,7 @@ async function servesOthers({ requests, client, prefix }: Store, key: string): P
   const tried = new Set<string>();
   for (const folder of [key.slice(0, key.lastIndexOf('/') + 1), '']) {
     const page = await ignorePortError(() =>
-      requests.read(`list ${folder}`, (one) => client.list(prefix + folder, undefined, one)),
+      requests.read(`list ${folder}`, (one) => client.list({ prefix: prefix + folder }, one)),
     );
     if (page === undefined) return false;
     for (const name of page.names.filter((one) => one !== prefix + key && !tried.has(one))) {

@@ -139,8 +139,8 @@ interface HiddenKeys {
 export function hideObjects(repository: Repository, hidden: HiddenKeys): Repository {
   return withMethods(repository, {
     get: async (key) => (hidden.has(key) ? undefined : await repository.get(key)),
-    async *list(prefix) {
-      for await (const key of repository.list(prefix)) if (!hidden.has(key)) yield key;
+    async *list(prefix, range) {
+      for await (const key of repository.list(prefix, range)) if (!hidden.has(key)) yield key;
     },
     putIfAbsent: async (key, bytes, digest) => {
       if (!hidden.has(key)) return await repository.putIfAbsent(key, bytes, digest);

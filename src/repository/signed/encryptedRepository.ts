@@ -1,5 +1,6 @@
 import { ignorePortError, PortError } from '../../core/errors.ts';
 import { joinBuffers } from '../../system/largeObjects.ts';
+import type { KeyRange } from '../keyRange.ts';
 import type { Locks, ObjectLocation, Repository, RepositoryGuarantees } from '../repository.ts';
 import type { AgeKeys } from './age.ts';
 
@@ -65,8 +66,8 @@ export class EncryptedRepository implements Repository {
     throw new PortError('corrupt', { subject: `read ${key}`, message: opened });
   }
 
-  list(prefix: string): AsyncIterable<string> {
-    return this.#inner.list(prefix);
+  list(prefix: string, range?: KeyRange): AsyncIterable<string> {
+    return this.#inner.list(prefix, range);
   }
 
   delete(key: string): Promise<void> {

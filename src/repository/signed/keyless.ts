@@ -1,5 +1,6 @@
 import { DrError, ignoreDrError } from '../../core/errors.ts';
 import { withMethods } from '../../system/ports.ts';
+import type { KeyRange } from '../keyRange.ts';
 import type { Repository } from '../repository.ts';
 import { splitName } from './names.ts';
 
@@ -10,14 +11,18 @@ import { splitName } from './names.ts';
  */
 export function keyless(repository: Repository): Repository {
   if (repository.signed !== undefined) return repository;
-  return withMethods(repository, { list: (prefix) => unsignedNames(repository, prefix) });
+  return withMethods(repository, { list: (prefix, range) => unsignedNames(repository, prefix, range) });
 }
 
-async function* unsignedNames(repository: Repository, prefix: string): AsyncIterable<string> {
+async function* unsignedNames(
+  repository: Repository,
+  prefix: string,
+  range?: KeyRange,
+): AsyncIterable<string> {
   const isOfOne = clusterIn(prefix) !== undefined;
   const unsigned = new Set<string | undefined>();
   let hasSigned = false;
-  for await (const name of repository.list(prefix)) {
+  for await (const name of repository.list(prefix, range)) {
     const cluster = clusterIn(name);
     if (splitName(name) === undefined) {
       unsigned.add(cluster);

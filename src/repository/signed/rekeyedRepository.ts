@@ -1,3 +1,4 @@
+import type { KeyRange } from '../keyRange.ts';
 import type { Locks, ObjectLocation, Repository, RepositoryGuarantees } from '../repository.ts';
 import type { SignedRepository } from './signedRepository.ts';
 
@@ -45,8 +46,8 @@ export class RekeyedRepository implements Repository {
     return await (await this.#source.forReading()).get(key);
   }
 
-  async *list(prefix: string): AsyncIterable<string> {
-    yield* (await this.#source.forReading()).list(prefix);
+  async *list(prefix: string, range?: KeyRange): AsyncIterable<string> {
+    yield* (await this.#source.forReading()).list(prefix, range);
   }
 
   async probe(): Promise<RepositoryGuarantees> {

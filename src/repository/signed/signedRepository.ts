@@ -1,6 +1,7 @@
 import { PortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { joinBuffers } from '../../system/largeObjects.ts';
+import { isInRange, type KeyRange } from '../keyRange.ts';
 import {
   assertRepositoryKey,
   isProbe,
@@ -108,12 +109,12 @@ export class SignedRepository implements Repository {
     return await this.#firstAt(key, (location) => this.#read(key, location));
   }
 
-  async *list(prefix: string): AsyncIterable<string> {
+  async *list(prefix: string, range?: KeyRange): AsyncIterable<string> {
     const retained = await this.#retainedObjects();
     let last = { key: '', name: '' };
-    for await (const name of this.#inner.list(prefix)) {
+    for await (const name of this.#inner.list(prefix, range)) {
       const key = isProbe(name) ? name : this.#keyOf(name, retained, prefix);
-      if (key === undefined || !key.startsWith(prefix)) continue;
+      if (key === undefined || !key.startsWith(prefix) || !isInRange(key, range)) continue;
       // A key appears twice if two trusted keys each wrote it, or if someone stored it under a slightly
       // altered name.
       if (key === last.key) for (const one of [last.name, name]) this.#isExact(one);

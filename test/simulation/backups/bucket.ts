@@ -4,6 +4,7 @@ import type { StoreFailure } from '../../../src/repository/backends/bucketFailur
 import type { Attempt } from '../../../src/repository/backends/progress.ts';
 import { download } from '../../../src/repository/backends/unreadable.ts';
 import { ensureRepositoryIdentity } from '../../../src/repository/identity.ts';
+import { isInRange } from '../../../src/repository/keyRange.ts';
 import { objectOfKey } from '../../../src/repository/native/data/format.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { failure } from '../sim/network.ts';
@@ -98,8 +99,8 @@ export class Bucket {
         this.damage.get(key)?.kind === 'aborted'
           ? this.#download(key)
           : call(`get ${key}`, () => this.#get(key)),
-      async *list(prefix) {
-        yield* await list(prefix);
+      async *list(prefix, range) {
+        yield* (await list(prefix)).filter((key) => isInRange(key, range));
       },
       delete: (key) => call(`delete ${key}`, () => this.#delete(key)),
       storedAt: async (key) => this.#objects.get(key)?.storedAt,

@@ -1,3 +1,4 @@
+import { isInRange } from '../../../src/repository/keyRange.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { failure, type Network } from './network.ts';
@@ -73,7 +74,8 @@ export class SimRepository {
       putIfAbsent: (key, bytes) => call(`putIfAbsent ${key}`, () => this.#putIfAbsent(key, bytes)),
       put: (key, bytes) => call(`put ${key}`, () => objects.put(key, bytes)),
       get: (key) => call(`get ${key}`, () => this.#get(key)),
-      list: (prefix) => listed(() => call(`list ${prefix}`, () => this.#keys(prefix))),
+      list: (prefix, range) =>
+        listed(() => call(`list ${prefix}`, () => this.#keys(prefix).filter((key) => isInRange(key, range)))),
       delete: (key) => call(`delete ${key}`, () => objects.delete(key)),
       probe: () => call('probe', () => this.#probe()),
       close: async () => {},

@@ -74,8 +74,8 @@ function faulty(inner: Repository, dice: Dice, share: number) {
     putIfAbsent: (key, bytes) => or(() => inner.putIfAbsent(key, bytes)),
     put: (key, bytes) => or(() => inner.put(key, bytes)),
     get: (key) => or(async () => (strikes() ? someBytes(dice, await inner.get(key)) : inner.get(key))),
-    async *list(prefix) {
-      for await (const key of inner.list(prefix)) {
+    async *list(prefix, range) {
+      for await (const key of inner.list(prefix, range)) {
         if (strikes()) throw anError(dice, told.wild);
         yield strikes() ? `${key}${dice.pick(['', '/', '~', '.json'])}` : key;
       }

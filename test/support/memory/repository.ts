@@ -1,3 +1,4 @@
+import { isInRange, type KeyRange } from '../../../src/repository/keyRange.ts';
 import {
   isRepositoryKey,
   type Repository,
@@ -29,8 +30,8 @@ export class MemoryRepository implements Repository {
     return this.#objects.get(key)?.slice();
   }
 
-  async *list(prefix: string): AsyncIterable<string> {
-    yield* [...this.#objects.keys()].filter((key) => key.startsWith(prefix)).sort();
+  async *list(prefix: string, range?: KeyRange): AsyncIterable<string> {
+    yield* [...this.#objects.keys()].filter((key) => key.startsWith(prefix) && isInRange(key, range)).sort();
   }
 
   async delete(key: string): Promise<void> {

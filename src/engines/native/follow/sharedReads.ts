@@ -26,9 +26,9 @@ export class SharedReads {
     const [previous, documents] = [this.#documents, new Map<string, Uint8Array>()];
     this.#documents = documents;
     return withMethods(repository, {
-      async *list(prefix) {
+      async *list(prefix, range) {
         const root = [chains, data].find((one) => prefix.startsWith(one));
-        if (root === undefined) return yield* repository.list(prefix);
+        if (root === undefined || range !== undefined) return yield* repository.list(prefix, range);
         const toLog = (key: string): string => key.slice(root.length, key.indexOf('/', root.length));
         const shared = prefix === root ? undefined : listings.get(root);
         const listing = shared ?? toArray(repository.list(root)).then((keys) => grouped(keys, toLog));

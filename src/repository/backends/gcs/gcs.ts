@@ -1,4 +1,5 @@
 import { type Bucket, type LifecycleRule, Storage } from '@google-cloud/storage';
+import { omitUndefined } from '../../../core/compare.ts';
 import { messageOf, PortError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import { filesNow } from '../../../system/files.ts';
@@ -13,6 +14,7 @@ import {
   type BucketOptions,
   BucketRepository,
   type Page,
+  type PageRequest,
   type Part,
   type StagedPart,
   type Upload,
@@ -149,12 +151,12 @@ class GcsClient implements BucketClient {
     });
   }
 
-  async list(prefix: string, token: string | undefined, attempt: Attempt): Promise<Page> {
+  async list({ prefix, token, after, size }: PageRequest, attempt: Attempt): Promise<Page> {
     const [files, next] = await this.#bucket(attempt).getFiles({
       prefix,
       autoPaginate: false,
       fields: 'items(name),nextPageToken',
-      ...(token !== undefined && { pageToken: token }),
+      ...omitUndefined({ pageToken: token, startOffset: after, maxResults: size }),
     });
     return { names: files.map(({ name }) => name), next: (next as { pageToken?: string } | null)?.pageToken };
   }
@@ -208,7 +210,7 @@ class GcsClient implements BucketClient {
     } catch (error) {
       const { status, message } = this.describe(error);
       if (status !== 404) throw error;
-      if (!message.includes('No such object')) await this.list(name, undefined, attempt);
+      if (!message.includes('No such object')) await this.list({ prefix: name }, attempt);
       return undefined;
     }
   }

@@ -22,7 +22,15 @@ import { sha256InBackground } from '../../../system/hashing.ts';
 import { joinBuffers } from '../../../system/largeObjects.ts';
 import type { ByteRange, ObjectLocation, TaggedObject } from '../../repository.ts';
 import type { StoreFailure } from '../bucketFailures.ts';
-import type { BucketClient, CopiedPart, Page, Part, StagedPart, Upload } from '../bucketRepository.ts';
+import type {
+  BucketClient,
+  CopiedPart,
+  Page,
+  PageRequest,
+  Part,
+  StagedPart,
+  Upload,
+} from '../bucketRepository.ts';
 import type { Attempt } from '../progress.ts';
 import { createS3Client, createSender, type S3ClientOptions, type Sender } from './client.ts';
 import { describeS3Failure } from './failures.ts';
@@ -233,8 +241,14 @@ export class S3Bucket implements BucketClient {
     return toBytes(await (object.Body as Readable).toArray());
   }
 
-  async list(prefix: string, token: string | undefined, attempt: Attempt): Promise<Page> {
-    const command = new ListObjectsV2Command({ Bucket: this.name, Prefix: prefix, ContinuationToken: token });
+  async list({ prefix, token, after, size }: PageRequest, attempt: Attempt): Promise<Page> {
+    const command = new ListObjectsV2Command({
+      Bucket: this.name,
+      Prefix: prefix,
+      ContinuationToken: token,
+      StartAfter: token === undefined ? after : undefined,
+      MaxKeys: size,
+    });
     const { Contents = [], IsTruncated, NextContinuationToken: next } = await this.send(command, attempt);
     if (IsTruncated === true && next === undefined)
       throw new PortError('corrupt', {

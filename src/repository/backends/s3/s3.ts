@@ -5,6 +5,7 @@ import { DAY_MS } from '../../../core/quantities.ts';
 import { plural } from '../../../core/text.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import { succeeds } from '../../../system/durableFile.ts';
+import type { KeyRange } from '../../keyRange.ts';
 import {
   assertRepositoryKey,
   isProbe,
@@ -153,14 +154,15 @@ class LockedRepository extends S3Repository {
     );
   }
 
-  override async *list(prefix: string): AsyncIterable<string> {
-    const keys = mapAhead(this.versions.histories(this.prefix + prefix), PARALLEL_HEADS, async (history) => {
+  override async *list(prefix: string, range?: KeyRange): AsyncIterable<string> {
+    const histories = this.versions.histories(this.prefix + prefix, this.toNames(range));
+    const keys = mapAhead(histories, PARALLEL_HEADS, async (history) => {
       const key = history.name.slice(this.prefix.length);
       if (history.versions.some((version) => version.isCurrent)) return key;
       return isProbe(key) || (await this.versions.findHidden(history)) === undefined ? undefined : key;
     });
     for await (const key of keys) if (key !== undefined) yield key;
-    if (this.versions.isUnsupported) yield* super.list(prefix);
+    if (this.versions.isUnsupported) yield* super.list(prefix, range);
   }
 
   override async delete(key: string): Promise<void> {

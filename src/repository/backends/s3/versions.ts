@@ -2,6 +2,7 @@ import { ListObjectVersionsCommand } from '@aws-sdk/client-s3';
 import { isPortError, PortError } from '../../../core/errors.ts';
 import { DAY_MS } from '../../../core/quantities.ts';
 import { Semaphore } from '../../../system/concurrency.ts';
+import { choosePageSize, isBeyond, isInRange, type KeyRange } from '../../keyRange.ts';
 import type { Requester } from '../requester.ts';
 import type { S3Bucket } from './bucket.ts';
 import { REPLACEABLE } from './protection.ts';
@@ -70,13 +71,18 @@ export class S3Versions {
   }
 
   /** Yields the objects under a prefix in ascending order. Yields nothing if versions cannot be listed. */
-  async *histories(prefix: string): AsyncIterable<History> {
+  async *histories(prefix: string, range: KeyRange = {}): AsyncIterable<History> {
     let pending: { name: string; versions: Version[] } | undefined;
-    let marker: Marker | undefined = {};
-    for (let isFirst = true; marker !== undefined; isFirst = false) {
-      const page = await this.#page(prefix, marker, isFirst);
+    let marker: Marker | undefined = { KeyMarker: range.after };
+    for (let pages = 0; marker !== undefined; pages += 1) {
+      const page = await this.#page(
+        prefix,
+        { ...marker, MaxKeys: choosePageSize(pages, range) },
+        pages === 0,
+      );
       if (page === undefined) return;
       for (const { Key: name = '', VersionId: id, LastModified, IsLatest } of page.Versions ?? []) {
+        if (!isInRange(name, range)) continue;
         // The versions of one object can span pages, so an object is complete only when the next one begins.
         if (pending !== undefined && pending.name !== name) yield pending;
         if (pending?.name !== name) pending = { name, versions: [] };
@@ -89,7 +95,8 @@ export class S3Versions {
       const { IsTruncated, NextKeyMarker: KeyMarker, NextVersionIdMarker: VersionIdMarker } = page;
       if (IsTruncated === true && KeyMarker === undefined)
         throw new PortError('corrupt', { subject: 'list', message: 'a truncated page has no marker' });
-      marker = IsTruncated === true ? { KeyMarker, VersionIdMarker } : undefined;
+      const hasMore = IsTruncated === true && !isBeyond(page.Versions?.at(-1)?.Key ?? '', range);
+      marker = hasMore ? { KeyMarker, VersionIdMarker } : undefined;
     }
     if (pending !== undefined) yield pending;
   }
@@ -161,7 +168,7 @@ export class S3Versions {
   }
 }
 
-type Marker = Pick<ListObjectVersionsCommand['input'], 'KeyMarker' | 'VersionIdMarker'>;
+type Marker = Pick<ListObjectVersionsCommand['input'], 'KeyMarker' | 'VersionIdMarker' | 'MaxKeys'>;
 
 export function isVersioned({ id }: Pick<Version, 'id'>): boolean {
   return id !== undefined && id !== 'null';

@@ -1,6 +1,7 @@
 import type { LogId } from '../../../core/ids.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
+import { isInRange } from '../../keyRange.ts';
 import type { Repository } from '../../repository.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import { type ArchiveLocation, listPeriods, readPeriod } from './periods.ts';
@@ -58,10 +59,10 @@ function withScratch(repository: Repository): Repository {
       const bytes = scratch.get(key);
       return bytes === undefined ? await repository.get(key) : Buffer.from(bytes);
     },
-    async *list(prefix) {
-      const own = [...scratch.keys()].filter((key) => key.startsWith(prefix));
-      if (own.length === 0) yield* repository.list(prefix);
-      else yield* [...new Set([...own, ...(await toArray(repository.list(prefix)))])].sort();
+    async *list(prefix, range) {
+      const own = [...scratch.keys()].filter((key) => key.startsWith(prefix) && isInRange(key, range));
+      if (own.length === 0) yield* repository.list(prefix, range);
+      else yield* [...new Set([...own, ...(await toArray(repository.list(prefix, range)))])].sort();
     },
   });
 }

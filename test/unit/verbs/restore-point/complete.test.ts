@@ -29,9 +29,9 @@ async function start() {
   const hooks = { before: async (_key: string): Promise<unknown> => undefined };
   const repository = withMethods(world.repository, {
     putIfAbsent: (key, bytes) => hooks.before(key).then(() => world.repository.putIfAbsent(key, bytes)),
-    async *list(prefix) {
+    async *list(prefix, range) {
       await hooks.before(prefix);
-      yield* world.repository.list(prefix);
+      yield* world.repository.list(prefix, range);
     },
   });
   const archive = new LogArchive({ repository, clusterId: world.clusterId, objectBytes: 1 });

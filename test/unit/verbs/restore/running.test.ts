@@ -292,10 +292,10 @@ test.each(['moments/', 'restore-points/', `clusters/${CLUSTER_ID}/data/`])(
     const { site } = await lostSite();
     const { repository } = site.world;
     const restricted = withMethods(repository, {
-      async *list(prefix) {
+      async *list(prefix, range) {
         if (prefix.startsWith(denied))
           throw new PortError('denied', { subject: 'list', message: 'AccessDenied' });
-        yield* repository.list(prefix);
+        yield* repository.list(prefix, range);
       },
     });
     const { next } = await assess(site.open((port) => (port === repository ? restricted : port)).cluster);

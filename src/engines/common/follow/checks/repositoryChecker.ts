@@ -3,6 +3,7 @@ import { HOUR_MS } from '../../../../core/quantities.ts';
 import type { CheckedCluster } from '../../../../repository/checks/documents.ts';
 import { KnownDamage } from '../../../../repository/checks/knownDamage.ts';
 import { describeProblem, type ObjectProblem } from '../../../../repository/checks/problem.ts';
+import type { KeyRange } from '../../../../repository/keyRange.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { Semaphore } from '../../../../system/concurrency.ts';
 import { type Random, withMethods } from '../../../../system/ports.ts';
@@ -220,15 +221,15 @@ export class CountedRepository {
           this.requests += 1;
           return await repository.storedAt?.(key);
         },
-        list: (prefix) => this.#list(prefix),
+        list: (prefix, range) => this.#list(prefix, range),
       }),
     );
   }
 
-  async *#list(prefix: string): AsyncIterable<string> {
+  async *#list(prefix: string, range?: KeyRange): AsyncIterable<string> {
     this.requests += 1;
     let keys = 0;
-    for await (const key of this.repository.list(prefix)) {
+    for await (const key of this.repository.list(prefix, range)) {
       keys += 1;
       if (keys % KEYS_PER_REQUEST === 0) this.requests += 1;
       yield key;

@@ -1,0 +1,24 @@
+/** The keys between two bounds. Both are exclusive, and neither needs to be the key of an object. */
+export interface KeyRange {
+  readonly after?: string | undefined;
+  readonly before?: string | undefined;
+}
+
+export function isInRange(key: string, { after, before }: KeyRange = {}): boolean {
+  return (after === undefined || key > after) && (before === undefined || key < before);
+}
+
+/** Whether an ascending listing can stop at this key. */
+export function isBeyond(key: string, { before }: KeyRange = {}): boolean {
+  return before !== undefined && key >= before;
+}
+
+const FIRST_PAGE_SIZES = [100, 400];
+
+/**
+ * S3 cannot end a listing at a key, so a listing with an end begins with small pages. `undefined` stands for the
+ * service's largest page.
+ */
+export function choosePageSize(page: number, { before }: KeyRange = {}): number | undefined {
+  return before === undefined ? undefined : FIRST_PAGE_SIZES[page];
+}
