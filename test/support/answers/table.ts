@@ -200,7 +200,7 @@ async function checkCell(
   const file = sandbox.file('through-proxies.yaml');
   await writeFile(file, stringify(config));
 
-  const page = sandbox.file('assessment.html');
+  const page = join(await directoryForTest(), 'assessment.html');
   const { recoveries } = service;
   for (const command of cause === undefined ? checks : [...checks, ...recoveries]) {
     const { code, stdout, stderr } = await sandbox.run([
