@@ -15,6 +15,7 @@ import { writeResults } from './harness/resultsPage.ts';
 import { logletKinds } from './logletKinds.ts';
 import { longChain } from './longChain.ts';
 import { manyLogs } from './manyLogs.ts';
+import { nativeAge } from './nativeAge.ts';
 import { nativeArchive } from './nativeArchive.ts';
 import { rebuild } from './rebuild.ts';
 import { restateArchive } from './restateArchive.ts';
@@ -34,6 +35,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   rebuild,
   forceNewCluster,
   nativeArchive,
+  nativeAge,
   data,
   totalLoss,
   restateArchive,

@@ -15,6 +15,7 @@ export interface NativeFollower {
   readonly pid: number;
   /** Resolves once the follower is healthy, and has archived a moment after this call. */
   caughtUp(): Promise<void>;
+  readLagMs(): Promise<number>;
   stop(): Promise<Trace>;
 }
 
@@ -63,5 +64,9 @@ export async function startNativeFollower(
     await ended;
     return JSON.parse(await readFile(env.REQUEST_TRACE, 'utf8'));
   };
-  return { pid: Number(child.pid), caughtUp, stop };
+  const readLagMs = async (): Promise<number> => {
+    const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+    return 1_000 * Number(/^vlog_dr_archive_lag_seconds (.+)$/m.exec(metrics)?.[1]);
+  };
+  return { pid: Number(child.pid), caughtUp, readLagMs, stop };
 }

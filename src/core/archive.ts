@@ -77,7 +77,7 @@ export function coverageOfAll(objects: readonly DataObject[], spans: readonly Sp
 /**
  * Orders by start, then longest first. The digest breaks ties, so that every reader chooses the same object.
  */
-function byPlace(a: DataObject, b: DataObject): number {
+export function byPlace(a: DataObject, b: DataObject): number {
   return ascending(a.from, b.from) || ascending(b.to, a.to) || ascending(a.sha256, b.sha256);
 }
 

@@ -1,6 +1,7 @@
 import { DrError } from '../core/errors.ts';
 import { type ClusterId, clusterId } from '../core/ids.ts';
 import { createObject, type SnapshotWriter } from './documents.ts';
+import { listFolders } from './folders.ts';
 import {
   CLUSTERS_PREFIX,
   configKey,
@@ -13,7 +14,7 @@ import {
   withDigest,
 } from './native/snapshots/format.ts';
 import type { SnapshotStore } from './native/snapshots/read.ts';
-import { listed, type Repository, readObject } from './repository.ts';
+import { type Repository, readObject } from './repository.ts';
 import { isSigned } from './signed/keyless.ts';
 
 /** Returns the id by which chains refer to the repository, or `undefined` if it has none yet. */
@@ -113,8 +114,8 @@ export async function saveConfig(writer: SnapshotWriter, text: string): Promise<
  * address.
  */
 export async function clustersIn(repository: Repository): Promise<ClusterId[]> {
-  const ids = await listed(repository, CLUSTERS_PREFIX, (key) => key.split('/')[1]);
-  return [...new Set(ids)].map(clusterId);
+  const ids = await listFolders(repository, CLUSTERS_PREFIX, (key) => key.split('/')[1]);
+  return ids.map(clusterId);
 }
 
 /** Damaged configurations are skipped. No prune deletes a configuration. */

@@ -13,7 +13,8 @@ export function isBeyond(key: string, { before }: KeyRange = {}): boolean {
   return before !== undefined && key >= before;
 }
 
-const FIRST_PAGE_SIZES = [100, 400];
+export const FIRST_PAGE_SIZE = 100;
+const FIRST_PAGE_SIZES = [FIRST_PAGE_SIZE, 400];
 
 /**
  * S3 cannot end a listing at a key, so a listing with an end begins with small pages. `undefined` stands for the
@@ -21,4 +22,15 @@ const FIRST_PAGE_SIZES = [100, 400];
  */
 export function choosePageSize(page: number, { before }: KeyRange = {}): number | undefined {
   return before === undefined ? undefined : FIRST_PAGE_SIZES[page];
+}
+
+/** A bound that sorts after every key with this prefix. */
+export function endOfPrefix(prefix: string): string {
+  return `${prefix}~`;
+}
+
+/** Keys that a listing has skipped. */
+export interface UnlistedKeys extends KeyRange {
+  readonly prefix: string;
+  readonly after: string;
 }

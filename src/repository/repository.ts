@@ -1,8 +1,10 @@
 import type { Decoded } from '../core/codec/chain.ts';
 import { isPortError, UnknownVersion } from '../core/errors.ts';
+import type { ClusterId } from '../core/ids.ts';
 import { capital } from '../core/text.ts';
 import { TaskPool } from '../system/concurrency.ts';
 import type { KeyRange } from './keyRange.ts';
+import type { Catalogue } from './native/catalogue/format.ts';
 
 /**
  * A place for backups: immutable objects under keys. Every call may throw `PortError`. Keys are relative
@@ -44,6 +46,12 @@ export interface Repository {
 
   /** The keys that start with the prefix and are within the range, ascending. Strongly consistent. */
   list(prefix: string, range?: KeyRange): AsyncIterable<string>;
+
+  /** Present in a view whose user accepts a summary of a native archive's older objects (`withCatalogue`). */
+  catalogue?(clusterId: ClusterId): Promise<Catalogue | undefined>;
+
+  /** The objects that this view treats as missing (`hideObjects`). */
+  hiddenKeys?(): readonly string[];
 
   /** Idempotent. Throws `denied` for an object that is still within its retention period. */
   delete(key: string): Promise<void>;

@@ -225,7 +225,14 @@ export const assessmentSchema = z.object({
     })
     .exactOptional(),
   /** Only if a follower has archived entries. `lagSeconds` is the lag at the time `checkedAt`. */
-  archive: archiveReportSchema.extend({ checkedAt: z.number(), lagSeconds: z.number() }).exactOptional(),
+  archive: archiveReportSchema
+    .extend({
+      checkedAt: z.number(),
+      /** When the older objects were last listed, if the assessment relied on the catalogue for them. */
+      olderCheckedAt: z.number().exactOptional(),
+      lagSeconds: z.number(),
+    })
+    .exactOptional(),
   /** Restate only, and only if the archive has a restorable moment. */
   restoreTime: restoreTimeSchema.exactOptional(),
   /** The newest run of this machine, if it started within a day and can be resumed. */

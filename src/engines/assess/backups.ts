@@ -1,10 +1,12 @@
 import { ignorePortError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
+import type { ClusterId } from '../../core/ids.ts';
 import { secondsSince } from '../../core/quantities.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
 import { KnownDamage } from '../../repository/checks/knownDamage.ts';
 import { checkPoint } from '../../repository/checks/points.ts';
 import { describeProblem } from '../../repository/checks/problem.ts';
+import { findListedAt } from '../../repository/native/catalogue/store.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
 
@@ -36,7 +38,11 @@ export async function newestPoint(
     const { id, name, at } = newest;
     const ageSeconds = secondsSince(at, now);
     const found = await checkPoint(await KnownDamage.read(repository, cluster), newest);
-    const checked = found && { checkedAt: now, problems: found.map(describeProblem) };
+    const listedAt =
+      typeof cluster === 'bigint'
+        ? undefined
+        : await findListedAt({ repository, clusterId: cluster as ClusterId });
+    const checked = found && { checkedAt: listedAt ?? now, problems: found.map(describeProblem) };
     return { restorePoint: { id, ageSeconds, ...(name !== undefined && { name }), ...checked } };
   } catch {
     return {};

@@ -1,15 +1,11 @@
-import { coverageOf, without } from '../../core/archive.ts';
-import { type Chain, findSegment } from '../../core/chain.ts';
+import { coverageOf } from '../../core/archive.ts';
+import { findSegment } from '../../core/chain.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { findUnrestorable } from '../../core/findings/backups.ts';
 import type { Finding, FindingCode } from '../../core/findings/finding.ts';
-import {
-  type ArchiveState,
-  estimateTotalLoss,
-  findArchiveProblems,
-} from '../../core/findings/native/archive.ts';
+import { estimateTotalLoss, findArchiveProblems } from '../../core/findings/native/archive.ts';
 import {
   adviseRestore,
   dropLogFindings,
@@ -23,12 +19,12 @@ import {
 } from '../../core/findings/native/checks/restores.ts';
 import { isLost } from '../../core/findings/native/checks/segments.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
-import { buildReport, type DataStanding } from '../../core/findings/native/report.ts';
-import { type LogId, MAX_POSITION, type Position } from '../../core/ids.ts';
+import { buildReport } from '../../core/findings/native/report.ts';
+import type { LogId } from '../../core/ids.ts';
 import { isUnfinished } from '../../core/restoreState.ts';
 import { readRestoreState } from '../../log/restoreState.ts';
-import { listStoredSegments } from '../../repository/checks/dataCheck.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
+import { withCatalogue } from '../../repository/native/catalogue/store.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { viewWithBatches } from '../../repository/native/moments/batchedEntries.ts';
 import { sumEnds } from '../../repository/native/succession.ts';
@@ -38,6 +34,7 @@ import { judge } from '../native/observe/clusterState.ts';
 import { lastTestRestore, newestPoint } from './backups.ts';
 import { WatchedReads } from './failedReads.ts';
 import { observeArchive } from './nativeArchive.ts';
+import { assessData } from './nativeData.ts';
 import { assessReplacement, assessRestore, findRestoredCut, readRestoredLogs } from './totalLoss.ts';
 
 interface AssessOptions {
@@ -55,7 +52,8 @@ export async function assessNative(
   given: Cluster,
   { chooseNext = () => null, isRoutine = false }: AssessOptions = {},
 ): Promise<Assessment> {
-  const reads = given.archive && new WatchedReads(given.archive.repository, given.clusterId);
+  const reads =
+    given.archive && new WatchedReads(withCatalogue(given.archive.repository, given.clock), given.clusterId);
   const cluster =
     reads && given.archive ? { ...given, archive: given.archive.withRepository(reads.view) } : given;
   const readRestore = () => ignorePortError(() => readRestoreState(cluster));
@@ -151,54 +149,3 @@ const PASSING: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'SEGMENT_UNDER_REPLICATED',
   'BACKUP_BEHIND',
 ]);
-
-/**
- * Covers the logs that have entries in the repository. It only lists names: the manifests, and one loglet's
- * objects.
- */
-async function assessData(
-  { archive }: Cluster,
-  { logs }: ClusterState,
-  batched: ArchiveState['batched'],
-): Promise<Map<LogId, DataStanding>> {
-  if (archive === undefined) return new Map();
-  const found = await Promise.all(
-    logs.map(async ({ logId, register }) => {
-      // Every repository failure is reported as a separate finding.
-      const standing = register && (await assessArchive(archive, register, batched).catch(() => undefined));
-      const isHeld =
-        standing !== undefined && (standing.whole > 0 || standing.upTo > (register?.trimPoint ?? 0n));
-      return isHeld ? [[logId, standing] as const] : [];
-    }),
-  );
-  return new Map(found.flat());
-}
-
-async function assessArchive(
-  archive: LogArchive,
-  chain: Chain,
-  batched: ArchiveState['batched'],
-): Promise<DataStanding> {
-  const { trimPoint, segments } = chain;
-  const refs = await listStoredSegments(archive, chain);
-  // The repository has every entry from the trim point to `upTo`, and a manifest of `whole` complete
-  // segments.
-  let upTo: Position | undefined;
-  let whole = 0;
-  for (const { logletId, start, end } of segments) {
-    const from = start > trimPoint ? start : trimPoint;
-    const isWhole =
-      refs.some((ref) => ref.logletId === logletId && ref.from <= from && ref.end === end) ||
-      (end !== undefined && end <= from);
-    if (isWhole) whole += 1;
-    else if (upTo === undefined) {
-      const to = end ?? MAX_POSITION;
-      const held = [
-        ...(await archive.objects(chain.logId, logletId)),
-        ...batched.filter((span) => span.logletId === logletId),
-      ];
-      upTo = without({ from, to }, held)[0]?.from;
-    }
-  }
-  return { upTo: upTo ?? trimPoint, whole };
-}

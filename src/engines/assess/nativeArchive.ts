@@ -1,15 +1,18 @@
+import { omitUndefined } from '../../core/compare.ts';
 import { asFailure, isFailure } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import type { ArchiveState } from '../../core/findings/native/archive.ts';
 import { secondsSince } from '../../core/quantities.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
+import { findListedAt } from '../../repository/native/catalogue/store.ts';
 import { checkMoments, checkNewestMoment, joinRanges } from '../../repository/native/moments/check.ts';
 import { rankMoment } from '../../repository/native/moments/moment.ts';
 import { findArchivedMoment, newestFirst } from '../../repository/native/moments/moments.ts';
 import {
   type ArchiveLocation,
   listBatchedSpans,
-  listPeriods,
+  listRecentPeriods,
+  outlinePeriods,
 } from '../../repository/native/moments/periods.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
 import type { Cluster } from '../native/cluster.ts';
@@ -35,19 +38,24 @@ export async function observeArchive(
 
 async function observeMoments(archive: ArchiveLocation, now: number): Promise<ArchiveState> {
   const { clusterId } = archive;
-  const all = await listPeriods(archive);
+  const all = await listRecentPeriods(archive);
   const [period] = newestFirst(all);
   const batched = await listBatchedSpans(archive, all);
   if (period === undefined) return { batched };
   const intact = { clusterId, repository: await withoutKnownDamage(archive.repository, clusterId) };
-  const periods = await listPeriods(intact);
-  const times = { checkedAt: now, lagSeconds: secondsSince(period.lastAt, now) };
+  const { periods, skipped } = await outlinePeriods(intact);
+  const times = {
+    checkedAt: now,
+    ...omitUndefined({ olderCheckedAt: await findListedAt(archive) }),
+    lagSeconds: secondsSince(period.lastAt, now),
+  };
   const common = { batched, isFollowed: !period.isStopped };
   const isListed = periods.some(({ id, batches }) => id === period.id && batches >= period.batches);
   if (isListed && (await checkNewestMoment(intact, periods)).length === 0) {
-    const restorable = joinRanges(
-      newestFirst(periods).map(({ firstAt, lastAt }) => ({ from: firstAt, until: lastAt })),
-    );
+    const restorable = joinRanges([
+      ...skipped.times,
+      ...newestFirst(periods).map(({ firstAt, lastAt }) => ({ from: firstAt, until: lastAt })),
+    ]);
     const report = { histories: [], problems: [], restorable, ...times };
     return { ...common, report, newest: { at: period.lastAt, entries: period.rank[2] } };
   }

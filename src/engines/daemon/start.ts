@@ -105,7 +105,10 @@ export async function startNative(
   // Damaged objects are hidden from the archiver, so that a new moment does not rely on them.
   const intact = archive.withRepository(damage.hideIn(archive.repository));
   const entries = request.hasData
-    ? new EntryFollower({ cluster, archive: intact, writtenBy, alarms }, { keepMs })
+    ? new EntryFollower(
+        { cluster, archive: intact, writtenBy, alarms },
+        { keepMs, upkeep: { everyMs: request.checks.everyMs } },
+      )
     : undefined;
   const follower = entries === undefined ? chains : withEntries(chains, entries);
   const listHeld = () => chains.status().logs.flatMap(({ held }) => held ?? []);

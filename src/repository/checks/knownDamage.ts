@@ -30,6 +30,7 @@ export class KnownDamage {
   hideIn(repository: Repository): Repository {
     return hideObjects(repository, {
       has: (key) => this.#objects.has(key),
+      keys: () => this.#objects.keys(),
       delete: (key) => this.forget(key),
     });
   }
@@ -127,6 +128,7 @@ export async function reportDamage(
 
 interface HiddenKeys {
   has(key: string): boolean;
+  keys(): Iterable<string>;
   delete(key: string): unknown;
 }
 
@@ -138,6 +140,7 @@ interface HiddenKeys {
  */
 export function hideObjects(repository: Repository, hidden: HiddenKeys): Repository {
   return withMethods(repository, {
+    hiddenKeys: () => [...(repository.hiddenKeys?.() ?? []), ...hidden.keys()],
     get: async (key) => (hidden.has(key) ? undefined : await repository.get(key)),
     async *list(prefix, range) {
       for await (const key of repository.list(prefix, range)) if (!hidden.has(key)) yield key;

@@ -11,7 +11,7 @@ import { RestorePoints } from '../restorePoints.ts';
 import { unlessSigned } from '../signed/keyless.ts';
 import { LogArchive } from './data/logArchive.ts';
 import type { ArchiveLocation } from './moments/periods.ts';
-import { listPeriods } from './moments/periods.ts';
+import { listRecentPeriods } from './moments/periods.ts';
 import type { RecordedOrigin } from './origins.ts';
 import { listRecords, type Origin, readOrigin } from './origins.ts';
 
@@ -77,7 +77,7 @@ export async function measureBackups(repository: Repository, clusterId: ClusterI
   for (const { logId, to } of await new LogArchive({ repository, clusterId }).loglets())
     ends.set(logId, largest(to, ends.get(logId) ?? 0n));
   const logs = [...ends].map(([logId, end]) => ({ logId, end }));
-  const periods = await listPeriods({ repository, clusterId });
+  const periods = await listRecentPeriods({ repository, clusterId });
   const lastAt = periods.reduce((newest, period) => Math.max(newest, period.lastAt), points.at(-1)?.at ?? 0);
   // A prune deletes all objects of a log that was trimmed to its end, but the moments still count its entries.
   const entries = periods.reduce((most, { rank }) => largest(most, rank[2]), sumEnds(logs));

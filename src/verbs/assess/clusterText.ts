@@ -146,7 +146,9 @@ function archiveText({ archive, findings }: Assessment): string[] {
     ? `restorable from ${momentText(newest.from)} to ${momentText(newest.until)}`
     : 'nothing is restorable';
   const more = archive.restorable.length > 1 ? `, and ${archive.restorable.length - 1} earlier ranges` : '';
-  const checked = `, checked at ${momentText(archive.checkedAt)}`;
+  const older =
+    archive.olderCheckedAt === undefined ? '' : ` (older objects at ${momentText(archive.olderCheckedAt)})`;
+  const checked = `, checked at ${momentText(archive.checkedAt)}${older}`;
   return folded(`${range}${more}${checked}`, `Archive     ${isOk ? 'OK  ' : 'WARN'}  `);
 }
 

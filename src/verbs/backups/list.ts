@@ -20,6 +20,7 @@ import {
   openBranches,
 } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
+import { withCatalogue } from '../../repository/native/catalogue/store.ts';
 import { reportArchive } from '../../repository/native/moments/check.ts';
 import type { App } from '../app.ts';
 import { archiveText, branchesText, retentionText, sourcesText } from './text.ts';
@@ -34,16 +35,17 @@ export const backupsListCommand: Command<App, 'backups list'> = async (app, _, o
   const listing = await listBackups(deps, selected);
   const { clusterId } = connection.cluster;
   const stored = await readStoredRetention(deps.snapshots.repository, clusterId);
+  const repository = withCatalogue(deps.archive.repository, app.clock);
   const sources: NonNullable<BackupsListResult['sources']> = [];
   for (const source of await findSources(connection))
     sources.push({
       ...source.report,
       snapshots: (await listBackups(source.deps, selected)).snapshots,
-      ...(await reportArchive({ repository: deps.archive.repository, clusterId: source.clusterId })),
+      ...(await reportArchive({ repository, clusterId: source.clusterId })),
     });
   const result: BackupsListResult = {
     ...listing,
-    ...(await reportArchive(deps.archive)),
+    ...(await reportArchive({ repository, clusterId })),
     retention: stored.policy,
     ...(sources.length > 0 && { sources }),
   };

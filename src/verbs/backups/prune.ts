@@ -17,11 +17,13 @@ import {
   findNewestBackup,
   planPruneBackups,
 } from '../../engines/native/backup/prune.ts';
+import { GRACE_MS } from '../../engines/native/backup/pruneData.ts';
 import { applySourcesPrune, planSourcesPrune } from '../../engines/native/backup/pruneReplaced.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
 import { findBranches, findCurrentBranch } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
+import { withCatalogue } from '../../repository/native/catalogue/store.ts';
 import { applyPeriodPrune, planMomentsPrune } from '../../repository/native/moments/prune.ts';
 import type { ArchivePrune } from '../../repository/restate/records/prune.ts';
 import {
@@ -57,7 +59,9 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
     keepMs === 0 ? Infinity : countedFrom - keepMs,
     lockedDays === undefined ? Infinity : now - (lockedDays + 1) * DAY_MS,
   );
-  const archive = options.flag('data') ? deps.archive : undefined;
+  const archive = options.flag('data')
+    ? deps.archive.withRepository(withCatalogue(deps.archive.repository, app.clock))
+    : undefined;
   const { policy } = await readStoredRetention(repository, deps.clusterId);
   // Without `--older-than`, the moments expire by the follower's stored retention.
   const momentsKeepMs = retention.asked?.keepMs ?? policy.keepPointsForMs ?? Infinity;
@@ -66,7 +70,11 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
       ? await toArray(planMomentsPrune(archive, { now, keepMs: momentsKeepMs }))
       : [];
   const ofArchive = moments.flatMap(({ batches, keys }) => [...batches, ...keys]);
-  const plan = await planPruneBackups(deps, { keep, keepFrom, skipped, moments }, archive);
+  const plan = await planPruneBackups(
+    deps,
+    { keep, keepFrom, skipped, moments, storedBefore: now - GRACE_MS },
+    archive,
+  );
   const mayExpire = archive !== undefined && (retention.asked?.keepMs ?? 0) > 0;
   const archivedFrom = now - (policy.keepPointsForMs ?? Infinity);
   const sources = await planSourcesPrune(deps, mayExpire ? { keepFrom, archivedFrom } : undefined);

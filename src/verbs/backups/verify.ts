@@ -19,6 +19,7 @@ import {
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { byLogs } from '../../plans/text.ts';
 import { reportDamage } from '../../repository/checks/knownDamage.ts';
+import { renewCatalogue } from '../../repository/native/catalogue/refresh.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { reportArchive } from '../../repository/native/moments/check.ts';
 import type { App } from '../app.ts';
@@ -60,6 +61,7 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
       [...read].flatMap(([key, problem]) => (problem === undefined ? [] : key)),
     );
   const own = { ...verified, ...(await checkArchive(connection.cluster.clusterId, results)) };
+  await renewCatalogue(app, requireRepository(connection).archive, Boolean(own.archive?.problems.length));
   const sources: NonNullable<BackupsVerifyResult['sources']> = [];
   for (const { clusterId, report, deps } of await findSources(connection)) {
     const read: ReadResults = new Map();

@@ -7,7 +7,7 @@ import type { AnyConnection } from '../../engines/clusters/connection.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { extendLocks } from '../../engines/clusters/locks.ts';
 import { createNativePoint } from '../../engines/native/backup/createPoint.ts';
-import { prepareDataBackup } from '../../engines/native/backup/repairData.ts';
+import { preparePointBackup } from '../../engines/native/backup/repairData.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
 import { createRestatePoint } from '../../engines/restate/backup/createPoint.ts';
@@ -50,7 +50,7 @@ export async function createPoint(app: App, connection: AnyConnection, name?: st
 }
 
 async function createOfNative(app: Cli, connection: Connection, name?: string): Promise<CreatedPoint> {
-  const data = await orInterrupted(app, prepareDataBackup(requireRepository(connection)));
+  const data = await orInterrupted(app, preparePointBackup(requireRepository(connection)));
   const deps = { ...data, points: openPoints(connection), writtenBy: `vlog-dr ${app.version}` };
   return await orInterrupted(app, createNativePoint(deps, name));
 }

@@ -115,7 +115,7 @@ export class Bucket {
     const client = {
       describe: () => ({ name: 'Error', codes: ['ECONNRESET'] }) as unknown as StoreFailure,
       read: async (name: string) => this.#get(name),
-      list: async (prefix: string) => ({ names: this.#list(prefix) }),
+      list: async ({ prefix }) => ({ names: this.#list(prefix) }),
     };
     return download({ client, prefix: '', requests: { read: (_, request) => request(attempt) } }, key, () =>
       client.read(key),

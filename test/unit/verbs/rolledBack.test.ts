@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { logletId } from '../../../src/core/ids.ts';
 import { createNativePoint } from '../../../src/engines/native/backup/createPoint.ts';
-import { namedData } from '../../../src/engines/native/backup/prune.ts';
+import { findPrunableData } from '../../../src/engines/native/backup/pruneData.ts';
 import { openExport } from '../../../src/engines/native/observe/heldEntries.ts';
 import { heldLog } from '../../../src/engines/native/observe/observePoint.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
@@ -203,7 +203,8 @@ test('a prune keeps the only copy of the entries whose positions were reused', a
   putBack();
   await append('new');
   await backUp();
-  expect((await namedData(archive, LOG)).filter(({ superfluous }) => superfluous)).toEqual([]);
+  const needs = { logId: LOG, from: 0n, chains: [], points: undefined, storedBefore: Infinity };
+  expect(await findPrunableData(archive, needs)).toEqual({ unneeded: [], expired: [], superseded: [] });
 });
 
 describe('a rebuild', () => {

@@ -14,7 +14,7 @@ import {
   type MomentLog,
 } from '../../../repository/native/moments/moment.ts';
 import { encodeEntries } from '../../../repository/native/moments/runs.ts';
-import { listStored, type StoredLoglet } from '../../../repository/native/moments/stored.ts';
+import { listHeldSpans, listStored, type StoredLoglet } from '../../../repository/native/moments/stored.ts';
 import { backupData } from '../backup/backupData.ts';
 import type { DataBackup } from '../cluster.ts';
 import { findLogGaps } from '../observe/gaps.ts';
@@ -106,7 +106,7 @@ export class ArchivedLog {
     const gaps = await findLogGaps(cluster, chain);
     this.#anchor = await this.#readAnchor(stored.get(this.last.logletId));
     this.#archived = new Map(
-      [...stored].map(([id, { objects, setAside }]) => [id, { spans: union(objects), setAside }]),
+      [...stored].map(([id, loglet]) => [id, { spans: listHeldSpans(loglet), setAside: loglet.setAside }]),
     );
     // A loss that was accepted meanwhile leaves entries unread, which leads to another call.
     this.layout = this.#describe(gaps);

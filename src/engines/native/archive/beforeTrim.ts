@@ -1,10 +1,11 @@
 import { asFailure } from '../../../core/errors.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
+import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { newestFirst } from '../../../repository/native/moments/moments.ts';
 import {
   type ArchiveLocation,
   listBatchedSpans,
-  listPeriods,
+  listRecentPeriods,
 } from '../../../repository/native/moments/periods.ts';
 import { listStored } from '../../../repository/native/moments/stored.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
@@ -21,8 +22,9 @@ export async function awaitArchived(
   trimPoint: Position,
 ): Promise<void> {
   if (archive === undefined) return;
+  const location = archive.withRepository(withCatalogue(archive.repository, clock));
   const observe = () =>
-    waitAtMost(clock, SCHEDULE.forMs, isArchived(archive, logId, trimPoint).catch(asFailure));
+    waitAtMost(clock, SCHEDULE.forMs, isArchived(location, logId, trimPoint).catch(asFailure));
   if ((await pollUntil(clock, SCHEDULE, observe, (result) => result !== false)) === true) return;
   reporter.warn(
     `Trimming entries of log ${logId} that may not be archived. Check the follower and the repository.`,
@@ -31,7 +33,7 @@ export async function awaitArchived(
 
 /** Also true if no follower is expected to archive the log. */
 async function isArchived(archive: ArchiveLocation, logId: LogId, end: Position): Promise<boolean> {
-  const periods = await listPeriods(archive);
+  const periods = await listRecentPeriods(archive);
   const [newest] = newestFirst(periods);
   if (newest === undefined || newest.isStopped) return true;
   if ((await listBatchedSpans(archive, periods)).some((span) => span.logId === logId && span.to >= end))

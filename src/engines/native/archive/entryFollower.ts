@@ -1,6 +1,7 @@
 import { asFailure, causeOf, type Failure, isFailure, isPortError } from '../../../core/errors.ts';
 import { MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
 import { durationText, ranges, truncateLines } from '../../../core/text.ts';
+import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { PERIOD_MS } from '../../../repository/native/moments/periods.ts';
 import { closeAbandonedPeriods, pruneMoments } from '../../../repository/native/moments/prune.ts';
 import { type Clock, MAX_SKEW_MS, steadyClock } from '../../../system/ports.ts';
@@ -10,6 +11,7 @@ import { runTask, runTogether } from '../../common/follow/loop.ts';
 import { RoundPacer } from '../../common/follow/roundPacer.ts';
 import type { DataBackup } from '../cluster.ts';
 import { Archiver, type ArchiverOptions, type Round } from './archiver.ts';
+import { Upkeep, type UpkeepOptions } from './upkeep.ts';
 
 interface EntryFollowerDeps extends DataBackup {
   readonly writtenBy: string;
@@ -21,6 +23,7 @@ interface EntryFollowerOptions extends Partial<ArchiverOptions> {
   readonly roundMs?: number;
   /** Returns the retention of the moments. */
   readonly keepMs: () => Promise<number>;
+  readonly upkeep?: UpkeepOptions;
 }
 
 const RETRY_MS = 1_000;
@@ -41,8 +44,12 @@ export class EntryFollower {
   #failingSince: number | undefined;
 
   constructor(deps: EntryFollowerDeps, options: EntryFollowerOptions) {
-    this.archiver = new Archiver(deps, options);
-    this.#deps = deps;
+    const { archive, cluster } = deps;
+    this.#deps = {
+      ...deps,
+      archive: archive.withRepository(withCatalogue(archive.repository, cluster.clock)),
+    };
+    this.archiver = new Archiver(this.#deps, options);
     this.#options = options;
     this.#clock = steadyClock(deps.cluster.clock);
     this.#startedAt = this.#clock.now();
@@ -65,6 +72,7 @@ export class EntryFollower {
 
   async run(stop: AbortSignal): Promise<void> {
     const pacer = new RoundPacer();
+    const upkeep = new Upkeep({ ...this.#deps, clock: this.archiver.writer.clock }, this.#options.upkeep);
     const round = async (): Promise<number> => {
       const began = this.#clock.now();
       const done = await this.#runRound();
@@ -75,6 +83,7 @@ export class EntryFollower {
       await runTogether(stop, [
         (signal) => runTask(this.#clock, signal, { round }),
         (signal) => this.#maintain(signal),
+        (signal) => upkeep.run(signal),
       ]);
       // A last round archives what was committed before the stop.
       if (this.#failingSince === undefined && (await this.#runRound({ isLast: true })))

@@ -1,10 +1,12 @@
-import { coverageOf, coverageOfAll, type DataObject, type Span, without } from '../../../core/archive.ts';
+import { coverageOf, type DataObject, type Span, without } from '../../../core/archive.ts';
 import type { Chain, Entry, Segment } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
 import { LOGLET_TRAITS } from '../../../core/logletKinds.ts';
+import { MERGE_LIMITS, MergePlanner } from '../../../core/merging.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { DataObjectBuilder, entryBytes } from '../../../repository/native/data/dataObject.ts';
-import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { mergeObjects } from '../../../repository/native/data/merge.ts';
+import { listLoglet } from '../../../repository/native/moments/stored.ts';
 import type { TaskPool } from '../../../system/concurrency.ts';
 import { readSpan, type Unread } from '../client/readSpan.ts';
 import type { DataBackup } from '../cluster.ts';
@@ -47,8 +49,9 @@ export interface SegmentOutcome {
 export async function backupSegment(work: SegmentWork): Promise<SegmentOutcome> {
   const { archive, chain, wanted, segment } = work;
   const { logId } = chain;
-  const { index } = segment;
-  const objects = await archive.objects(logId, segment.logletId);
+  const { index, logletId } = segment;
+  const { mayReassignPositions } = LOGLET_TRAITS[segment.kind];
+  const { objects, pages } = await listLoglet(archive, { logId, logletId }, () => !mayReassignPositions);
   // Readers get an archived segment from the repository, so its objects are the log's own entries.
   const compared: Comparison =
     segment.kind === 'archive'
@@ -70,21 +73,20 @@ export async function backupSegment(work: SegmentWork): Promise<SegmentOutcome> 
       `but the repository holds its entries up to ${to}.`;
     return { ...refused, missing: [compared.rolledBack], conflict };
   }
-  const there =
-    segment.kind === 'archive' || work.skipsMerging ? objects : mergeable(archive, objects, wanted);
   const added: DataObject[] = [];
   const unread: Unread[] = [];
-  for (const span of coverageOfAll(there, without(wanted, work.gaps)).gaps) {
+  for (const span of without(wanted, [...work.gaps, ...pages, ...objects])) {
     const left = await fillAround(work, span, added);
     if (left !== undefined) unread.push(left);
   }
-  // If small objects could not be rewritten, they still count.
-  const { used, gaps } = coverageOf([...(unread.length > 0 ? objects : there), ...added], wanted);
-  const missing = gaps.flatMap((span) => without(span, work.gaps));
+  const stored = [...objects, ...added];
+  if (segment.kind !== 'archive' && !work.skipsMerging) stored.push(...(await mergeNewest(work, stored)));
+  const { used, gaps } = coverageOf(stored, wanted);
+  const missing = gaps.flatMap((span) => without(span, [...work.gaps, ...pages]));
   const end = segment.end;
   // A segment with a manifest is not compared again, so the manifest waits for the comparison if entries can
   // differ.
-  const isCompared = compared.isComplete || !LOGLET_TRAITS[segment.kind].mayReassignPositions;
+  const isCompared = compared.isComplete || !mayReassignPositions;
   const whole = work.final && isCompared && gaps.length === 0 && end !== undefined;
   if (whole) {
     const held = { spans: [wanted], objects: used };
@@ -93,32 +95,22 @@ export async function backupSegment(work: SegmentWork): Promise<SegmentOutcome> 
   return { index, wanted, missing, unread: missing.length > 0 ? unread : [], whole };
 }
 
-/**
- * If a segment ends with this many consecutive small objects, as a follower leaves them, they are rewritten
- * as one.
- */
-const SMALL_ONES = 32;
-/** Most objects of the continuous archive are below the target size, and rewriting all would store them twice. */
-const SMALL_BYTES = 256 * 1024;
-
-/**
- * Returns the existing objects, minus the small ones that should be rewritten. Those stay in the repository
- * until a prune, because a manifest may name them.
- */
-function mergeable(archive: LogArchive, there: readonly DataObject[], wanted: Span): readonly DataObject[] {
-  const { used, gaps } = coverageOf(there, wanted);
-  const lastLarge = used.findLastIndex(
-    ({ sizeBytes }) => sizeBytes >= Math.min(SMALL_BYTES, archive.objectBytes),
-  );
-  const small = used.slice(lastLarge + 1);
-  const first = small[0];
-  if (
-    small.length < SMALL_ONES ||
-    first === undefined ||
-    gaps.some(({ to }) => to > first.from && to < wanted.to)
-  )
-    return there;
-  return there.filter(({ from, to }) => from < first.from || to > (small.at(-1)?.to ?? 0n));
+/** Frequent backups leave many small objects. Only the newest are merged, because a follower merges a backlog. */
+async function mergeNewest(
+  { archive, chain, segment, wanted, progress }: SegmentWork,
+  stored: readonly DataObject[],
+): Promise<DataObject[]> {
+  const planner = new MergePlanner({
+    ...MERGE_LIMITS,
+    smallBytes: Math.min(MERGE_LIMITS.smallBytes, archive.objectBytes),
+  });
+  for (const object of coverageOf(stored, wanted).used) if (object.to <= wanted.to) planner.add(object);
+  const span = planner.finish().at(-1);
+  if (span === undefined) return [];
+  const result = await mergeObjects(archive, { logId: chain.logId, logletId: segment.logletId, ...span });
+  if (result.outcome !== 'merged') return [];
+  progress(segment, result.object);
+  return [result.object];
 }
 
 /** Like `fill`, but continues after unreadable entries with those that the servers still hold. */

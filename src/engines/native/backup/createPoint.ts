@@ -1,5 +1,4 @@
-import { coverageOf, type Span, within, without } from '../../../core/archive.ts';
-import type { Chain, Segment } from '../../../core/chain.ts';
+import { type Span, within, without } from '../../../core/archive.ts';
 import { largest } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
 import { listLoglets, type Observation } from '../../../core/evidence.ts';
@@ -7,8 +6,6 @@ import type { LogId } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import { describeLogGaps } from '../../../core/restorePoint.ts';
 import { logsText } from '../../../core/text.ts';
-import { type SegmentRef, segmentKey } from '../../../repository/native/data/format.ts';
-import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import type { CreatedPoint, NewPoint, RestorePoints } from '../../../repository/restorePoints.ts';
@@ -20,6 +17,7 @@ import { mapLimit } from '../observe/observePoint.ts';
 import { assertCurrent } from '../registers/currentRegister.ts';
 import { backupData } from './backupData.ts';
 import { findMoment, type LogAtMoment } from './moment.ts';
+import { ensureManifests } from './pointManifests.ts';
 import { assertNoneRecreated } from './recreatedLog.ts';
 
 interface PointSource extends DataBackup {
@@ -161,15 +159,14 @@ async function describeLog(
   const { logId, generation, version, trimPoint: from } = chain;
   const gaps = within({ from, to: end }, await findLogGaps(cluster, chain));
   if (gaps.length > LIMITS.corruptPerCopy) throw tooManyGaps(logId, gaps);
-  const refs = await archive.segments(logId);
-  const segments: PointLog['segments'][number][] = [];
-  for (const segment of chain.segments) {
-    for (const span of without({ from: largest(segment.start, from), to: segment.end ?? end }, gaps)) {
-      const manifest = await ensureManifest(archive, chain, segment, span, refs);
-      if (manifest === undefined) return undefined;
-      segments.push({ logletId: segment.logletId, ...span, manifest });
-    }
-  }
+  const wanted = chain.segments.flatMap((segment) =>
+    without({ from: largest(segment.start, from), to: segment.end ?? end }, gaps).map((span) => ({
+      segment,
+      span,
+    })),
+  );
+  const segments = await ensureManifests(archive, logId, wanted);
+  if (segments === undefined) return undefined;
   return { logId, from, end, chain: { generation, version }, segments, ...(gaps.length > 0 && { gaps }) };
 }
 
@@ -207,24 +204,6 @@ function assertAllRegisters({ registers, servers }: Observation): void {
       `No restore point was created: the MetaStore has no chain of ${logsText([...lost])}, ` +
       'although servers hold their entries. No entry was changed.',
   });
-}
-
-/**
- * Returns the manifest of the whole segment if there is one. Otherwise it writes a partial manifest for the
- * point, because the last segment of a log has no end yet.
- */
-async function ensureManifest(
-  archive: LogArchive,
-  { logId }: Chain,
-  segment: Segment,
-  span: Span,
-  refs: readonly SegmentRef[],
-): Promise<PointLog['segments'][number]['manifest'] | undefined> {
-  const { logletId, end } = segment;
-  const whole = refs.find((ref) => ref.logletId === logletId && ref.end === end && ref.from <= span.from);
-  if (whole !== undefined) return { key: segmentKey(archive.clusterId, logId, whole), digest: whole.digest };
-  const { used, gaps } = coverageOf(await archive.objects(logId, logletId), span);
-  return gaps.length > 0 ? undefined : await archive.putPart(logId, segment, { span, objects: used });
 }
 
 function notHeld(logId: LogId, problem = 'Its entries are not in the repository.'): DrError {

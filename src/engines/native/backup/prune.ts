@@ -1,8 +1,7 @@
-import { type Chain, findSegment } from '../../../core/chain.ts';
+import type { Chain } from '../../../core/chain.ts';
 import { omitUndefined, smallest } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
-import type { LogId, LogletId, Position } from '../../../core/ids.ts';
-import type { DataManifest, NamedData } from '../../../repository/native/data/format.ts';
+import type { LogId } from '../../../core/ids.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { findNeededFrom, type PeriodPrune } from '../../../repository/native/moments/prune.ts';
 import type { SnapshotRef } from '../../../repository/native/snapshots/format.ts';
@@ -11,104 +10,15 @@ import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { findRetentionClock } from '../../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { BackupsPruneResult } from '../../common/backupReports.ts';
-import { neededByPoints, type PointNeeds } from './points.ts';
+import { neededByPoints } from './points.ts';
+import {
+  confirmSuperseded,
+  findPrunableData,
+  listSupersededKeys,
+  NEVER,
+  type Superseded,
+} from './pruneData.ts';
 import { type ChainBackups, formatId, mapLogs } from './snapshots.ts';
-
-const NEVER = 1n << 63n;
-
-/** An object in a log's backed-up data, and whether the manifests of its segment still need it. */
-interface NamedObject {
-  readonly named: NamedData;
-  /** True if its segment has an intact manifest and no manifest lists this object. */
-  readonly superfluous: boolean;
-  /** The positions that the object covers, if it is an intact manifest. */
-  readonly covers?: Pick<DataManifest, 'end' | 'spans'> | undefined;
-}
-
-/**
- * Returns the keys that no retained chain, point or moment needs: everything below their trim points, the
- * objects of a segment that has a manifest if no manifest lists them, and the manifests of expired points.
- * The retained chains are the register's chain and those of the remaining snapshots. Pure.
- */
-function prunableData(
-  all: readonly NamedObject[],
-  retained: readonly Chain[],
-  points: PointNeeds | undefined,
-  momentsFrom: Position = NEVER,
-): string[] {
-  // Without a chain, there is no way to know what is needed.
-  if (retained.length === 0) return [];
-  const trimmed = retained
-    .map(({ trimPoint }) => trimPoint)
-    .reduce(smallest, smallest(momentsFrom, points?.from ?? NEVER));
-  return all
-    .filter((one) => one.superfluous || endOf(one, retained) <= trimmed || isOfExpiredPoint(one, points))
-    .map(({ named }) => named.key);
-}
-
-/**
- * A partial manifest without a gap at its end was written for a restore point. No chain can refer to it,
- * because an archive of that shape is looked up under the key of a whole segment.
- */
-function isOfExpiredPoint({ named, covers }: NamedObject, points: PointNeeds | undefined): boolean {
-  if (named.kind !== 'part' || covers === undefined || points === undefined) return false;
-  const { spans, end } = covers;
-  const isOvertaken = end < (points.reached.get(named.logletId) ?? 0n);
-  return spans[0]?.to === end && isOvertaken && !points.manifests.has(named.key);
-}
-
-/**
- * Returns the position at which an object or a manifest ends. A partial manifest counts as ending where its
- * segment ends. A trim removes that segment from the chains, and the manifest's own end then counts.
- */
-function endOf({ named, covers }: NamedObject, retained: readonly Chain[]): Position {
-  if (named.kind === 'object') return named.object.to;
-  if (named.kind === 'segment') return named.ref.end;
-  const [segment] = retained.flatMap((chain) => findSegment(chain, named.logletId) ?? []);
-  return (segment === undefined ? covers?.end : segment.end) ?? NEVER;
-}
-
-/**
- * Reads every manifest of the log. If a manifest is damaged, none of its segment's objects counts as
- * superfluous.
- */
-export async function namedData(archive: LogArchive, logId: LogId): Promise<NamedObject[]> {
-  const all: NamedData[] = [];
-  for await (const named of archive.names(logId)) all.push(named);
-  const needed = new Map<LogletId, Set<string> | 'all'>();
-  const covered = new Map<string, NamedObject['covers']>();
-  for (const named of all) {
-    if (named.kind === 'object') continue;
-    const digest = named.kind === 'segment' ? named.ref.digest : named.digest;
-    const manifest = await archive.manifest(named.key, digest).catch(() => undefined);
-    covered.set(named.key, manifest && { end: manifest.end, spans: manifest.spans });
-    const digests = manifest?.objects.map(({ sha256 }) => sha256);
-    const before = needed.get(named.logletId);
-    needed.set(
-      named.logletId,
-      digests === undefined || before === 'all' ? 'all' : new Set([...(before ?? []), ...digests]),
-    );
-  }
-  // Only a manifest of the whole segment can make an object superfluous. Without one, any object may still be
-  // needed.
-  const wholes = new Map(
-    all.flatMap((named) => (named.kind === 'segment' ? [[named.logletId, named.ref] as const] : [])),
-  );
-  return all.map((named) => {
-    const shas = needed.get(named.logletId);
-    const isNamed =
-      named.kind !== 'object' || shas === undefined || shas === 'all' || shas.has(named.object.sha256);
-    // An object beyond the segment's end holds entries that the log lost in a rollback. It is their only
-    // copy. One that starts below the manifest holds trimmed entries, which a point may still need.
-    const whole = wholes.get(named.logletId);
-    const isInside =
-      named.kind === 'object' &&
-      whole !== undefined &&
-      named.object.from >= whole.from &&
-      named.object.to <= whole.end;
-    return { named, superfluous: !isNamed && isInside, covers: covered.get(named.key) };
-  });
-}
 
 /** The concurrency limit. It applies both to the logs that are pruned and to the data objects of each log. */
 const AT_A_TIME = 8;
@@ -130,6 +40,7 @@ interface PrunePlan {
   readonly repository: string;
   /** The keys of the restore points whose entries the plan keeps. */
   readonly knownPoints: readonly string[];
+  readonly storedBefore: number;
   readonly logs: readonly {
     readonly logId: LogId;
     readonly kept: number;
@@ -139,6 +50,8 @@ interface PrunePlan {
     readonly dataSkipped?: string;
     /** The keys of backed-up entries that no retained chain needs. */
     readonly data?: readonly string[];
+    /** The objects in `data` that were merged. */
+    readonly superseded?: readonly Superseded[];
   }[];
 }
 
@@ -155,6 +68,7 @@ export async function planPruneBackups(
     throw new DrError('E_USAGE', {
       message: 'At least one snapshot of a log must be kept. Nothing was deleted.',
     });
+  const { storedBefore = 0 } = retention;
   const knownPoints = await listPointKeys(archive);
   const points = archive && (await neededByPoints(archive));
   const momentsFrom = archive && (await findNeededFrom(archive, retention.moments));
@@ -167,15 +81,33 @@ export async function planPruneBackups(
     const register = await metaStore.get(logId);
     if (register === undefined)
       return skipData('The MetaStore has no chain, so it is not known which entries the log needs.');
-    const data = prunableData(
-      await namedData(archive, logId),
-      [register, ...chains],
-      points.get(logId),
-      momentsFrom?.(logId),
+    const retained = [register, ...chains];
+    const ofPoints = points.get(logId);
+    const from = retained
+      .map(({ trimPoint }) => trimPoint)
+      .reduce(smallest, smallest(momentsFrom?.(logId) ?? NEVER, ofPoints?.from ?? NEVER));
+    const found = await findPrunableData(archive, {
+      logId,
+      from,
+      chains: retained,
+      points: ofPoints,
+      storedBefore,
+    });
+    const { repository } = archive;
+    // The last of the merged objects is the newest, so asking for its lock spares the requests for the others.
+    const superseded = await filterUnlocked(
+      repository,
+      found.superseded,
+      (one) => listSupersededKeys(archive, one).at(-1) ?? '',
     );
-    return { ...log, data: await filterUnlocked(archive.repository, data, (key) => key) };
+    const data = [
+      ...found.unneeded,
+      ...found.expired,
+      ...superseded.flatMap((one) => listSupersededKeys(archive, one)),
+    ];
+    return { ...log, superseded, data: await filterUnlocked(repository, data.sort(), (key) => key) };
   });
-  return { repository: deps.snapshots.repository.url, knownPoints, logs };
+  return { repository: deps.snapshots.repository.url, knownPoints, storedBefore, logs };
 }
 
 async function listPointKeys(archive: LogArchive | undefined): Promise<string[]> {
@@ -242,11 +174,29 @@ export async function applyPrune(
     for (const ref of log.delete) await deps.snapshots.remove(ref);
     await deps.snapshots.removeUnusedParts(log.logId);
   });
-  const final = await spareNewPoints(deps, plan, archive);
+  const final = await spareNewPoints(deps, await spareUnconfirmed(plan, archive), archive);
   await TaskPool.each(final.logs, AT_A_TIME, async ({ data = [], newest }) => {
     if (newest !== undefined) await TaskPool.each(data, AT_A_TIME, async (key) => await archive?.remove(key));
   });
   return describePrune(final, { applied: true });
+}
+
+/** Keeps the merged objects whose replacement cannot be read, or has other entries. */
+async function spareUnconfirmed(plan: PrunePlan, archive: LogArchive | undefined): Promise<PrunePlan> {
+  if (archive === undefined) return plan;
+  const spared = new Set<string>();
+  for (const one of plan.logs.flatMap(({ superseded = [] }) => superseded)) {
+    const confirmed = new Set(await confirmSuperseded(archive, one));
+    for (const key of listSupersededKeys(archive, one)) if (!confirmed.has(key)) spared.add(key);
+  }
+  return filterData(plan, (key) => !spared.has(key));
+}
+
+function filterData(plan: PrunePlan, isDeleted: (key: string) => boolean): PrunePlan {
+  return {
+    ...plan,
+    logs: plan.logs.map((log) => (log.data ? { ...log, data: log.data.filter(isDeleted) } : log)),
+  };
 }
 
 /**
@@ -261,12 +211,13 @@ async function spareNewPoints(
 ): Promise<PrunePlan> {
   const known = new Set(plan.knownPoints);
   if ((await listPointKeys(archive)).every((key) => known.has(key))) return plan;
-  const again = await planPruneBackups(deps, { keep: Number.MAX_SAFE_INTEGER }, archive);
-  const prunable = new Set(again.logs.flatMap(({ data = [] }) => data));
-  const logs = plan.logs.map((log) =>
-    log.data ? { ...log, data: log.data.filter((key) => prunable.has(key)) } : log,
+  const again = await planPruneBackups(
+    deps,
+    { keep: Number.MAX_SAFE_INTEGER, storedBefore: plan.storedBefore },
+    archive,
   );
-  return { ...plan, logs };
+  const prunable = new Set(again.logs.flatMap(({ data = [] }) => data));
+  return filterData(plan, (key) => prunable.has(key));
 }
 
 export function describePrune(
@@ -294,6 +245,8 @@ interface Retention {
   readonly keepFrom?: number;
   /** The periods of the archive that are pruned first. */
   readonly moments?: readonly PeriodPrune[];
+  /** Objects that were merged are deleted only if their replacement was stored before this time. */
+  readonly storedBefore?: number;
   /** Why no log may be pruned. */
   readonly skipped?: string | undefined;
 }

@@ -2,9 +2,11 @@ import { coverageOf, type DataObject } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import { type Chain, findSegment, type Segment } from '../../../core/chain.ts';
 import type { LogId } from '../../../core/ids.ts';
+import { HOUR_MS } from '../../../core/quantities.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { type BrokenManifest, DataCheck } from '../../../repository/checks/dataCheck.ts';
 import { hideObjects, KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { encodeDataObject } from '../../../repository/native/data/dataObject.ts';
 import { dataOfKey, dataPrefix } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
@@ -35,6 +37,15 @@ export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataB
   const broken = await check.findBroken(chains.flatMap((chain) => check.listWholeSegments(chain)));
   const hidden = new Set((await replaceObjects(deps, chains, broken)).map(({ manifest }) => manifest));
   return { cluster, archive: archive.withRepository(hideObjects(intact, hidden)) };
+}
+
+/** Like `prepareDataBackup`, but relies on a catalogue that a follower has renewed within the last hour. */
+export function preparePointBackup(cluster: BackedUpCluster): Promise<DataBackup> {
+  const { archive, clock } = cluster;
+  return prepareDataBackup({
+    ...cluster,
+    archive: archive.withRepository(withCatalogue(archive.repository, clock, HOUR_MS)),
+  });
 }
 
 /**

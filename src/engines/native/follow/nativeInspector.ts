@@ -11,9 +11,11 @@ import type { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { type ObjectProblem, toMissing } from '../../../repository/checks/problem.ts';
 import { rewriteSnapshot } from '../../../repository/checks/rewriteSnapshot.ts';
 import { decodeIdentity, loadConfig } from '../../../repository/identity.ts';
+import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
+import type { ArchiveLocation } from '../../../repository/native/location.ts';
 import { checkNewestMoment } from '../../../repository/native/moments/check.ts';
 import { batchesPrefix } from '../../../repository/native/moments/format.ts';
-import { listPeriods } from '../../../repository/native/moments/periods.ts';
+import { outlinePeriods } from '../../../repository/native/moments/periods.ts';
 import {
   configPrefix,
   documentKey,
@@ -56,6 +58,7 @@ interface NativeInspectorOptions {
 export class NativeInspector implements Inspector {
   readonly #points: PointList<Promised>;
   readonly #deps: NativeInspectorOptions;
+  readonly #location: ArchiveLocation;
   readonly #data: DataCheck;
   /** Restore points share most of their manifests, so they also share these values in memory. */
   readonly #promised = new Map<string, Promised>();
@@ -68,7 +71,9 @@ export class NativeInspector implements Inspector {
       load: () => loadConfig({ repository: deps.damage.intact, clusterId: deps.cluster.clusterId }),
       save: () => deps.snapshots.saveConfig(deps.config),
     });
-    this.#data = new DataCheck(deps.damage.intact, deps.cluster.clusterId);
+    const { clusterId, clock } = deps.cluster;
+    this.#location = { repository: withCatalogue(deps.damage.intact, clock), clusterId };
+    this.#data = new DataCheck(this.#location.repository, clusterId);
     this.#points = new PointList(new RestorePoints(deps.damage.intact), (point) =>
       point.engine === 'native'
         ? listPromised(point).map((one) => this.#promised.get(nameOf(one)) ?? one)
@@ -108,6 +113,7 @@ export class NativeInspector implements Inspector {
       ],
       older: [...points.older.problems, ...listProblems(broken)],
       keys: [...snapshots.keys, ...points.keys, ...moments.keys, ...this.#data.keys],
+      unlisted: [...moments.unlisted, ...this.#data.unlisted],
       repair: async () => {
         await this.#repairSnapshots(snapshots.broken);
         await this.#repairEntries(chains, broken);
@@ -122,9 +128,10 @@ export class NativeInspector implements Inspector {
 
   /** Batches are not read for damage, because their entries are soon written again from memory. */
   async #checkMoments() {
-    const location = { repository: this.#deps.damage.intact, clusterId: this.cluster() };
-    const written = this.#deps.archiver?.writer.progress;
-    const periods = this.#deps.archiver === undefined ? [] : await listPeriods(location);
+    if (this.#deps.archiver === undefined) return { keys: [], unlisted: [], problems: [] };
+    const location = this.#location;
+    const written = this.#deps.archiver.writer.progress;
+    const { periods, skipped } = await outlinePeriods(location);
     const keys = periods.flatMap(({ isOpen, sources }) => (isOpen ? [] : sources));
     const problems = await checkNewestMoment(location, periods);
     if (
@@ -134,7 +141,7 @@ export class NativeInspector implements Inspector {
       problems.push(
         toMissing(batchesPrefix(this.cluster(), written.id), 'The newest batch or its marker is lost.'),
       );
-    return { keys, problems };
+    return { keys, unlisted: skipped.keys, problems };
   }
 
   async #checkSnapshots(held: readonly SnapshotDocument[]) {

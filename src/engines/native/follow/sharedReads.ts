@@ -31,6 +31,8 @@ export class SharedReads {
         if (root === undefined || range !== undefined) return yield* repository.list(prefix, range);
         const toLog = (key: string): string => key.slice(root.length, key.indexOf('/', root.length));
         const shared = prefix === root ? undefined : listings.get(root);
+        // With a catalogue, the assessment never lists all data objects.
+        if (root === data && prefix !== root && shared === undefined) return yield* repository.list(prefix);
         const listing = shared ?? toArray(repository.list(root)).then((keys) => grouped(keys, toLog));
         listings.set(root, listing);
         const byLog = await listing;

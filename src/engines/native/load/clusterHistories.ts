@@ -8,7 +8,7 @@ import { ClusterLineage } from '../../../core/lineage.ts';
 import { listOf, momentText, plural } from '../../../core/text.ts';
 import { loadConfig } from '../../../repository/identity.ts';
 import { newestFirst } from '../../../repository/native/moments/moments.ts';
-import { listPeriods, readBatch } from '../../../repository/native/moments/periods.ts';
+import { listRecentPeriods, readBatch } from '../../../repository/native/moments/periods.ts';
 import type { Origin } from '../../../repository/native/origins.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { MeasuredBackups } from '../../../repository/native/succession.ts';
@@ -224,7 +224,7 @@ export class ClusterHistories {
 async function readRecordedName(points: RestorePoints, clusterId: ClusterId): Promise<string | undefined> {
   const { repository } = points;
   const ref = (await points.list(clusterId)).at(-1);
-  const [period] = newestFirst(await listPeriods({ repository, clusterId }));
+  const [period] = newestFirst(await listRecentPeriods({ repository, clusterId }));
   const key = period && period.lastAt >= (ref?.at ?? 0) ? period.sources.at(-1) : undefined;
   const batch = key === undefined ? undefined : await readBatch(repository, key);
   if (batch?.ok) return batch.value.clusterName;

@@ -19,7 +19,7 @@ import {
   newestFirst,
   openMoment,
 } from '../../../repository/native/moments/moments.ts';
-import { listPeriods, readPeriod } from '../../../repository/native/moments/periods.ts';
+import { listPeriods, outlinePeriods, readPeriod } from '../../../repository/native/moments/periods.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import { type PointItem, RestorePoints } from '../../../repository/restorePoints.ts';
@@ -140,11 +140,15 @@ export interface ArchiveWindow {
 export async function listArchiveWindows(repository: Repository): Promise<ArchiveWindow[]> {
   const windows: ArchiveWindow[] = [];
   for (const clusterId of await listArchivedClusters(repository)) {
-    const periods = newestFirst(await listPeriods({ repository, clusterId }));
+    const { periods: listed, skipped } = await outlinePeriods({ repository, clusterId });
+    const periods = newestFirst(listed);
     const [newest] = periods;
     if (newest === undefined || newest.rank[0] === 0n) continue;
     const from = periods.reduce((first, { firstAt }) => Math.min(first, firstAt), Infinity);
-    const ranges = joinRanges(periods.map(({ firstAt, lastAt }) => ({ from: firstAt, until: lastAt })));
+    const ranges = joinRanges([
+      ...skipped.times,
+      ...periods.map(({ firstAt, lastAt }) => ({ from: firstAt, until: lastAt })),
+    ]);
     windows.push({ cluster: clusterId, from, to: newest.lastAt, gaps: listGaps(ranges) });
   }
   return windows.sort((a, b) => a.to - b.to);

@@ -37,7 +37,7 @@ export async function findUnreadablePositions(
     );
     const { used, gaps } = coverageOf(found?.objects ?? [], { from, to });
     const damaged = await TaskPool.each(used, DOWNLOADS, async (object) => {
-      const isIntact = await downloads.take(() => archive.isIntact(logId, logletId, object));
+      const isIntact = await downloads.take(() => archive.isRecoverable(logId, logletId, object));
       bytes += object.sizeBytes;
       stage.update(`${bytes} bytes`);
       return isIntact ? [] : [object];

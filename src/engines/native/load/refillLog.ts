@@ -217,7 +217,7 @@ async function* readChunks({ archive, log }: Refill, from: Position): AsyncGener
       OBJECTS_AHEAD,
       async (object) => ({
         object,
-        entries: await archive.readObject(log.logId, logletId, object),
+        entries: await archive.recoverObject(log.logId, logletId, object),
       }),
     );
     for await (const { object, entries } of downloads) {

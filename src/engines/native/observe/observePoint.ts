@@ -1,12 +1,13 @@
 import { coverageOf } from '../../../core/archive.ts';
 import type { Chain } from '../../../core/chain.ts';
+import { largest } from '../../../core/compare.ts';
 import { isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import { plural } from '../../../core/text.ts';
 import type { LiveServers } from '../../../log/client/reconfigure/provision.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
-import { objectKey } from '../../../repository/native/data/format.ts';
+import { objectKey, objectsIn } from '../../../repository/native/data/format.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
@@ -98,13 +99,14 @@ export async function readAllRegisters({
 export async function heldLog(archive: LogArchive, log: NativePoint['logs'][number]): Promise<HeldLog> {
   const { logId, segments, end } = log;
   const problems: string[] = [];
-  let [objects, bytes, heldTo] = [0, 0, end];
-  for (const { logletId, from, to, manifest } of segments) {
-    const there = await archive.allObjects(logId, logletId);
+  const there = objectsIn(await toArray(archive.names(logId)));
+  const names = new Set(there.map(({ sha256 }) => sha256));
+  let objects = 0;
+  let bytes = 0;
+  for (const { from, to, manifest } of segments) {
     try {
       const { objects: named } = await archive.manifest(manifest.key, manifest.digest);
       const { used, gaps } = coverageOf(named, { from, to });
-      const names = new Set(there.map(({ sha256 }) => sha256));
       const gone = used.filter(({ sha256 }) => !names.has(sha256));
       objects += used.length;
       bytes += used.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
@@ -115,8 +117,7 @@ export async function heldLog(archive: LogArchive, log: NativePoint['logs'][numb
       problems.push(`Positions ${from} to ${to} of log ${logId}: ${error.message}.`);
     }
   }
-  for await (const named of archive.names(logId))
-    if (named.kind === 'object' && named.object.to > heldTo) heldTo = named.object.to;
+  const heldTo = there.map(({ to }) => to).reduce(largest, end);
   return { log, objects, bytes, problems, heldTo };
 }
 

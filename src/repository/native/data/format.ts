@@ -14,9 +14,11 @@ import {
   type ClusterId,
   type LogId,
   type LogletId,
+  MAX_POSITION,
   type Position,
 } from '../../../core/ids.ts';
-import { decodeSigned, padded } from '../snapshots/format.ts';
+import type { LogletRef } from '../location.ts';
+import { decodeSigned, padded, withDigest } from '../snapshots/format.ts';
 
 /**
  * The manifest of a complete segment, as its key describes it. The keys alone show how far a log is backed
@@ -45,6 +47,22 @@ export function objectKey(cluster: ClusterId, log: LogId, loglet: LogletId, obje
   const { from, to, sizeBytes, sha256 } = object;
   const name = `${spanName({ from, to })}-${padded(sizeBytes, SIZE_DIGITS)}-${sha256}`;
   return `${objectsPrefix(cluster, log, loglet)}${name}.entries`;
+}
+
+/** The range of the keys of the objects that begin within a span. */
+export function objectsStartingIn(
+  cluster: ClusterId,
+  { logId, logletId }: LogletRef,
+  { from, to }: Span,
+): { readonly after: string; readonly before: string } {
+  const prefix = objectsPrefix(cluster, logId, logletId);
+  return { after: prefix + padded(from, POSITION_DIGITS), before: prefix + padded(to, POSITION_DIGITS) };
+}
+
+/** Returns `undefined` unless the key is among the objects of a loglet. */
+export function logletOfKey(key: string): LogletRef | undefined {
+  const [, log, loglet] = /\/data\/([^/]+)\/objects\/([0-9A-Z]{26})\//.exec(key) ?? [];
+  return loglet === undefined ? undefined : { logId: log as LogId, logletId: loglet as LogletId };
 }
 
 /** Returns `undefined` if the key is not that of a data object. */
@@ -81,6 +99,10 @@ export function partKey(cluster: ClusterId, log: LogId, loglet: LogletId, digest
  * those of the log. The object itself stays, because an older restore point may name it.
  */
 export const SET_ASIDE = '.set-aside';
+
+/** This marker sorts after all objects of a loglet, so a listing of only the newest ones finds it too. */
+export const someSetAsideKey = (cluster: ClusterId, log: LogId, loglet: LogletId) =>
+  `${objectsPrefix(cluster, log, loglet)}some${SET_ASIDE}`;
 
 /** Removes the markers from a listing, and the keys that they mark. */
 export function withoutSetAside(keys: readonly string[]): string[] {
@@ -142,6 +164,51 @@ const dataManifestSchema = z.strictObject({
 });
 
 export type DataManifest = z.infer<typeof dataManifestSchema>;
+
+export type ManifestBounds = Pick<DataManifest, 'index' | 'logletId' | 'start' | 'end'>;
+export type ManifestContents = { readonly spans: readonly Span[]; readonly objects: readonly DataObject[] };
+
+export function describeManifest(
+  clusterId: ClusterId,
+  logId: LogId,
+  { index, logletId, start, end }: ManifestBounds,
+  held: ManifestContents,
+): DataManifest {
+  return withDigest({
+    schemaVersion: 1 as const,
+    kind: 'data' as const,
+    clusterId,
+    logId,
+    logletId,
+    index,
+    start,
+    end,
+    spans: held.spans.map(({ from, to }) => ({ from, to })),
+    objects: held.objects.map(({ from, to, sizeBytes, sha256 }) => ({ from, to, sizeBytes, sha256 })),
+  });
+}
+
+/**
+ * The manifest of a page depends only on the names of its objects. It states no end, so a prune of 0.6.0 does not
+ * take it for the manifest of an expired point.
+ */
+export function describePage(
+  clusterId: ClusterId,
+  { logId, logletId }: LogletRef,
+  span: Span,
+  objects: readonly DataObject[],
+): DataManifest {
+  return describeManifest(
+    clusterId,
+    logId,
+    { index: 0, logletId, start: 0n, end: MAX_POSITION },
+    { spans: [span], objects },
+  );
+}
+
+export function isPage({ end }: DataManifest): boolean {
+  return end === MAX_POSITION;
+}
 
 export function decodeDataManifest(bytes: Uint8Array): Decoded<DataManifest> {
   const decoded = decodeSigned(dataManifestSchema, bytes);

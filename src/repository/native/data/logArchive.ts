@@ -3,15 +3,18 @@ import { sha256 } from '../../../core/canonical.ts';
 import type { Entry, Segment } from '../../../core/chain.ts';
 import { toBuffer } from '../../../core/codec/common.ts';
 import { largest } from '../../../core/compare.ts';
-import { attempt, isPortError, PortError } from '../../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { BackedUpLoglet } from '../../../core/evidence.ts';
-import type { ClusterId, LogId, LogletId, Position } from '../../../core/ids.ts';
+import type { ClusterId, LogId, LogletId } from '../../../core/ids.ts';
+import { encloses } from '../../../core/merging.ts';
 import { sha256InBackground } from '../../../system/hashing.ts';
 import { compressesByDefault } from '../../identity.ts';
 import { listed, type Repository } from '../../repository.ts';
+import { listData } from '../catalogue/listData.ts';
+import type { LogletRef } from '../location.ts';
 import { listBatchedSpans } from '../moments/periods.ts';
 import { groupStored, isCurrent, mergeSpans } from '../moments/stored.ts';
-import { encodeDocument, withDigest } from '../snapshots/format.ts';
+import { encodeDocument } from '../snapshots/format.ts';
 import { compressObject, expandObject, isCompressed } from './compression.ts';
 import { type DecodedObject, decodeDataObject, type EncodedObject, encodeDataObject } from './dataObject.ts';
 import {
@@ -20,6 +23,10 @@ import {
   dataOfKey,
   dataPrefix,
   decodeDataManifest,
+  describeManifest,
+  describePage,
+  type ManifestBounds,
+  type ManifestContents,
   type NamedData,
   objectKey,
   objectOfKey,
@@ -30,9 +37,11 @@ import {
   segmentKey,
   segmentOfKey,
   segmentsPrefix,
+  someSetAsideKey,
   withoutSetAside,
 } from './format.ts';
 import { Recent } from './recent.ts';
+import { Substitutes } from './substitutes.ts';
 
 /** How often a write is attempted before its unknown outcome is reported. */
 const TRIES = 3;
@@ -41,8 +50,7 @@ export const OBJECTS_AHEAD = 2;
 const CACHED_OBJECTS = OBJECTS_AHEAD + 2;
 const CACHED_MANIFESTS = 8;
 
-type EndedSegment = Pick<Segment, 'index' | 'logletId' | 'start'> & { readonly end: Position };
-type Contents = { readonly spans: readonly Span[]; readonly objects: readonly DataObject[] };
+type ManifestRef = { readonly key: string; readonly digest: string };
 
 interface ArchiveDeps extends Pick<LogArchive, 'repository' | 'clusterId'> {
   readonly objectBytes?: number;
@@ -63,6 +71,7 @@ export class LogArchive {
   readonly objectBytes: number;
   readonly #objects = new Recent<string, DecodedObject>(CACHED_OBJECTS);
   readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
+  readonly #substitutes: Substitutes;
   #compression: boolean | undefined;
 
   constructor(deps: ArchiveDeps) {
@@ -70,6 +79,11 @@ export class LogArchive {
     this.clusterId = deps.clusterId;
     this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
     this.#compression = deps.compression;
+    this.#substitutes = new Substitutes({
+      clusterId: deps.clusterId,
+      list: ({ logId, logletId }) => this.objects(logId, logletId),
+      read: (loglet, object) => this.#load(loglet, object),
+    });
   }
 
   /** Returns an archive with the same settings and an empty cache, on another view of the same repository. */
@@ -101,8 +115,8 @@ export class LogArchive {
     const found = new Map<string, BackedUpLoglet>();
     // A compaction moves entries from batches to data objects, so the batches are listed first.
     const batched = await listBatchedSpans(this);
-    const keys = await listed(this.repository, root, (key) => key);
-    const stored = groupStored(batched.length === 0 ? [] : keys);
+    const { keys } = await listData(this, root);
+    const stored = groupStored({ keys: batched.length === 0 ? [] : keys, skipped: [] });
     for (const { logId, logletId, to } of mergeSpans(batched.filter((span) => isCurrent(span, stored))))
       found.set(`${logId} ${logletId}`, { logId, logletId, to, hasManifest: false });
     for (const key of withoutSetAside(keys)) {
@@ -127,11 +141,31 @@ export class LogArchive {
    */
   async setAside(logId: LogId, logletId: LogletId, objects: readonly DataObject[]): Promise<void> {
     const manifests = (await this.segments(logId)).filter((ref) => ref.logletId === logletId);
-    for (const key of [
-      ...manifests.map((ref) => segmentKey(this.clusterId, logId, ref)),
-      ...objects.map((object) => objectKey(this.clusterId, logId, logletId, object)),
-    ])
-      await this.#create(`${key}${SET_ASIDE}`, new Uint8Array());
+    const mark = (key: string) => this.#create(`${key}${SET_ASIDE}`, new Uint8Array());
+    await this.#create(someSetAsideKey(this.clusterId, logId, logletId), new Uint8Array());
+    for (const ref of manifests) await mark(segmentKey(this.clusterId, logId, ref));
+    for (const object of objects) await mark(objectKey(this.clusterId, logId, logletId, object));
+    // The objects may have been merged since the caller listed them.
+    for (const other of await this.objects(logId, logletId)) {
+      const enclosed = objects.filter((one) => encloses(other, one));
+      if (enclosed.length > 0 && (await this.filterHeldBy({ logId, logletId }, other, enclosed)).length > 0)
+        await mark(objectKey(this.clusterId, logId, logletId, other));
+    }
+  }
+
+  /** Downloads `outer`, and returns the enclosed objects whose very entries it holds. A damaged object holds none. */
+  async filterHeldBy(
+    { logId, logletId }: LogletRef,
+    outer: DataObject,
+    enclosed: readonly DataObject[],
+  ): Promise<DataObject[]> {
+    const decoded = await ignorePortError(
+      () => this.#download(logId, logletId, outer),
+      'corrupt',
+      'notFound',
+    );
+    if (decoded === undefined) return [];
+    return enclosed.filter((one) => this.digestOf(logId, logletId, decoded.copyEntries(one)) === one.sha256);
   }
 
   async #current(prefix: string): Promise<string[]> {
@@ -178,26 +212,43 @@ export class LogArchive {
     return this.#compression === true ? await compressObject(bytes) : bytes;
   }
 
-  /** Reads and fully verifies an object. Throws `corrupt` if it does not match its key. */
-  readObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
-    return this.#useObject(logId, logletId, object, (decoded) => decoded.copyEntries(object));
+  /**
+   * Reads and fully verifies an object. Throws `corrupt` if it does not match its key. If it was deleted after a
+   * merge, its entries come from the merged object.
+   */
+  async readObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
+    return (await this.#open({ logId, logletId }, object, 'notFound')).copyEntries(object);
+  }
+
+  /** Like `readObject`, but also takes the entries from other objects if this one is damaged. */
+  async recoverObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
+    return (await this.#open({ logId, logletId }, object, 'notFound', 'corrupt')).copyEntries(object);
+  }
+
+  /** Like `isIntact`, but reports whether `recoverObject` would succeed. */
+  async isRecoverable(logId: LogId, logletId: LogletId, object: DataObject): Promise<boolean> {
+    if (await this.isIntact(logId, logletId, object)) return true;
+    return (await this.#substitutes.find({ logId, logletId }, object)) !== undefined;
   }
 
   /** Like `readObject`, but returns only the first entries of a span, as many as fit in `maxBytes`. */
-  readChunk(
+  async readChunk(
     logId: LogId,
     logletId: LogletId,
     object: DataObject,
     wanted: Span & { readonly maxBytes: number },
   ): Promise<readonly Entry[]> {
-    return this.#useObject(logId, logletId, object, (decoded) =>
-      decoded.copyEntries(wanted, wanted.maxBytes),
-    );
+    return (await this.#open({ logId, logletId }, object, 'notFound')).copyEntries(wanted, wanted.maxBytes);
   }
 
   /** Like `readObject`, but only leaves the object in the cache. */
-  verifyObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<void> {
-    return this.#useObject(logId, logletId, object, () => {});
+  async verifyObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<void> {
+    await this.#open({ logId, logletId }, object, 'notFound');
+  }
+
+  /** Like `readObject`, but downloads this very object, even if it is cached. */
+  async downloadObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
+    return (await this.#download(logId, logletId, object)).copyEntries(object);
   }
 
   /** Downloads an object, even if it is cached, and reports whether it exists and matches its key. */
@@ -205,14 +256,21 @@ export class LogArchive {
     return !isPortError(await attempt(() => this.#download(logId, logletId, object), 'corrupt', 'notFound'));
   }
 
-  async #useObject<R>(
-    logId: LogId,
-    logletId: LogletId,
+  async #open(
+    loglet: LogletRef,
     object: DataObject,
-    take: (decoded: DecodedObject) => R,
-  ): Promise<R> {
+    ...substituted: readonly ('notFound' | 'corrupt')[]
+  ): Promise<DecodedObject> {
+    const own = await attempt(() => this.#load(loglet, object), ...substituted);
+    if (!isPortError(own)) return own;
+    const substitute = await this.#substitutes.find(loglet, object);
+    if (substitute === undefined) throw own;
+    return substitute;
+  }
+
+  #load({ logId, logletId }: LogletRef, object: DataObject): Promise<DecodedObject> {
     const key = objectKey(this.clusterId, logId, logletId, object);
-    return take(await this.#objects.get(key, () => this.#download(logId, logletId, object)));
+    return this.#objects.get(key, () => this.#download(logId, logletId, object));
   }
 
   async #download(logId: LogId, logletId: LogletId, object: DataObject): Promise<DecodedObject> {
@@ -231,8 +289,8 @@ export class LogArchive {
   }
 
   /** Writes the manifest that declares a segment stored. Its objects must already be durable. */
-  async putManifest(logId: LogId, segment: EndedSegment, held: Contents): Promise<DataManifest> {
-    const manifest = this.#describe(logId, segment, held);
+  async putManifest(logId: LogId, segment: ManifestBounds, held: ManifestContents): Promise<DataManifest> {
+    const manifest = describeManifest(this.clusterId, logId, segment, held);
     await this.#create(manifestKey(this.clusterId, manifest), encodeDocument(manifest));
     return manifest;
   }
@@ -245,27 +303,22 @@ export class LogArchive {
     logId: LogId,
     segment: Pick<Segment, 'index' | 'logletId' | 'start'>,
     { span, objects }: { readonly span: Span; readonly objects: readonly DataObject[] },
-  ): Promise<{ readonly key: string; readonly digest: string }> {
-    const manifest = this.#describe(logId, { ...segment, end: span.to }, { spans: [span], objects });
-    const { digest } = manifest;
-    const key = partKey(this.clusterId, logId, segment.logletId, digest);
-    await this.#create(key, encodeDocument(manifest));
-    return { key, digest };
+  ): Promise<ManifestRef> {
+    const bounds = { ...segment, end: span.to };
+    return await this.#putPartial(
+      describeManifest(this.clusterId, logId, bounds, { spans: [span], objects }),
+    );
   }
 
-  #describe(logId: LogId, { index, logletId, start, end }: EndedSegment, held: Contents) {
-    return withDigest({
-      schemaVersion: 1 as const,
-      kind: 'data' as const,
-      clusterId: this.clusterId,
-      logId,
-      logletId,
-      index,
-      start,
-      end,
-      spans: held.spans.map(({ from, to }) => ({ from, to })),
-      objects: held.objects.map(({ from, to, sizeBytes, sha256 }) => ({ from, to, sizeBytes, sha256 })),
-    });
+  async putPage(loglet: LogletRef, span: Span, objects: readonly DataObject[]): Promise<ManifestRef> {
+    return await this.#putPartial(describePage(this.clusterId, loglet, span, objects));
+  }
+
+  async #putPartial(manifest: DataManifest): Promise<ManifestRef> {
+    const { logId, logletId, digest } = manifest;
+    const key = partKey(this.clusterId, logId, logletId, digest);
+    await this.#create(key, encodeDocument(manifest));
+    return { key, digest };
   }
 
   /** The manifest that a chain names. */

@@ -4,7 +4,7 @@ import { withMethods } from '../../../system/ports.ts';
 import { isInRange } from '../../keyRange.ts';
 import type { Repository } from '../../repository.ts';
 import { LogArchive } from '../data/logArchive.ts';
-import { type ArchiveLocation, listPeriods, readPeriod } from './periods.ts';
+import { type ArchiveLocation, listRecentPeriods, readPeriod } from './periods.ts';
 import { storeRuns } from './runs.ts';
 
 /**
@@ -12,7 +12,7 @@ import { storeRuns } from './runs.ts';
  * repository, is idempotent, and may run beside a follower.
  */
 export async function unpackBatches(archive: LogArchive, logId?: LogId): Promise<void> {
-  for (const period of await listPeriods(archive)) {
+  for (const period of await listRecentPeriods(archive)) {
     if (!period.isOpen) continue;
     const runs = (await readPeriod(archive, period)).batches.flatMap((batch) => batch.runs);
     await storeRuns(archive, logId === undefined ? runs : runs.filter((run) => run.logId === logId));

@@ -1,12 +1,13 @@
 import { type Span, union, without } from '../../../core/archive.ts';
-import { grouped } from '../../../core/compare.ts';
+import { grouped, omitUndefined } from '../../../core/compare.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { type ArchiveReport, MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { hideObjects, withoutKnownDamage } from '../../checks/knownDamage.ts';
 import { type ObjectProblem, toMissing } from '../../checks/problem.ts';
+import { findListedAt, withoutCatalogue } from '../catalogue/store.ts';
 import { objectsPrefix } from '../data/format.ts';
-import { batchesPrefix, type LogletSpan, parseSummary } from './format.ts';
+import { batchesPrefix, type LogletSpan, parseSummary, periodsPrefix } from './format.ts';
 import {
   compareRanks,
   type LogLayout,
@@ -20,13 +21,13 @@ import { newestFirst } from './moments.ts';
 import {
   type ArchiveLocation,
   listBatchedSpans,
-  listPeriods,
+  outlinePeriods,
   type Period,
   type PeriodContent,
   readBatch,
   readPeriod,
 } from './periods.ts';
-import { isCurrent, listStored, mergeSpans, type StoredLoglet } from './stored.ts';
+import { isCurrent, listHeldSpans, listStored, mergeSpans, type StoredLoglet } from './stored.ts';
 
 type TimeRange = { readonly from: number; readonly until: number };
 
@@ -59,7 +60,11 @@ class HeldEntries {
       ({ logletId }) => logletId,
     );
     for (const id of new Set([...stored.keys(), ...current.keys()]))
-      this.#spans.set(id, union([...(stored.get(id)?.objects ?? []), ...(current.get(id) ?? [])]));
+      this.#spans.set(id, union([...listHeldSpans(stored.get(id)), ...(current.get(id) ?? [])]));
+  }
+
+  holds(span: LogletSpan): boolean {
+    return isCurrent(span, this.#stored) && without(span, this.#spans.get(span.logletId) ?? []).length === 0;
   }
 
   findHole(layout: LogLayout): Hole {
@@ -94,15 +99,19 @@ export async function checkNewestMoment(
     ];
   const read = await readBatch(location.repository, key);
   if (!read.ok) return [{ key, state: 'damaged', problem: read.problem }];
-  const held = new HeldEntries(
-    location,
-    await listBatchedSpans(location, periods.filter(isWhole)),
-    await listStored(location),
-  );
-  return [...(replayMoments(read.value.moments)?.logs.values() ?? [])].flatMap(({ layout, end }) => {
-    const { from, problem = [] } = held.findHole(layout);
-    return from < end ? problem : [];
-  });
+  const batched = await listBatchedSpans(location, periods.filter(isWhole));
+  const logs = [...(replayMoments(read.value.moments)?.logs.values() ?? [])];
+  const findProblems = async (view: ArchiveLocation): Promise<MomentProblem[]> => {
+    const held = new HeldEntries(location, batched, await listStored(view));
+    return logs.flatMap(({ layout, end }) => {
+      const { from, problem = [] } = held.findHole(layout);
+      return from < end ? problem : [];
+    });
+  };
+  const problems = await findProblems(location);
+  // Only a complete listing shows that an object is missing.
+  const isDoubtful = problems.length > 0 && (await findListedAt(location)) !== undefined;
+  return isDoubtful ? await findProblems(withoutCatalogue(location)) : problems;
 }
 
 /**
@@ -114,15 +123,19 @@ export async function checkMoments(
   intact: ArchiveLocation = location,
 ): Promise<ArchiveReport | undefined> {
   const first = await checkOnce(location, intact);
-  // A concurrent prune looks like damage, so a problem is confirmed.
-  return first?.problems.length ? await checkOnce(location, intact) : first;
+  // A concurrent prune or an outdated catalogue looks like damage, so a problem is confirmed.
+  return first?.problems.length
+    ? await checkOnce(withoutCatalogue(location), withoutCatalogue(intact))
+    : first;
 }
 
 async function checkOnce(
   location: ArchiveLocation,
   intact: ArchiveLocation,
 ): Promise<ArchiveReport | undefined> {
-  const periods = await listPeriods(location);
+  const prefix = periodsPrefix(location.clusterId);
+  const hasDamagedIndex = intact.repository.hiddenKeys?.().some((key) => key.startsWith(prefix));
+  const { periods, skipped } = await outlinePeriods(location, () => !hasDamagedIndex);
   if (periods.length === 0) return undefined;
   const open = new Map<Period, Omit<PeriodContent, 'batches'>>();
   const batched: LogletSpan[] = [];
@@ -132,6 +145,8 @@ async function checkOnce(
     batched.push(...mergeSpans(batches.flatMap(({ runs }) => runs)));
   }
   const held = new HeldEntries(location, batched, await listStored(intact));
+  if (!skipped.needs.every((span) => held.holds(span)))
+    return await checkOnce(withoutCatalogue(location), intact);
   const problems = new Map<string, ObjectProblem>();
   const checked = await TaskPool.each(periods, PERIODS_AT_A_TIME, async (period) => {
     const { changes, damage } = open.get(period) ?? (await readPeriod(location, period));
@@ -147,6 +162,7 @@ async function checkOnce(
     }));
   });
   const ranges = [
+    ...skipped.times,
     ...checked.flatMap((one) => (contested.has(one.period) ? [] : one.ranges)),
     ...groupByState(judgeTimes(ranked.flat())),
   ];
@@ -239,5 +255,6 @@ export async function reportArchive(
   const { clusterId } = location;
   const repository = hideObjects(await withoutKnownDamage(location.repository, clusterId), new Set(damaged));
   const archive = await checkMoments(location, { repository, clusterId });
-  return archive === undefined ? {} : { archive };
+  if (archive === undefined) return {};
+  return { archive: { ...archive, ...omitUndefined({ checkedAt: await findListedAt(location) }) } };
 }

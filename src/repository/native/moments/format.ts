@@ -27,7 +27,7 @@ const LENGTH_BYTES = 4;
 const DIGEST_BYTES = 32;
 const MOST_INFLATED_BYTES = 256 * MIB;
 
-const logletSpanSchema = spanSchema.extend({
+export const logletSpanSchema = spanSchema.extend({
   logId: logIdSchema,
   logletId: logletIdSchema,
   setAside: setAsideSchema,

@@ -2,8 +2,10 @@ import { coverageOf, without } from '../../../core/archive.ts';
 import { ascending } from '../../../core/compare.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { listed, type Repository } from '../../repository.ts';
+import { listFolders } from '../../folders.ts';
+import type { Repository } from '../../repository.ts';
 import type { NativePoint } from '../../restorePoint.ts';
+import { withoutCatalogue } from '../catalogue/store.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import { withDigest } from '../snapshots/format.ts';
 import { viewWithBatches } from './batchedEntries.ts';
@@ -16,7 +18,14 @@ import {
   rankMoment,
   replayMoments,
 } from './moment.ts';
-import { type ArchiveLocation, listPeriods, type Period, type PeriodContent, readPeriod } from './periods.ts';
+import {
+  type ArchiveLocation,
+  listPeriods,
+  listRecentPeriods,
+  type Period,
+  type PeriodContent,
+  readPeriod,
+} from './periods.ts';
 import { listLoglet } from './stored.ts';
 
 export type ArchivedMoment = Moment & Pick<Batch, 'clusterName' | 'writtenBy'>;
@@ -25,7 +34,7 @@ const LOGS_AT_A_TIME = 16;
 
 /** Lists the clusters whose entries a follower has archived. */
 export async function listArchivedClusters(repository: Repository): Promise<ClusterId[]> {
-  return [...new Set(await listed(repository, MOMENTS_PREFIX, (key) => parsePeriodKey(key)?.clusterId))];
+  return await listFolders(repository, MOMENTS_PREFIX, (key) => parsePeriodKey(key)?.clusterId);
 }
 
 /** Returns the periods that have moments, beginning with the one that has the newest. */
@@ -59,7 +68,8 @@ export async function findArchivedMoment(
 ): Promise<FoundMoment> {
   let best: ArchivedMoment | undefined;
   const damage: PeriodContent['damage'][number][] = [];
-  for (const period of newestFirst(await listPeriods(location))) {
+  const list = at === Number.POSITIVE_INFINITY ? listRecentPeriods : listPeriods;
+  for (const period of newestFirst(await list(location))) {
     if (period.firstAt > at || (id !== undefined && period.lastAt < at)) continue;
     if (best && (compareRanks(period.rank, rankMoment(best)) || period.lastAt - best.at) <= 0) break;
     const content = await readPeriod(location, period);
@@ -102,7 +112,7 @@ async function describeLog(view: LogArchive, log: MomentLog): Promise<NativePoin
   const segments: NativePoint['logs'][number]['segments'][number][] = [];
   for (const needed of listNeededSpans(log)) {
     const { logletId, from, to } = needed;
-    const stored = await listLoglet(view, { logId, logletId });
+    const stored = await listLoglet(withoutCatalogue(view), { logId, logletId });
     const { used, gaps } = coverageOf(
       stored.setAside === (needed.setAside ?? 0) ? stored.objects : [],
       needed,

@@ -1,7 +1,8 @@
 import { grouped } from '../../../core/compare.ts';
-import type { ClusterId } from '../../../core/ids.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
+import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import { listed, type Repository, readUnlessNewer } from '../../repository.ts';
+import { listPeriodKeys, type PeriodFilter, type SkippedPeriods } from '../catalogue/listPeriodKeys.ts';
+import type { ArchiveLocation } from '../location.ts';
 import {
   type Batch,
   batchesPrefix,
@@ -15,11 +16,7 @@ import {
 } from './format.ts';
 import { type MomentChange, rankMoment } from './moment.ts';
 
-/** The backups of one cluster. A `LogArchive` is one. */
-export interface ArchiveLocation {
-  readonly repository: Repository;
-  readonly clusterId: ClusterId;
-}
+export type { ArchiveLocation };
 
 /** A few minutes of one follower's work. */
 export interface Period extends PeriodSummary {
@@ -39,8 +36,35 @@ const EMPTY_PERIOD: PeriodSummary = { batches: 0, firstAt: 0, lastAt: 0, rank: r
 const READS_AT_A_TIME = 16;
 
 /** Reads only keys: one listing, and another for each open period. */
-export async function listPeriods({ repository, clusterId }: ArchiveLocation): Promise<Period[]> {
-  const named = grouped(await listed(repository, periodsPrefix(clusterId), parsePeriodKey), ({ id }) => id);
+export async function listPeriods(location: ArchiveLocation): Promise<Period[]> {
+  return await describePeriods(
+    location,
+    await toArray(location.repository.list(periodsPrefix(location.clusterId))),
+  );
+}
+
+/** Like `listPeriods`, but uses the catalogue if the repository offers one. */
+export async function outlinePeriods(
+  location: ArchiveLocation,
+  maySkip: PeriodFilter = () => true,
+): Promise<{ readonly periods: Period[]; readonly skipped: SkippedPeriods }> {
+  const { keys, skipped } = await listPeriodKeys(location, maySkip);
+  return { periods: await describePeriods(location, keys), skipped };
+}
+
+/** Lists at least the open periods, and the one with the newest moment. */
+export async function listRecentPeriods(location: ArchiveLocation): Promise<Period[]> {
+  return (await outlinePeriods(location)).periods;
+}
+
+async function describePeriods(
+  { repository, clusterId }: ArchiveLocation,
+  all: readonly string[],
+): Promise<Period[]> {
+  const named = grouped(
+    all.flatMap((key) => parsePeriodKey(key) ?? []),
+    ({ id }) => id,
+  );
   return await TaskPool.each([...named], READS_AT_A_TIME, async ([id, own]) => {
     const keys = own.map(({ key }) => key);
     // If a period was closed for a stalled follower, that follower may write a second, longer index.
@@ -100,7 +124,7 @@ export async function listBatchedSpans(
   location: ArchiveLocation,
   periods?: readonly Period[],
 ): Promise<LogletSpan[]> {
-  const open = (periods ?? (await listPeriods(location))).filter(({ isOpen }) => isOpen);
+  const open = (periods ?? (await listRecentPeriods(location))).filter(({ isOpen }) => isOpen);
   const found = await TaskPool.each(open, READS_AT_A_TIME, async ({ sources }) => {
     for (const key of sources.toReversed()) {
       const batch = await readBatch(location.repository, key);

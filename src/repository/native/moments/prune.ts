@@ -3,15 +3,25 @@ import type { LogId, Position } from '../../../core/ids.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import { createObject } from '../../documents.ts';
 import type { Repository } from '../../repository.ts';
+import type { PeriodPage } from '../catalogue/format.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import { unpackBatches } from './batchedEntries.ts';
 import { batchesPrefix, markerKey, stoppedKey } from './format.ts';
 import { replayMoments } from './moment.ts';
 import { newestFirst } from './moments.ts';
-import { type ArchiveLocation, listPeriods, PERIOD_MS, type Period, readPeriod } from './periods.ts';
+import {
+  type ArchiveLocation,
+  listPeriods,
+  listRecentPeriods,
+  outlinePeriods,
+  PERIOD_MS,
+  type Period,
+  readPeriod,
+} from './periods.ts';
 import { closePeriod } from './writer.ts';
 
 const REQUESTS_AT_A_TIME = 8;
+const PAGES_PER_ROUND = 2;
 
 interface Ages {
   readonly now: number;
@@ -19,6 +29,8 @@ interface Ages {
 }
 
 export interface MomentRetention extends Ages {
+  /** Limits the catalogued pages to examine, because Object Lock may keep many of them from being pruned. */
+  readonly mostPages?: number;
   readonly keepMs: number;
 }
 
@@ -30,7 +42,7 @@ async function isSettled(repository: Repository, period: Period, { now, periodMs
 
 /** Compacts the periods of followers that were killed. */
 export async function closeAbandonedPeriods(archive: LogArchive, ages: Ages): Promise<void> {
-  for (const period of await listPeriods(archive)) {
+  for (const period of await listRecentPeriods(archive)) {
     if (period.isOpen && (await isSettled(archive.repository, period, ages))) await compact(archive, period);
   }
 }
@@ -71,7 +83,7 @@ export async function* planMomentsPrune(
   retention: MomentRetention,
 ): AsyncIterable<PeriodPrune> {
   const { repository, clusterId } = location;
-  const periods = await listPeriods(location);
+  const periods = await listPrunablePeriods(location, retention);
   const [newest] = newestFirst(periods);
   const expiry =
     Math.min(retention.now, newest?.isStopped ? Infinity : (newest?.lastAt ?? 0)) - retention.keepMs;
@@ -99,6 +111,23 @@ export async function* planMomentsPrune(
   }
 }
 
+/** Skips the catalogue's pages that have nothing to delete. */
+async function listPrunablePeriods(
+  location: ArchiveLocation,
+  { now, keepMs, mostPages }: MomentRetention,
+): Promise<Period[]> {
+  const { periods: pages = [] } = (await location.repository.catalogue?.(location.clusterId)) ?? {};
+  const isDue = ({ hasSurplus, times }: PeriodPage): boolean =>
+    hasSurplus || times.some(({ from }) => from <= now - keepMs);
+  const due = new Set(
+    pages
+      .filter(isDue)
+      .slice(0, mostPages)
+      .map(({ from }) => from),
+  );
+  return (await outlinePeriods(location, ({ from }) => !due.has(from))).periods;
+}
+
 export async function applyPeriodPrune(
   repository: Repository,
   { batches, keys }: PeriodPrune,
@@ -112,7 +141,7 @@ export async function pruneMoments(
   retention: MomentRetention,
   signal?: AbortSignal,
 ): Promise<void> {
-  for await (const prune of planMomentsPrune(location, retention)) {
+  for await (const prune of planMomentsPrune(location, { mostPages: PAGES_PER_ROUND, ...retention })) {
     if (signal?.aborted) return;
     await applyPeriodPrune(location.repository, prune);
   }
@@ -128,12 +157,14 @@ export async function findNeededFrom(
   pruned: readonly PeriodPrune[] = [],
 ): Promise<((logId: LogId) => Position) | undefined> {
   const expired = new Set(pruned.filter(({ isExpired }) => isExpired).map(({ id }) => id));
-  const periods = (await listPeriods(location)).filter(
-    ({ id, isOpen, lastAt }) => !expired.has(id) && (isOpen || lastAt > 0),
-  );
-  if (periods.length === 0) return undefined;
+  const ids = [...expired];
+  const isKept = ({ from, to }: PeriodPage): boolean => !ids.some((id) => from <= id && id < to);
+  const { periods: all, skipped } = await outlinePeriods(location, isKept);
+  const periods = all.filter(({ id, isOpen, lastAt }) => !expired.has(id) && (isOpen || lastAt > 0));
+  if (periods.length === 0 && skipped.keys.length === 0) return undefined;
   let isDamaged = false;
   const needed = new Map<LogId, Position>();
+  for (const { logId, from } of skipped.needs) needed.set(logId, smallest(from, needed.get(logId) ?? from));
   await TaskPool.each(periods, REQUESTS_AT_A_TIME, async (period) => {
     const { changes, damage } = await readPeriod(location, period);
     isDamaged ||= damage.length > 0;

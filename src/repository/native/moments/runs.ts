@@ -1,11 +1,13 @@
 import { type Span, without } from '../../../core/archive.ts';
 import type { Entry } from '../../../core/chain.ts';
 import { ascending, grouped, sumBy } from '../../../core/compare.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
+import type { LogId, LogletId, Position } from '../../../core/ids.ts';
+import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import { entryBytes } from '../data/dataObject.ts';
+import { objectOfKey, objectsPrefix, objectsStartingIn, SET_ASIDE } from '../data/format.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import type { Run } from './format.ts';
-import { listLoglet } from './stored.ts';
+import { listLoglet, type StoredLoglet } from './stored.ts';
 
 const ENTRY_HEAD_BYTES = 8;
 const LOGLETS_AT_A_TIME = 4;
@@ -32,17 +34,48 @@ function* decodeEntries({ from, bytes }: Run, wanted: Span): Iterable<Entry> {
   }
 }
 
-/** Stores the entries of these runs as data objects, except those that data objects already hold. */
-export async function storeRuns(archive: LogArchive, runs: readonly Run[]): Promise<void> {
+/** For each log, the start of a recent object, provided that none of that loglet's objects was set aside. */
+export type Bookmarks = Map<LogId, { readonly logletId: LogletId; readonly from: Position }>;
+
+/**
+ * Stores the entries of these runs as data objects, except those that data objects already hold. A caller that
+ * keeps `bookmarks` lists only the objects since its previous call.
+ */
+export async function storeRuns(
+  archive: LogArchive,
+  runs: readonly Run[],
+  bookmarks: Bookmarks = new Map(),
+): Promise<void> {
   const loglets = [...grouped(runs, ({ logletId }) => logletId).values()];
   await TaskPool.each(loglets, LOGLETS_AT_A_TIME, async (own) => {
-    const [first] = own;
+    const [first] = own.toSorted((a, b) => ascending(a.from, b.from));
     if (first === undefined) return;
-    const { objects, setAside } = await listLoglet(archive, first);
+    const { logId, logletId } = first;
+    const { objects, setAside } =
+      (await listSinceBookmark(archive, first, bookmarks)) ??
+      (await listLoglet(archive, first, ({ to }) => to <= first.from));
     const current = own.filter((run) => (run.setAside ?? 0) === setAside);
     for (const entries of splitIntoObjects(missingEntries(current, objects), archive.objectBytes))
-      await archive.putObject(first.logId, first.logletId, entries);
+      await archive.putObject(logId, logletId, entries);
+    const { from } = objects.findLast((object) => object.from <= first.from) ?? first;
+    if (setAside === 0) bookmarks.set(logId, { logletId, from });
+    else bookmarks.delete(logId);
   });
+}
+
+/** An earlier object that reaches into the run is missed, which only stores some entries twice. */
+async function listSinceBookmark(
+  { repository, clusterId }: LogArchive,
+  run: Run,
+  bookmarks: Bookmarks,
+): Promise<StoredLoglet | undefined> {
+  const bookmark = bookmarks.get(run.logId);
+  if (bookmark?.logletId !== run.logletId || bookmark.from > run.from || run.setAside !== undefined)
+    return undefined;
+  const { after } = objectsStartingIn(clusterId, run, { from: bookmark.from, to: run.to });
+  const keys = await toArray(repository.list(objectsPrefix(clusterId, run.logId, run.logletId), { after }));
+  if (keys.some((key) => key.endsWith(SET_ASIDE))) return undefined;
+  return { objects: keys.flatMap((key) => objectOfKey(key) ?? []), pages: [], setAside: 0 };
 }
 
 /** The runs of two followers overlap, so each position is taken from the first run that has it. */

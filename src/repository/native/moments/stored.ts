@@ -1,50 +1,74 @@
-import { type DataObject, union } from '../../../core/archive.ts';
+import { type DataObject, type Span, union } from '../../../core/archive.ts';
 import { grouped } from '../../../core/compare.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
 import { toArray } from '../../../system/concurrency.ts';
+import type { DataPage } from '../catalogue/format.ts';
+import { type DataListing, listData, type PageFilter } from '../catalogue/listData.ts';
 import {
   allDataPrefix,
   dataOfKey,
   dataPrefix,
   objectsPrefix,
+  objectsStartingIn,
   SET_ASIDE,
   withoutSetAside,
 } from '../data/format.ts';
+import type { ArchiveLocation, LogletRef } from '../location.ts';
 import type { LogletSpan } from './format.ts';
-import type { ArchiveLocation } from './periods.ts';
+
+export interface StoredLoglet {
+  /** The listed objects that count as the loglet's backup. They include the newest one. */
+  readonly objects: DataObject[];
+  /** The pages of the catalogue whose objects were not listed. */
+  readonly pages: readonly DataPage[];
+  setAside: number;
+}
+
+const createEmpty = (pages: readonly DataPage[] = []): StoredLoglet => ({ objects: [], pages, setAside: 0 });
+
+export function listHeldSpans({ objects, pages }: StoredLoglet = createEmpty()): Span[] {
+  return union([...pages, ...objects]);
+}
 
 /** Lists the objects of a loglet that count as its backup, and counts those that were set aside. */
 export async function listLoglet(
-  { repository, clusterId }: ArchiveLocation,
-  { logId, logletId }: Pick<LogletSpan, 'logId' | 'logletId'>,
-) {
-  const keys = await toArray(repository.list(objectsPrefix(clusterId, logId, logletId)));
-  return groupStored(keys).get(logletId) ?? { objects: [], setAside: 0 };
+  location: ArchiveLocation,
+  { logId, logletId }: LogletRef,
+  maySkip?: PageFilter,
+): Promise<StoredLoglet> {
+  const listing = await listData(location, objectsPrefix(location.clusterId, logId, logletId), maySkip);
+  return groupStored(listing).get(logletId) ?? createEmpty();
 }
 
-export interface StoredLoglet {
-  readonly objects: DataObject[];
-  setAside: number;
+/** Like `listLoglet`, for the objects that begin within a span. */
+export async function listStartingIn(
+  { repository, clusterId }: ArchiveLocation,
+  span: LogletRef & Span,
+): Promise<StoredLoglet> {
+  const prefix = objectsPrefix(clusterId, span.logId, span.logletId);
+  const keys = await toArray(repository.list(prefix, objectsStartingIn(clusterId, span, span)));
+  return groupStored({ keys, skipped: [] }).get(span.logletId) ?? createEmpty();
 }
 
 /** Like `listLoglet`, for all loglets of one log or of the cluster. */
 export async function listStored(
-  { repository, clusterId }: ArchiveLocation,
+  location: ArchiveLocation,
   logId?: LogId,
 ): Promise<Map<LogletId, StoredLoglet>> {
+  const { clusterId } = location;
   return groupStored(
-    await toArray(repository.list(logId ? dataPrefix(clusterId, logId) : allDataPrefix(clusterId))),
+    await listData(location, logId ? dataPrefix(clusterId, logId) : allDataPrefix(clusterId)),
   );
 }
 
-export function groupStored(keys: readonly string[]): Map<LogletId, StoredLoglet> {
-  const loglets = new Map<LogletId, StoredLoglet>();
+export function groupStored({ keys, skipped }: DataListing): Map<LogletId, StoredLoglet> {
+  const loglets = new Map(skipped.map(({ logletId, pages }) => [logletId, createEmpty(pages)]));
   const current = new Set(withoutSetAside(keys));
   for (const key of keys) {
     const isMarker = key.endsWith(SET_ASIDE);
     const named = dataOfKey(isMarker ? key.slice(0, -SET_ASIDE.length) : key);
     if (named?.kind !== 'object') continue;
-    const stored = loglets.get(named.logletId) ?? { objects: [], setAside: 0 };
+    const stored = loglets.get(named.logletId) ?? createEmpty();
     loglets.set(named.logletId, stored);
     if (isMarker) stored.setAside += 1;
     else if (current.has(key)) stored.objects.push(named.object);

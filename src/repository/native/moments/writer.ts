@@ -17,7 +17,7 @@ import {
   type Run,
 } from './format.ts';
 import { diffMoments, type Moment, type MomentChange, rankMoment } from './moment.ts';
-import { storeRuns } from './runs.ts';
+import { type Bookmarks, storeRuns } from './runs.ts';
 import { mergeSpans } from './stored.ts';
 
 /** A period ends when it reaches either limit. */
@@ -64,6 +64,7 @@ export class BatchWriter {
   readonly clock: ArchiveClock;
   readonly #deps: WriterDeps;
   readonly #limits: PeriodLimits;
+  readonly #bookmarks: Bookmarks = new Map();
   #open: OpenPeriod | undefined;
   /** The period before the open one, until it has its index. */
   #ended: WrittenPeriod | undefined;
@@ -138,7 +139,7 @@ export class BatchWriter {
     const runs = [this.#ended, this.#open].flatMap(
       (period) => period?.runs.filter((run) => run.logId === logId) ?? [],
     );
-    await storeRuns(this.#deps.archive, runs);
+    await storeRuns(this.#deps.archive, runs, this.#bookmarks);
   }
 
   /** Ends the period early. It is compacted from memory, which replaces any batch that the repository has lost. */
@@ -202,7 +203,7 @@ export class BatchWriter {
 
   async #compact(): Promise<void> {
     if (this.#ended === undefined) return;
-    this.#compaction ??= closePeriod(this.#deps.archive, this.#deps, this.#ended).then(
+    this.#compaction ??= closePeriod(this.#deps.archive, this.#deps, this.#ended, this.#bookmarks).then(
       () => {
         [this.#compaction, this.#compactionError, this.#ended] = [undefined, undefined, undefined];
       },
@@ -219,8 +220,9 @@ export async function closePeriod(
   archive: LogArchive,
   { clusterName, writtenBy }: Author,
   period: WrittenPeriod,
+  bookmarks?: Bookmarks,
 ): Promise<void> {
-  await storeRuns(archive, period.runs);
+  await storeRuns(archive, period.runs, bookmarks);
   const key = indexKey(archive.clusterId, period.id, summarize(period));
   const index = { key, clusterName, writtenBy, moments: period.changes, runs: [], earlier: [] };
   await createObject(archive.repository, key, encodeBatch(index));

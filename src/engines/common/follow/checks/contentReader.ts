@@ -1,8 +1,11 @@
 import { attempt, isPortError, type PortError } from '../../../../core/errors.ts';
 import { findUnreadable } from '../../../../repository/checks/content.ts';
 import type { KnownDamage } from '../../../../repository/checks/knownDamage.ts';
+import { isInRange, type UnlistedKeys } from '../../../../repository/keyRange.ts';
 import type { Repository } from '../../../../repository/repository.ts';
+import { toArray } from '../../../../system/concurrency.ts';
 import { type Clock, type Random, withMethods } from '../../../../system/ports.ts';
+import type { Inspection } from './inspection.ts';
 
 interface ContentReaderOptions {
   readonly repository: Repository;
@@ -21,8 +24,13 @@ const LEAST_BYTES = 64 * 1024;
 export class ContentReader {
   readonly #deps: ContentReaderOptions;
   readonly #metered: Repository;
-  /** When each object was last read or first listed, in the order in which the objects are due. */
+  /**
+   * When each object was last read or first listed, in the order in which the objects are due. A range of unlisted
+   * objects is one item, which is named by its lower bound.
+   */
   readonly #queue = new Map<string, number>();
+  /** The range whose turn it is, and its remaining objects. */
+  #open: { readonly name: string; readonly openedAt: number; readonly keys: string[] } | undefined;
   /** The objects that the store refuses to return, for example because their encryption key is disabled. */
   readonly #refused = new Map<string, PortError>();
   /** It is negative after an object that was larger than the rest of the budget. */
@@ -43,7 +51,7 @@ export class ContentReader {
 
   /** Every object has been read, or was first listed, at this time or later. */
   get readSince(): number | undefined {
-    return this.#queue.values().next().value;
+    return this.#queue.size === 0 ? undefined : [...this.#queue.values()].reduce((a, b) => Math.min(a, b));
   }
 
   /** The reason why an object could not be read. It stays set until that object is read or deleted. */
@@ -52,19 +60,53 @@ export class ContentReader {
   }
 
   /** Reads each object at most once, until the budget is used up. */
-  async read(keys: Iterable<string>, budget: number, signal: AbortSignal): Promise<void> {
+  async read(
+    { keys, unlisted = [] }: Pick<Inspection, 'keys' | 'unlisted'>,
+    budget: number,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { clock, damage } = this.#deps;
+    const ranges = new Map(unlisted.map((range) => [range.after, range]));
+    const refused = [...this.#refused.keys()].filter((key) =>
+      unlisted.some((range) => isInRange(key, range)),
+    );
     // Damaged objects stay in the queue, because an operator may put back a copy with the same timestamp.
-    this.#enqueue(new Set([...keys, ...damage.problems.map(({ key }) => key)]));
+    this.#enqueue(
+      new Set([...keys, ...ranges.keys(), ...refused, ...damage.problems.map(({ key }) => key)]),
+      ranges,
+    );
     this.#budget = Math.min(0, this.#budget) + budget;
     await this.#retryRefused(signal);
     for (const key of [...this.#queue.keys()]) {
       if (this.#budget <= 0 || signal.aborted) return;
+      const range = ranges.get(key);
+      if (range !== undefined) {
+        await this.#readRange(range, signal);
+        continue;
+      }
       // The object moves to the end first, so that one unreadable object does not block the others.
-      this.#queue.delete(key);
-      this.#queue.set(key, clock.now());
+      this.#moveToEnd(key, clock.now());
       await this.#examine(key);
     }
+  }
+
+  async #readRange(range: UnlistedKeys, signal: AbortSignal): Promise<void> {
+    const { repository, clock } = this.#deps;
+    const name = range.after;
+    if (this.#open?.name !== name)
+      this.#open = { name, openedAt: clock.now(), keys: await toArray(repository.list(range.prefix, range)) };
+    const { keys, openedAt } = this.#open;
+    for (let key = keys.shift(); key !== undefined; key = keys.shift()) {
+      await this.#examine(key);
+      if (this.#budget <= 0 || signal.aborted) return;
+    }
+    this.#open = undefined;
+    this.#moveToEnd(name, openedAt);
+  }
+
+  #moveToEnd(key: string, readAt: number): void {
+    this.#queue.delete(key);
+    this.#queue.set(key, readAt);
   }
 
   /** Stops at the first object that is still refused, so that the alarm clears soon after the cause has gone. */
@@ -93,11 +135,14 @@ export class ContentReader {
    * New objects start at a random one, so that a follower that is often restarted does not always read the
    * same ones.
    */
-  #enqueue(keys: ReadonlySet<string>): void {
+  #enqueue(keys: ReadonlySet<string>, ranges: ReadonlyMap<string, UnlistedKeys>): void {
     const { clock, random } = this.#deps;
+    // The objects of a new range may already have been waiting.
+    const waitingSince = this.readSince ?? clock.now();
     for (const key of this.#queue.keys()) if (!keys.has(key)) this.#queue.delete(key);
     const added = [...keys].filter((key) => !this.#queue.has(key));
     const first = added.length === 0 ? 0 : random.below(added.length);
-    for (const key of [...added.slice(first), ...added.slice(0, first)]) this.#queue.set(key, clock.now());
+    for (const key of [...added.slice(first), ...added.slice(0, first)])
+      this.#queue.set(key, ranges.has(key) ? waitingSince : clock.now());
   }
 }

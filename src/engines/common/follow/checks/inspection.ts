@@ -1,5 +1,6 @@
 import type { CheckedCluster } from '../../../../repository/checks/documents.ts';
 import type { ObjectProblem } from '../../../../repository/checks/problem.ts';
+import type { UnlistedKeys } from '../../../../repository/keyRange.ts';
 
 /** The result of listing one cluster's backups. */
 export interface Inspection {
@@ -9,6 +10,8 @@ export interface Inspection {
   readonly older: readonly ObjectProblem[];
   /** The objects whose content is worth reading. */
   readonly keys: Iterable<string>;
+  /** More such objects, which are listed only when their turn comes. */
+  readonly unlisted?: readonly UnlistedKeys[];
   /**
    * Replaces the objects that the follower or the cluster can still supply, or asks the task that writes
    * them.

@@ -128,7 +128,7 @@ export class RepositoryChecker {
     const listed = await this.#confirm(inspector, first);
     this.#report(listed);
     const damaged = listDamaged();
-    await this.#reader.read(listed.keys, budget, signal);
+    await this.#reader.read(listed, budget, signal);
     if (listDamaged() === damaged) return listed;
     const read = await this.#confirm(inspector, await inspector.inspect());
     this.#report(read);

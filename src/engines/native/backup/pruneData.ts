@@ -1,0 +1,214 @@
+import type { DataObject } from '../../../core/archive.ts';
+import { type Chain, findSegment } from '../../../core/chain.ts';
+import { grouped } from '../../../core/compare.ts';
+import type { LogId, Position } from '../../../core/ids.ts';
+import { findSuperseded } from '../../../core/merging.ts';
+import { HOUR_MS } from '../../../core/quantities.ts';
+import type { DataPage } from '../../../repository/native/catalogue/format.ts';
+import { listData } from '../../../repository/native/catalogue/listData.ts';
+import {
+  type DataManifest,
+  dataOfKey,
+  dataPrefix,
+  isPage,
+  logletOfKey,
+  type NamedData,
+  objectKey,
+  objectsIn,
+  SET_ASIDE,
+} from '../../../repository/native/data/format.ts';
+import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import type { LogletRef } from '../../../repository/native/location.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { neededByPoints, type PointNeeds } from './points.ts';
+
+/** A backup that listed the objects before a merge has written its manifests and its point within this time. */
+export const GRACE_MS: number = HOUR_MS;
+export const NEVER: Position = 1n << 63n;
+const REQUESTS_AT_A_TIME = 8;
+
+/** What the retained chains, points and moments need of one log. */
+export interface DataNeeds {
+  readonly logId: LogId;
+  /** None of them needs an entry below this position. */
+  readonly from: Position;
+  readonly chains: readonly Chain[];
+  readonly points: PointNeeds | undefined;
+  /** An object that was stored at or after this time may belong to a running backup. */
+  readonly storedBefore: number;
+}
+
+/** Objects that no manifest lists, and whose positions a larger object has too. */
+export interface Superseded extends LogletRef {
+  readonly by: DataObject;
+  readonly objects: readonly DataObject[];
+}
+
+export interface PrunableData {
+  /** The keys below the needed positions, and the objects that the manifest of their segment does not list. */
+  readonly unneeded: readonly string[];
+  /** The keys of the manifests of expired points. */
+  readonly expired: readonly string[];
+  /** These may be deleted only after `confirmSuperseded`. */
+  readonly superseded: readonly Superseded[];
+}
+
+interface ListedLoglet extends LogletRef {
+  readonly names: readonly NamedData[];
+  readonly skipped: readonly DataPage[];
+  readonly hasSetAside: boolean;
+}
+
+/** Finds the objects of a log that can be deleted. It skips the catalogue's pages that have none. */
+export async function findPrunableData(archive: LogArchive, needs: DataNeeds): Promise<PrunableData> {
+  const { logId } = needs;
+  const isTidy = (page: DataPage): boolean => !page.hasSurplus && page.from >= needs.from;
+  const { keys, skipped } = await listData(archive, dataPrefix(archive.clusterId, logId), isTidy);
+  const setAside = new Set(
+    keys.filter((key) => key.endsWith(SET_ASIDE)).map((key) => logletOfKey(key)?.logletId),
+  );
+  const all = keys.flatMap((key) => dataOfKey(key) ?? []);
+  const found: PrunableData[] = [];
+  for (const [logletId, names] of grouped(all, (named) => named.logletId)) {
+    const { pages = [] } = skipped.find((loglet) => loglet.logletId === logletId) ?? {};
+    const loglet = { logId, logletId, names, skipped: pages, hasSetAside: setAside.has(logletId) };
+    found.push(await examineLoglet(archive, loglet, needs));
+  }
+  return {
+    unneeded: found.flatMap(({ unneeded }) => unneeded),
+    expired: found.flatMap(({ expired }) => expired),
+    superseded: found.flatMap(({ superseded }) => superseded),
+  };
+}
+
+async function examineLoglet(
+  archive: LogArchive,
+  loglet: ListedLoglet,
+  needs: DataNeeds,
+): Promise<PrunableData> {
+  const { logId, logletId, names } = loglet;
+  const toKey = (object: DataObject): string => objectKey(archive.clusterId, logId, logletId, object);
+  const objects = objectsIn(names);
+  const pageStarts = new Set(loglet.skipped.map(({ from }) => from));
+  const untrimmed = objects.filter(({ from, to }) => to > needs.from && !pageStarts.has(from));
+  const hasOverlap = untrimmed.some(({ from }, index) => from < (untrimmed[index - 1]?.to ?? 0n));
+  const manifests = await examineManifests(archive, loglet, needs, hasOverlap ? untrimmed : []);
+  const enclosed = findSuperseded(loglet.hasSetAside ? [] : untrimmed);
+  const merged = new Set(enclosed.values());
+  // An object beyond the segment's end holds entries that the log lost in a rollback. It is their only
+  // copy. One that starts below the manifest holds trimmed entries, which a point may still need.
+  const whole = names.findLast((named) => named.kind === 'segment')?.ref;
+  const isDuplicate = (object: DataObject): boolean =>
+    whole !== undefined && object.from >= whole.from && object.to <= whole.end && !merged.has(object);
+  const trimmed = objects.filter(({ to }) => to <= needs.from);
+  const others = manifests.unlisted.filter((object) => !isDuplicate(object));
+  const superseded: Superseded[] = [];
+  for (const [by, inside] of grouped(others, (object) => enclosed.get(object)))
+    if (await isStoredBefore(archive, toKey(by), needs.storedBefore))
+      superseded.push({ logId, logletId, by, objects: inside });
+  return {
+    unneeded: [...[...trimmed, ...manifests.unlisted.filter(isDuplicate)].map(toKey), ...manifests.trimmed],
+    expired: manifests.expired,
+    superseded,
+  };
+}
+
+/** Finds the manifests that can be deleted, and the candidates that no manifest lists. A damaged one may list any. */
+async function examineManifests(
+  archive: LogArchive,
+  { names, skipped }: ListedLoglet,
+  needs: DataNeeds,
+  candidates: readonly DataObject[],
+) {
+  const unlisted = new Map(candidates.map((object) => [object.sha256, object]));
+  const ofSkipped = new Set(skipped.map(({ digest }) => digest));
+  const trimmed: string[] = [];
+  const expired: string[] = [];
+  for (const named of names) {
+    if (named.kind === 'object') continue;
+    const { digest } = named.kind === 'segment' ? named.ref : named;
+    if (named.kind === 'segment' && named.ref.end <= needs.from) trimmed.push(named.key);
+    const mayExpire = named.kind === 'part' && !needs.points?.manifests.has(named.key);
+    if (ofSkipped.has(digest) || (unlisted.size === 0 && !mayExpire)) continue;
+    const manifest = await archive.manifest(named.key, digest).catch(() => undefined);
+    if (manifest === undefined) unlisted.clear();
+    for (const { sha256 } of manifest?.objects ?? []) unlisted.delete(sha256);
+    if (!mayExpire) continue;
+    if (findEndOfPart(named, manifest, needs.chains) <= needs.from) trimmed.push(named.key);
+    else if (manifest && (await isOfExpiredPoint(archive, named.key, manifest, needs)))
+      expired.push(named.key);
+  }
+  return { unlisted: [...unlisted.values()], trimmed, expired };
+}
+
+/**
+ * A partial manifest counts as ending where its segment ends. A trim removes that segment from the chains, and the
+ * manifest's own end then counts.
+ */
+function findEndOfPart(
+  { logletId }: NamedData,
+  manifest: DataManifest | undefined,
+  chains: readonly Chain[],
+): Position {
+  const [segment] = chains.flatMap((chain) => findSegment(chain, logletId) ?? []);
+  return (segment === undefined ? manifest?.end : segment.end) ?? NEVER;
+}
+
+/**
+ * A partial manifest without a gap at its end was written for a restore point. No chain can refer to it,
+ * because an archive of that shape is looked up under the key of a whole segment.
+ */
+async function isOfExpiredPoint(
+  archive: LogArchive,
+  key: string,
+  manifest: DataManifest,
+  { points, storedBefore }: DataNeeds,
+): Promise<boolean> {
+  const { logletId, spans, end, digest } = manifest;
+  if (!isPage(manifest)) return spans[0]?.to === end && end < (points?.reached.get(logletId) ?? 0n);
+  // The next point will reuse the manifest of a current page.
+  const { loglets = [] } = (await archive.repository.catalogue?.(archive.clusterId)) ?? {};
+  const isCurrent = loglets.some(({ pages }) => pages.some((page) => page.digest === digest));
+  return !isCurrent && (await isStoredBefore(archive, key, storedBefore));
+}
+
+async function isStoredBefore({ repository }: LogArchive, key: string, time: number): Promise<boolean> {
+  return ((await repository.storedAt?.(key)) ?? Infinity) < time;
+}
+
+export function listSupersededKeys(
+  { clusterId }: LogArchive,
+  { logId, logletId, objects }: Superseded,
+): string[] {
+  return objects.map((object) => objectKey(clusterId, logId, logletId, object));
+}
+
+/** Downloads the larger object, and returns the keys of the objects whose very entries it holds. */
+export async function confirmSuperseded(archive: LogArchive, superseded: Superseded): Promise<string[]> {
+  const objects = await archive.filterHeldBy(superseded, superseded.by, superseded.objects);
+  return listSupersededKeys(archive, { ...superseded, objects });
+}
+
+/** Deletes the objects that were merged, and the manifests of expired points, which would keep them. No entry is lost. */
+export async function deleteSuperseded(
+  archive: LogArchive,
+  logIds: readonly LogId[],
+  { storedBefore, signal }: { readonly storedBefore: number; readonly signal: AbortSignal },
+): Promise<void> {
+  const points = await neededByPoints(archive);
+  if (points === undefined) return;
+  for (const logId of logIds) {
+    const needs = { logId, from: 0n, chains: [], points: points.get(logId), storedBefore };
+    const { expired, superseded } = await findPrunableData(archive, needs);
+    await TaskPool.each(expired, REQUESTS_AT_A_TIME, async (key) => {
+      signal.throwIfAborted();
+      if (await isStoredBefore(archive, key, storedBefore)) await archive.remove(key);
+    });
+    for (const one of superseded) {
+      signal.throwIfAborted();
+      await TaskPool.each(await confirmSuperseded(archive, one), REQUESTS_AT_A_TIME, (key) =>
+        archive.remove(key),
+      );
+    }
+  }
+}
