@@ -35,7 +35,7 @@ const NODE = {
   },
 };
 const DEBIAN_NAMES = { x64: 'amd64', arm64: 'arm64' };
-/** Maps each systemd unit to its source file in docs/operations. */
+/** Maps each systemd unit to its source file in deploy/. */
 const UNITS = {
   'vlog-dr-backup.service': 'backup-follow.service',
   'vlog-dr-format.service': 'vlog-dr-format.service',
@@ -144,10 +144,17 @@ function debianPackage(tree, architecture) {
   for (const part of ['bin', 'lib'])
     cpSync(join(tree, part), join(root, 'usr/lib/vlog-dr', part), { recursive: true });
   cpSync(join(tree, 'share'), join(root, 'usr/share'), { recursive: true });
+  // A site's Prometheus or Helm may read the deployment files from this released path. It is a copy, because
+  // dpkg does not replace a directory with a symbolic link in an upgrade.
+  const installed = join(root, 'usr/lib/vlog-dr/lib/vlog-dr');
+  cpSync(join(installed, 'deploy'), join(installed, 'docs/operations'), {
+    recursive: true,
+    filter: (path) => basename(path) !== 'README.md',
+  });
   put('usr/bin/vlog-dr', '#!/bin/sh\nexec /usr/lib/vlog-dr/bin/vlog-dr "$@"\n');
   chmodSync(join(root, 'usr/bin/vlog-dr'), 0o755);
   for (const [unit, source] of Object.entries(UNITS))
-    put(`usr/lib/systemd/system/${unit}`, readFileSync(join(ROOT, 'docs/operations', source)));
+    put(`usr/lib/systemd/system/${unit}`, readFileSync(join(ROOT, 'deploy', source)));
   put('usr/share/doc/vlog-dr/copyright', readFileSync(join(ROOT, 'LICENSE')));
   put(
     'DEBIAN/control',

@@ -38,7 +38,7 @@ test('the lock file has the version of package.json, and names no registry', () 
 
 test('the Helm chart has the version of package.json', () => {
   const { version } = manifest;
-  expect(parse(read('docs/operations/chart/Chart.yaml'))).toMatchObject({ version, appVersion: version });
+  expect(parse(read('deploy/chart/Chart.yaml'))).toMatchObject({ version, appVersion: version });
 });
 
 // An installation from a tarball or from git ignores both the lock file and `overrides`.

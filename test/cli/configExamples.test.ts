@@ -30,7 +30,7 @@ const RESTATE: Settings = {
 
 /** The keys that show a YAML block to be a playbook, a Kubernetes object or the values of the Helm chart. */
 const FOREIGN_KEYS = ['schemaVersion', 'apiVersion']
-  .concat(Object.keys(parse(read('docs/operations/chart/values.yaml'))))
+  .concat(Object.keys(parse(read('deploy/chart/values.yaml'))))
   .filter((key) => !(key in restateConfigSchema.shape));
 
 const pages = readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })

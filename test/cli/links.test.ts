@@ -8,30 +8,8 @@ const ROOT = new URL('../..', import.meta.url).pathname;
 const docs = readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
   .filter((file) => file.endsWith('.md'))
   .map((file) => join('docs', file));
-const pages = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md', ...docs];
+const pages = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md', 'deploy/README.md', ...docs];
 const INDEX = 'docs/README.md';
-
-/** The paths in the messages, playbooks, alert rules and sources of the releases up to d245e23f. */
-const RELEASED_PATHS = [
-  'docs/errors.md',
-  'docs/formats.md',
-  'docs/playbooks.md',
-  'docs/protocol.md',
-  'docs/reference/library.md',
-  'docs/operations/Containerfile',
-  'docs/operations/backup-follow.yaml',
-  'docs/operations/backup.md',
-  'docs/operations/compose.yaml',
-  'docs/operations/lost-etcd-majority.md',
-  'docs/operations/object-stores.md',
-  'docs/operations/restate-backups.md',
-  'docs/operations/restate-history.md',
-  'docs/operations/restate-point-in-time.md',
-  'docs/operations/restate-standby.md',
-  'docs/operations/restate.md',
-  'docs/operations/restore-points.md',
-  'docs/operations/running-a-cluster.md',
-];
 
 function readProse(page: string): string {
   return readFileSync(join(ROOT, page), 'utf8').replace(/^ *```[\s\S]*?^ *```/gm, '');
@@ -63,19 +41,20 @@ test('every link leads to an existing file and heading', () => {
   expect(broken).toEqual([]);
 });
 
-/** A page that has moved leaves a short note that links to its new place. */
-function hasMoved(page: string): boolean {
-  return readFileSync(join(ROOT, page), 'utf8').length < 600 && listLinks(page).length > 0;
-}
-
 test('the README links to the index, and the index links to every page', () => {
   expect(listLinks('README.md').map(({ file }) => file)).toContain(INDEX);
   const linked = new Set([INDEX, ...listLinks(INDEX).map(({ file }) => file)]);
-  expect(docs.filter((page) => !linked.has(page) && !hasMoved(page))).toEqual([]);
+  expect(docs.filter((page) => !linked.has(page))).toEqual([]);
 });
 
-test('every path that a release has named still exists', () => {
-  expect(RELEASED_PATHS.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+test('every page that the source, a playbook or a deployment file names exists', () => {
+  const named = ['src', 'playbooks', 'deploy']
+    .flatMap((folder) => readdirSync(join(ROOT, folder), { recursive: true, withFileTypes: true }))
+    .filter((entry) => entry.isFile())
+    .map((file) => readFileSync(join(file.parentPath, file.name), 'utf8'))
+    .flatMap((text) => text.match(/\bdocs\/[\w/-]+\.md/g) ?? []);
+  expect(named).not.toEqual([]);
+  expect(named.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
 });
 
 test('the chapters on Restate link to no chapter on the native log', () => {

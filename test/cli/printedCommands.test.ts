@@ -54,7 +54,7 @@ test('every command in a string of the source code parses', () => {
   expect(inFiles('src', /\.ts$/, inTexts)).toEqual([]);
 });
 
-test('every command in the playbooks and docs parses', () => {
+test('every command in the playbooks, docs and deployment files parses', () => {
   const inProse = (text: string) =>
     text
       .replace(/\\\n\s*/g, '')
@@ -68,7 +68,8 @@ test('every command in the playbooks and docs parses', () => {
   const wrong = [
     ...inFile('README.md', inProse),
     ...inFiles('playbooks', /\.yaml$/, inProse),
-    ...inFiles('docs', /\.(md|yaml|service)$/, inProse),
+    ...inFiles('docs', /\.md$/, inProse),
+    ...inFiles('deploy', /\.(md|yaml|service)$/, inProse),
   ];
   expect(wrong).toEqual([]);
 });

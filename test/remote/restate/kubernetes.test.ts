@@ -24,7 +24,7 @@ import { takeTurns } from '../../support/rotation.ts';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
 const SERVICE = new URL('../../../dist/bundle/restateService.js', import.meta.url).pathname;
-const CHART = new URL('../../../docs/operations/chart', import.meta.url).pathname;
+const CHART = new URL('../../../deploy/chart', import.meta.url).pathname;
 /**
  * The survivor may seal a log at any moment, which leaves the end of a segment unproven. The counters check
  * the result.

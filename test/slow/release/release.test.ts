@@ -80,6 +80,21 @@ test.runIf(canPackage)(
 );
 
 test.runIf(canPackage)(
+  'both packages contain the deployment files, and Debian keeps their released paths',
+  async () => {
+    const tarball = await run('tar', ['-tzf', named('.tar.gz')]);
+    const debian = await run('dpkg-deb', ['--contents', named('.deb')]);
+    const deployed = await readdir(join(ROOT, 'deploy'), { recursive: true });
+    expect(deployed).toContain('chart/templates/_helpers.tpl');
+    for (const file of deployed.filter((name) => name !== 'README.md')) {
+      expect(tarball.stdout).toContain(`/lib/vlog-dr/deploy/${file}`);
+      for (const folder of ['deploy', 'docs/operations'])
+        expect(debian.stdout).toContain(`/usr/lib/vlog-dr/lib/vlog-dr/${folder}/${file}`);
+    }
+  },
+);
+
+test.runIf(canPackage)(
   'the bill of materials lists the bundled components, but not the development tools',
   async () => {
     const bill = JSON.parse(await readFile(named('.cdx.json'), 'utf8')) as { components: { name: string }[] };

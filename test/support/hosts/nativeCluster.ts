@@ -108,7 +108,7 @@ export class NativeCluster {
   /** Follows docs/native/setup.md. The unit is changed only where hosts that share /usr and a network need it. */
   async #startLogServer(host: Host): Promise<void> {
     const program = `${NODE} ${CHECKOUT}/bin/vlog-dr.js`;
-    const shipped = await readFile(join(ROOT, 'docs/operations/vlog-dr-logserver.service'), 'utf8');
+    const shipped = await readFile(join(ROOT, 'deploy/vlog-dr-logserver.service'), 'utf8');
     const token = await readFile(join(this.lab.dir, 'token'), 'utf8');
     const identity = { CLUSTER_ID: this.#id, SERVER_ID: host.name, LOCATION: `eu/${host.name}/r1` };
     const files = {

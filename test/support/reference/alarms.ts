@@ -99,7 +99,7 @@ const MESSAGE =
   '{"schemaVersion": 1, "cluster": "orders", "event": "alarm", "code": "lost", "logId": "7", "text": "orders: The register of log 7 is empty, …", "at": 1767225600000}';
 
 const DELIVERY = `When the alarm ends, a second message has \`"event": "cleared"\`. Each message is attempted five times, and a failure is reported on
-stderr. Delivery is not guaranteed, so use the heartbeat and the [alert rules](../operations/backup-alerts.yaml) for alarms that you must not miss.`;
+stderr. Delivery is not guaranteed, so use the heartbeat and the [alert rules](../../deploy/backup-alerts.yaml) for alarms that you must not miss.`;
 
 export function alarmsPage(): string {
   return page('Alarms', 'the lists of alarms in src/ and test/support/reference/alarms.ts', [

@@ -13,8 +13,8 @@ const INTRODUCTION = `The follower (\`backup --follow\`) and the replicator (\`s
 loopback unless you set \`--metrics-host\`. \`/health\` returns 200 while \`backed_up\` or \`standby_ready\` is 1, and 503 otherwise.
 
 Every name starts with \`vlog_dr_\`. Names that end in \`_total\` are counters since the process started, and the others are gauges. A value that is
-not known yet is absent. There are alert rules for [the follower](../operations/backup-alerts.yaml) and
-[the standby](../operations/standby-alerts.yaml), and a [Grafana dashboard](../operations/grafana.json).`;
+not known yet is absent. There are alert rules for [the follower](../../deploy/backup-alerts.yaml) and
+[the standby](../../deploy/standby-alerts.yaml), and a [Grafana dashboard](../../deploy/grafana.json).`;
 
 /** Remarks that follow a metric's own help text. */
 const REMARKS: Readonly<Record<string, string>> = {

@@ -12,7 +12,7 @@ test.each(['backup-alerts.yaml', 'standby-alerts.yaml', 'grafana.json'])(
       read('src/engines/common/follow/metrics.ts') +
       read('src/engines/restate/standby/metrics.ts') +
       read('src/log/server/server.ts');
-    const asked = new Set(read(`docs/operations/${file}`).match(/vlog_dr_[a-z_]+/g));
+    const asked = new Set(read(`deploy/${file}`).match(/vlog_dr_[a-z_]+/g));
     expect(asked.size).toBeGreaterThan(5);
     // The source code names each metric without its prefix.
     const unknown = [...asked].filter((name) => !code.includes(name.replace(/^vlog_dr_(logserver_)?/, '')));

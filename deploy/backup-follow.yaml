@@ -1,5 +1,5 @@
 # Run one follower per cluster. Two followers of one release can safely run at the same time.
-# On Restate, scale to zero before you upgrade to another release; see ../reference/upgrade.md.
+# On Restate, scale to zero before you upgrade to another release; see docs/reference/upgrade.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -20,7 +20,7 @@ spec:
       securityContext: { runAsNonRoot: true, runAsUser: 65534, fsGroup: 65534 }
       containers:
         - name: follow
-          image: vlog-dr # built from docs/operations/Containerfile
+          image: vlog-dr # built from deploy/Containerfile
           args:
             - backup
             - --follow

@@ -2,7 +2,7 @@
 #   docker compose up -d follow
 #   docker compose run --rm vlog-dr guide
 x-vlog-dr: &vlog-dr
-  image: vlog-dr # built from docs/operations/Containerfile
+  image: vlog-dr # built from deploy/Containerfile
   read_only: true
   tmpfs: [/tmp]
   env_file: { path: repository.env, required: false } # AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
