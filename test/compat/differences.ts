@@ -1,6 +1,6 @@
 /**
  * The cases in which two releases disagree, so that the current code cannot match both. The code follows the
- * later release, and docs/reference/upgrade.md lists each difference. The compatibility tests fail on every
+ * later release, and CHANGELOG.md lists each difference. The compatibility tests fail on every
  * breaking change that is not listed here.
  *
  * Do not add to this list to make those tests pass. Restore the old behaviour in `src/compat/` instead.

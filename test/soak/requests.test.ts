@@ -61,7 +61,7 @@ async function countNative(windowMs: number, ...flags: string[]) {
   return { gate, sandbox, follower, idle, busy };
 }
 
-// These tests print the figures of docs/reference/repository.md.
+// These tests print the figures of docs/reference/object-stores.md.
 describeWith('s3', 'the requests to the object store with the default options', () => {
   const options = { timeout: 2 * WINDOW_MS + 600_000 };
 

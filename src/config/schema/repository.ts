@@ -12,7 +12,7 @@ const publicKey = z.string().regex(/^ed25519:[A-Za-z0-9_-]{43}$/, 'ed25519: and 
 export const repositorySchema = z.strictObject({
   url: url.describe(
     '`s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix` or `file:///directory`. ' +
-      'It must not contain credentials; see `docs/reference/repository.md`.',
+      'It must not contain credentials; see `docs/reference/object-stores.md`.',
   ),
   mode: z
     .enum(['required', 'best-effort', 'off'])

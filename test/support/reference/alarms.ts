@@ -31,7 +31,7 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
     "Each finding raises a separate alarm, and a webhook receives the finding's code. " +
     'This alarm does not affect `/health`.',
   configNotLoaded:
-    'The follower cannot use [an edit of its configuration](checks.md#editing-the-configuration), and continues with the previous one. ' +
+    'The follower cannot use [an edit of its configuration](../follower.md#editing-the-configuration), and continues with the previous one. ' +
     'The message gives the reason. This alarm does not affect `/health`.',
   wrongCluster: 'The Restate metadata store belongs to another cluster. Nothing is written.',
   restorePointFailing:
@@ -59,14 +59,14 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
     "The archive does not use this machine's time, so this alarm does not affect `/health`.",
   backupDamaged:
     'An object that the newest backup needs is missing or damaged. ' +
-    'The follower [replaces it](checks.md#replacing-lost-objects) if it can. Otherwise run `vlog-dr assess`.',
+    'The follower [replaces it](../follower.md#replacing-lost-objects) if it can. Otherwise run `vlog-dr assess`.',
   olderBackupDamaged:
     'An object that only older backups need is missing or damaged. ' +
     'It is reported once, and replaced if possible. Run `vlog-dr backups verify --data`.',
   verifyFailing:
     'Three consecutive checks of the repository failed, so it is unknown whether the backups can be restored. The follower keeps trying.',
   testRestoreFailing:
-    'The last [test restore](checks.md#scheduled-test-restores) failed. The follower repeats it within an hour.',
+    'The last [test restore](../checks.md#scheduled-test-restores) failed. The follower repeats it within an hour.',
   lockFailing:
     'The [Object Lock](repository.md#object-lock) of an object that the newest backup needs cannot be extended. The follower retries every minute.',
   replaced:

@@ -13,7 +13,7 @@ const DECLARATION = new RegExp(
 const MEMBER = new RegExp(String.raw`${COMMENT}(\w[^;]*);`, 'g');
 
 const INTRODUCTION = `This page lists everything that the \`vlog-dr\` package exports. Positions are \`bigint\` values, and failures are thrown as
-[\`LogError\`](#logerror). [The client library](../native/setup.md#the-client-library) has examples and the guarantees.`;
+[\`LogError\`](#logerror). [The client library](../native/client.md) has examples and the guarantees.`;
 
 export function libraryPage(): string {
   const source = readFileSync(API, 'utf8');
