@@ -44,7 +44,7 @@ steps:
     id: points
     phase: activation
     title: List the moments that can be restored
-    why: Each one is consistent across all logs. The newest one loses the fewest entries.
+    why: Each one is consistent across all logs, unless it is listed as incomplete. The newest one loses the fewest entries.
     command: restore-point list
     ifItFails: Nothing was changed. Check the repository's address and credentials.
     undo: There is nothing to undo, because this step only reads.

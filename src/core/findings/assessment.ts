@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { metaStoreHealthSchema } from '../codec/chain.ts';
 import { type Frozen, generationSchema, logIdSchema, positionSchema } from '../codec/common.ts';
 import type { NextCommand } from '../commandLine.ts';
+import { incompleteMomentSchema } from '../incompleteMoment.ts';
 import { archiveReportSchema } from '../restate/restore/archiveReport.ts';
 import { RESTORE_PARTS, restoreMeasurementSchema } from '../restate/restore/restoreTime.ts';
 import { testRestoreSchema } from '../testRestore.ts';
@@ -216,12 +217,16 @@ export const assessmentSchema = z.object({
     .exactOptional(),
   /** The newest result that `--test-restore` or `backups test-restore --record` has stored. */
   testRestore: testRestoreSchema.extend({ ageSeconds: z.number() }).exactOptional(),
-  /** Native only: the cost of losing every server now. Absent if a log or the repository cannot be observed. */
+  /** Native only: the cost of losing every server now. Absent if the repository or every log is unobserved. */
   ifAllLost: z
     .object({
-      /** The time of the newest moment or restore point. Without one, each log is restored by itself. */
+      /** The time of the newest complete moment or restore point. Without one, each log is restored by itself. */
       restorableAt: z.number().nullable(),
       lostEntries: positionSchema,
+      /** The logs whose ends are unknown. Only their backed-up entries are counted, so the cost may be higher. */
+      unknownLogs: z.array(z.string()).exactOptional(),
+      /** The cost with a later, incomplete moment. The objects of that moment have not been checked. */
+      newer: incompleteMomentSchema.extend({ lostEntries: positionSchema }).exactOptional(),
     })
     .exactOptional(),
   /** Only if a follower has archived entries. `lagSeconds` is the lag at the time `checkedAt`. */

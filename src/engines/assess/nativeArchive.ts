@@ -4,6 +4,7 @@ import type { ArchiveState } from '../../core/findings/native/archive.ts';
 import { secondsSince } from '../../core/quantities.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { checkMoments, checkNewestMoment, joinRanges } from '../../repository/native/moments/check.ts';
+import { summarizeNewestIncomplete } from '../../repository/native/moments/incomplete.ts';
 import { rankMoment } from '../../repository/native/moments/moment.ts';
 import { findArchivedMoment, newestFirst } from '../../repository/native/moments/moments.ts';
 import {
@@ -27,7 +28,9 @@ export async function observeArchive(
     asFailure,
   );
   if (isFailure(found)) return undefined;
-  const [state, ofPoint] = found;
+  const [complete, ofPoint] = found;
+  const newer = await summarizeNewestIncomplete(archive, complete.newest?.at ?? 0).catch(asFailure);
+  const state = isFailure(newer) ? complete : { ...complete, newer };
   return ofPoint !== undefined && ofPoint.entries > (state.newest?.entries ?? -1n)
     ? { ...state, newest: ofPoint }
     : state;

@@ -13,7 +13,7 @@ import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
 import type { Restore } from '../../core/lineage.ts';
 import type { RestoreState } from '../../core/restoreState.ts';
-import { momentText } from '../../core/text.ts';
+import { logsText, momentText } from '../../core/text.ts';
 import type { ArchiveLocation } from '../../repository/native/moments/periods.ts';
 import type { Origin } from '../../repository/native/origins.ts';
 import { readOrigin } from '../../repository/native/origins.ts';
@@ -53,6 +53,7 @@ export async function assessRestore(
     const later = (observation.backedUp ?? []).filter(({ logId, to }) => to > (ends.get(logId) ?? 0n));
     return reportTotalLoss({
       unheard,
+      newer: latest?.newer,
       choices: latest?.objection instanceof AmbiguousHistory ? latest.objection.histories : [],
       newest: cut
         ? describeCut(cut)
@@ -130,6 +131,8 @@ export async function findRestoredCut(
 }
 
 function describeCut({ id, name, at, moment }: StoredCut): string {
+  if (moment?.incomplete)
+    return `an archived moment of ${momentText(at)} that is incomplete in ${logsText(moment.incomplete)}`;
   return `${moment ? 'an archived moment' : `restore point ${name ?? id}`} of ${momentText(at)}`;
 }
 

@@ -152,15 +152,20 @@ function archiveText({ archive, findings }: Assessment): string[] {
 
 function totalLossText({ ifAllLost, logs }: Assessment): string[] {
   if (ifAllLost === undefined) return [];
-  const { restorableAt, lostEntries } = ifAllLost;
-  const entries = plural(Number(lostEntries), 'entry');
+  const { restorableAt, lostEntries, unknownLogs, newer } = ifAllLost;
+  const count = (lost: bigint): string => `${unknownLogs ? 'at least ' : ''}${plural(Number(lost), 'entry')}`;
+  const entries = count(lostEntries);
   const cost =
     restorableAt !== null
       ? `${entries}: a restore returns to ${momentText(restorableAt)}`
       : logs.some(({ data }) => data !== null)
         ? `${entries}${logs.length > 1 ? "; the logs' backups have no common moment" : ''}`
         : `every entry (${lostEntries} now): none is backed up`;
-  return folded(`would cost ${cost}`, 'Total loss  INFO  ');
+  const unknown = unknownLogs ? `. The end of ${logsText(unknownLogs)} is unknown` : '';
+  const alternative = newer
+    ? `. With --accept-loss for ${logsText(newer.incomplete)}, the incomplete moment of ${momentText(newer.at)} would cost ${count(newer.lostEntries)}`
+    : '';
+  return folded(`would cost ${cost}${unknown}${alternative}`, 'Total loss  INFO  ');
 }
 
 function restoreTimeText({ restoreTime }: Assessment): string[] {

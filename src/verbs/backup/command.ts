@@ -23,7 +23,7 @@ import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
 import { assertNotReplaced } from '../../engines/restate/moments/successor.ts';
 import { byLogs } from '../../plans/text.ts';
-import { recordStop } from '../../repository/native/moments/prune.ts';
+import { recordStopOfAllMoments } from '../../repository/native/moments/retention.ts';
 import { orInterrupted } from '../../system/retry.ts';
 import type { App } from '../app.ts';
 import { follow } from './follow.ts';
@@ -80,7 +80,7 @@ export const backupCommand: Command<App, 'backup'> = async (app, _, options) => 
   await orInterrupted(app, extendLocks(connection));
   const ok = chains.ok && (data ?? []).every(({ outcome }) => outcome === 'done');
   const isStopped = options.flag('stopFollowing');
-  if (isStopped) await recordStop(requireRepository(connection).archive);
+  if (isStopped) await recordStopOfAllMoments(requireRepository(connection).archive);
   const result = { ...chains, ok, ...omitUndefined({ data, production }) };
   app.out.result(
     result,

@@ -22,7 +22,8 @@ import { requireRepository } from '../../engines/native/connection.ts';
 import { findBranches, findCurrentBranch } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
-import { applyPeriodPrune, planMomentsPrune } from '../../repository/native/moments/prune.ts';
+import { applyPeriodPrune } from '../../repository/native/moments/prune.ts';
+import { planAllMomentsPrune } from '../../repository/native/moments/retention.ts';
 import type { ArchivePrune } from '../../repository/restate/records/prune.ts';
 import {
   applyBranchesPrune,
@@ -63,7 +64,7 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   const momentsKeepMs = retention.asked?.keepMs ?? policy.keepPointsForMs ?? Infinity;
   const moments =
     archive && skipped === undefined
-      ? await toArray(planMomentsPrune(archive, { now, keepMs: momentsKeepMs }))
+      ? await toArray(planAllMomentsPrune(archive, { now, keepMs: momentsKeepMs }))
       : [];
   const ofArchive = moments.flatMap(({ batches, keys }) => [...batches, ...keys]);
   const plan = await planPruneBackups(deps, { keep, keepFrom, skipped, moments }, archive);

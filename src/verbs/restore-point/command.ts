@@ -5,6 +5,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { isFailure, usageError } from '../../core/errors.ts';
 import { clusterId } from '../../core/ids.ts';
+import { offerIncomplete } from '../../core/incompleteMoment.ts';
 import { describeGap, formatTime } from '../../core/moment.ts';
 import { secondsSince } from '../../core/quantities.ts';
 import { durationText, listOf, momentText } from '../../core/text.ts';
@@ -23,6 +24,7 @@ import { restatePoint } from '../../engines/restate/moments/points.ts';
 import { verifyPointData } from '../../engines/restate/moments/select.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { reportDamage } from '../../repository/checks/knownDamage.ts';
+import { summarizeNewestIncomplete } from '../../repository/native/moments/incomplete.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 import { pickPoint, type RestorePoints, unknownPoint } from '../../repository/restorePoints.ts';
 import { isFingerprint } from '../../repository/retentionPolicy.ts';
@@ -93,7 +95,11 @@ export const restorePointListCommand: Command<App> = async (app) => {
     ageSeconds: secondsSince(ref.at, now),
   }));
   const { url: repository } = held.repository;
-  const archives = await listArchiveWindows(held.repository);
+  const archives = await mapLimit(await listArchiveWindows(held.repository), async (window) => {
+    const location = { repository: held.repository, clusterId: clusterId(window.cluster) };
+    const found = await summarizeNewestIncomplete(location, window.to);
+    return { ...window, newer: found && { at: found.at, incomplete: found.incomplete } };
+  });
   const described = await describeSeveral(held, [...points, ...archives]);
   app.out.result({ repository, points, ...(archives.length > 0 && { archives }) }, () => {
     if (points.length + archives.length === 0)
@@ -107,9 +113,10 @@ export const restorePointListCommand: Command<App> = async (app) => {
     ]);
     return listOf(
       rows.length > 0 && app.out.table(['name', 'id', 'made', 'age', 'cluster'], rows),
-      ...archives.flatMap(({ cluster, from, to, gaps }) => [
+      ...archives.flatMap(({ cluster, from, to, gaps, newer }) => [
         `Cluster ${cluster} has archived moments from ${formatTime(from)} to ${formatTime(to)}.`,
         ...gaps.map((gap) => `  ${describeGap(gap)}`),
+        newer && `  ${offerIncomplete(newer)}`,
       ]),
       ...(described.length > 0
         ? ['', ...described.map(({ clusterId, description }) => `${clusterId}: ${description}`)]

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Output } from '../../cli/app.ts';
 import { pointIdSchema, positionSchema, spanSchema } from '../../core/codec/common.ts';
+import { incompleteMomentSchema } from '../../core/incompleteMoment.ts';
 import { describeLogGaps } from '../../core/restorePoint.ts';
 import { durationText, inflect, listOf, momentText, plural, truncateLines } from '../../core/text.ts';
 import { pointTitle } from '../../plans/text.ts';
@@ -46,6 +47,8 @@ export const pointsListSchema = z.object({
         to: z.number(),
         /** The interruptions of more than a minute. */
         gaps: z.array(z.object({ from: z.number(), to: z.number() })).readonly(),
+        /** The newest moment, if it is incomplete. The other fields describe only complete moments. */
+        newer: incompleteMomentSchema.optional(),
       }),
     )
     .optional(),

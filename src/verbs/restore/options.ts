@@ -76,7 +76,11 @@ export const restore = [
         'restate',
       ],
       ['--lost <NODE>', 'Restate: a node for which there is no volume copy', 'repeat', 'restate'],
-      ['--accept-loss <LOG>', 'give up entries of this log that are not in the repository either', 'repeat'],
+      [
+        '--accept-loss <LOG>',
+        'give up entries of this log that are not in the repository either; with --to, also select a later moment in which it is incomplete',
+        'repeat',
+      ],
       ...OBJECT_OPTIONS,
       ...PLAN_OPTIONS,
     ],

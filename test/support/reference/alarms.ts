@@ -37,10 +37,11 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
   restorePointFailing:
     'A scheduled restore point could not be created. The follower retries within a minute.',
   archiveGap:
-    'Entries were trimmed or lost before they were archived. On a native cluster, the next moment clears the alarm. ' +
+    'Entries were trimmed or lost before they were archived. On a native cluster, the next complete moment clears the alarm. ' +
     'On Restate, the follower begins a new [span](../restate/backups.md#the-archive) and takes a base, which clears the alarm.',
   archiveBehind:
-    'The archive is more than a minute behind. The message gives the cause, such as an unreadable log.',
+    'The archive is more than a minute behind. The message gives the cause, such as an unreadable log. ' +
+    'Incomplete moments do not clear the alarm, which names the logs that they do not protect.',
   archiveFailing:
     'Entries cannot be read from any node, or cannot be written to the repository. The follower retries every second.',
   baseFailing:

@@ -1,6 +1,7 @@
 import type { Span } from '../../archive.ts';
-import { largest } from '../../compare.ts';
+import { largest, omitUndefined } from '../../compare.ts';
 import type { LogletId } from '../../ids.ts';
+import type { IncompleteMoment } from '../../incompleteMoment.ts';
 import { MAX_LAG_MS } from '../../restate/restore/archiveReport.ts';
 import { durationText, momentText } from '../../text.ts';
 import type { Assessment } from '../assessment.ts';
@@ -14,6 +15,8 @@ export interface ArchiveState {
   readonly isFollowed?: boolean;
   /** The newest moment or restore point that can be restored. `entries` is the sum of its logs' ends. */
   readonly newest?: { readonly at: number; readonly entries: bigint };
+  /** The newest moment, if it is incomplete. */
+  readonly newer?: (IncompleteMoment & { readonly entries: bigint }) | undefined;
   /** The entries that are not in data objects yet. */
   readonly batched: readonly (Span & { readonly logletId: LogletId })[];
 }
@@ -36,25 +39,35 @@ export function findArchiveProblems(state: ArchiveState | undefined, others: rea
     found.push({
       code: 'ARCHIVE_BEHIND',
       message:
-        `The newest archived moment is ${durationText(lagSeconds * 1_000)} old by this machine's clock. ` +
+        `The newest ${state.newer ? 'complete' : 'archived'} moment is ${durationText(lagSeconds * 1_000)} old by this machine's clock. ` +
         'Check that `vlog-dr backup --follow --data` is running, and read its alarms. ' +
         'If you have stopped it permanently, run `vlog-dr backup --data --stop-following`.',
     });
   return found;
 }
 
-/** Counts the entries that the loss of every server would cost now, unless the end of a log is unknown. */
+/** Counts the entries that the loss of every server would cost now, unless the end of every log is unknown. */
 export function estimateTotalLoss(
-  state: { readonly newest?: { readonly at: number; readonly entries: bigint } | undefined } | undefined,
+  state: Pick<ArchiveState, 'newest' | 'newer'> | undefined,
   logs: Assessment['logs'],
 ): Assessment['ifAllLost'] {
-  if (state === undefined || logs.length === 0 || logs.some(({ tail }) => tail === null)) return undefined;
+  const unknownLogs = logs.filter(({ tail }) => tail === null).map(({ logId }) => logId);
+  if (state === undefined || unknownLogs.length === logs.length) return undefined;
   const sum = (count: (log: Assessment['logs'][number]) => bigint): bigint =>
     logs.reduce((total, log) => total + largest(0n, count(log)), 0n);
-  const { newest } = state;
+  const { newest, newer } = state;
+  const known = sum(({ tail, data, trimPoint }) => tail ?? data?.upTo ?? trimPoint);
   const lostEntries =
     newest === undefined
       ? sum(({ tail, data, trimPoint }) => (tail ?? 0n) - (data?.upTo ?? trimPoint))
-      : largest(0n, sum(({ tail }) => tail ?? 0n) - newest.entries);
-  return { restorableAt: newest?.at ?? null, lostEntries };
+      : largest(0n, known - newest.entries);
+  const alternative =
+    newer !== undefined && newer.entries > (newest?.entries ?? 0n)
+      ? { at: newer.at, incomplete: newer.incomplete, lostEntries: largest(0n, known - newer.entries) }
+      : undefined;
+  return {
+    restorableAt: newest?.at ?? null,
+    lostEntries,
+    ...omitUndefined({ unknownLogs: unknownLogs.length > 0 ? unknownLogs : undefined, newer: alternative }),
+  };
 }

@@ -189,7 +189,7 @@ function listArchiveMetrics(status: NonNullable<FollowStatus['records']>, ownTim
     momentAt !== undefined &&
       gauge(
         'archive_moment_age_seconds',
-        'The period of appends that a restore of the latest moment would lose.',
+        'The period of appends that a restore of the latest complete moment would lose.',
         Math.max(0, now - momentAt) / 1000,
       ),
     history !== undefined &&

@@ -1,8 +1,15 @@
-import { type Span, spanAt, union, without } from '../../../core/archive.ts';
-import { type Chain, type Entry, findSegment, lastSegment, type Segment } from '../../../core/chain.ts';
-import { largest } from '../../../core/compare.ts';
+import { type Span, spanAt, union, within, without } from '../../../core/archive.ts';
+import {
+  type Chain,
+  type Entry,
+  endOfSegment,
+  findSegment,
+  lastSegment,
+  type Segment,
+} from '../../../core/chain.ts';
+import { largest, smallest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
-import type { LogId, LogletId, Position } from '../../../core/ids.ts';
+import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import { LOGLET_TRAITS } from '../../../core/logletKinds.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
@@ -36,6 +43,8 @@ export class ArchivedLog {
   /** Absent until the start of the last loglet is known to be final. */
   committed: Position | undefined;
   limit: Position | undefined;
+  /** True if the last poll found uncommitted entries, and no newly committed ones. */
+  isStalled = false;
   /** How the log contradicts its backup. Nothing of it is archived until the operator has resolved that. */
   conflict: string | undefined;
   readonly #deps: DataBackup;
@@ -83,6 +92,7 @@ export class ArchivedLog {
 
   observe({ committed, limit, isActive }: Bounds): void {
     this.limit = limit;
+    this.isStalled = committed !== limit && committed === this.committed;
     if (limit !== undefined && limit < (this.committed ?? 0n)) {
       // The stores have gone back in time.
       this.layout = undefined;
@@ -145,6 +155,20 @@ export class ArchivedLog {
   get isCaughtUp(): boolean {
     const { layout, committed: end } = this;
     return layout !== undefined && end !== undefined && this.holds({ layout, end });
+  }
+
+  /** The log up to the first position that is not archived. It needs no answer from the log's servers. */
+  findArchivedPrefix(): MomentLog | undefined {
+    if (this.layout === undefined) return undefined;
+    const { gaps: allGaps = [], ...layout } = this.layout;
+    const limit = largest(layout.from, endOfSegment(this.last) ?? MAX_POSITION);
+    const [missing] = listNeededSpans({ layout: this.layout, end: limit }).flatMap((needed) =>
+      without(needed, this.#archived.get(needed.logletId)?.spans ?? []),
+    );
+    const firstExcessGap = allGaps[LIMITS.corruptPerCopy]?.from ?? MAX_POSITION;
+    const span = { from: layout.from, to: smallest(firstExcessGap, missing?.from ?? limit) };
+    const gaps = within(span, allGaps);
+    return { layout: gaps.length > 0 ? { ...layout, gaps } : layout, end: span.to };
   }
 
   holds(state: MomentLog): boolean {

@@ -5,6 +5,7 @@ import type { LogId } from '../../../core/ids.ts';
 import { MIB } from '../../../core/quantities.ts';
 import { unpackBatches } from '../../../repository/native/moments/batchedEntries.ts';
 import type { Run } from '../../../repository/native/moments/format.ts';
+import { viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
 import { diffMoments, type Moment } from '../../../repository/native/moments/moment.ts';
 import { findArchivedMoment } from '../../../repository/native/moments/moments.ts';
 import { PERIOD_MS } from '../../../repository/native/moments/periods.ts';
@@ -13,10 +14,12 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import { type Clock, silentReporter, steadyClock } from '../../../system/ports.ts';
 import type { DataBackup } from '../cluster.ts';
 import { AbandonedLogs } from './abandonedLogs.ts';
-import type { Collected } from './archivedLog.ts';
+import type { ArchivedLog, Collected } from './archivedLog.ts';
 import { CatchUps } from './catchUps.ts';
+import { EagerLogs } from './eagerLogs.ts';
+import { type Candidate, IncompleteMoments, leaveOut } from './incompleteMoments.ts';
 import { LogWatch } from './logWatch.ts';
-import { MomentFinder } from './momentFinder.ts';
+import { MomentFinder, type MomentRequest } from './momentFinder.ts';
 import { prefetch } from './prefetch.ts';
 
 export interface ArchiverOptions extends PeriodLimits {
@@ -24,12 +27,15 @@ export interface ArchiverOptions extends PeriodLimits {
   readonly momentEveryMs: number;
   /** The interval between moments while all logs are idle. */
   readonly heartbeatMs: number;
+  /** How long the moments wait for a log before they name it as incomplete. */
+  readonly incompleteAfterMs: number;
   readonly roundBytes: number;
 }
 
 const DEFAULTS: ArchiverOptions = {
   momentEveryMs: 2_000,
   heartbeatMs: 4_000,
+  incompleteAfterMs: 4_000,
   roundBytes: 4 * MIB,
   periodMs: PERIOD_MS,
   periodBytes: 16 * MIB,
@@ -48,9 +54,11 @@ export interface Round {
   readonly hasMore: boolean;
   /** Every entry that was acknowledged before this time is in the repository. */
   readonly completeUntil: number | undefined;
-  /** The newest stored moment was still the state of the logs at this time. */
+  /** The newest complete moment was still the state of the logs at this time. */
   readonly momentAt: number | undefined;
-  /** Why the round recorded no moment. */
+  /** The logs that the round's moment names as incomplete. */
+  readonly incomplete: readonly LogId[] | undefined;
+  /** Why the round recorded no complete moment. */
   readonly obstacle: string | undefined;
   /** The positions that were trimmed before they were archived. */
   readonly trimmed: readonly (Span & { readonly logId: LogId })[];
@@ -61,20 +69,28 @@ export interface Round {
   readonly failure: Failure | undefined;
 }
 
+interface Started {
+  readonly watch: LogWatch;
+  readonly finder: MomentFinder;
+  readonly incomplete: IncompleteMoments;
+}
+
 /**
  * Archives the entries of all logs in rounds. A round finds a moment, reads the new entries, and writes both as
  * one batch. Archivers share no state, so any number of them can run at once.
  */
 export class Archiver {
   readonly writer: BatchWriter;
+  readonly incompleteWriter: BatchWriter;
   readonly #deps: DataBackup;
   readonly #options: ArchiverOptions;
   readonly #clock: Clock;
   readonly #catchUps: CatchUps;
   readonly #abandoned: AbandonedLogs;
-  #started: { readonly watch: LogWatch; readonly finder: MomentFinder } | undefined;
+  readonly #eager: EagerLogs;
+  #started: Started | undefined;
   /** A moment whose entries did not fit into one round. */
-  #waiting: Moment | undefined;
+  #waiting: Candidate | undefined;
   #stored: Moment | undefined;
   #pauseDueAt = Number.NEGATIVE_INFINITY;
   #failedPauses = 0;
@@ -92,7 +108,10 @@ export class Archiver {
     this.#options = { ...DEFAULTS, ...options };
     this.#clock = steadyClock(cluster.clock);
     const { clock, random, name: clusterName } = cluster;
-    this.writer = new BatchWriter({ archive, clock, random, clusterName, writtenBy }, this.#options);
+    const author = { clock, random, clusterName, writtenBy };
+    this.writer = new BatchWriter({ ...author, archive }, this.#options);
+    this.incompleteWriter = new BatchWriter({ ...author, archive: viewIncomplete(archive) }, this.#options);
+    this.#eager = new EagerLogs(this.#clock, this.#options.momentEveryMs);
     this.#abandoned = new AbandonedLogs(this.#deps.cluster);
     this.#catchUps = new CatchUps(this.#clock, async (log) => {
       // The backup compares the log only with data objects.
@@ -106,22 +125,33 @@ export class Archiver {
     const wasCurrent = this.#isCurrent;
     this.#isCurrent = false;
     this.#started ??= await this.#start();
-    const { watch, finder } = this.#started;
+    const { watch, finder, incomplete } = this.#started;
     await this.writer.flush();
+    await this.incompleteWriter.flush();
     if (!wasCurrent || this.#clock.now() - this.#refreshedAt > STALE_MS) await watch.refresh();
     const began = this.#clock.now();
-    const found = await this.#findMoment(finder, isLast);
+    const overdue = incomplete.prepare(watch.logs.values(), began);
+    const eager = this.#eager.listDue();
+    const collected: Collected = { runs: [], bytesLeft: this.#options.roundBytes };
+    const found = await this.#findMoment(finder, { overdue, eager, collected }, isLast);
     this.#refreshedAt = this.#clock.now();
     if (!isLast) this.#abandoned.check(watch);
-    const { runs, bytesLeft } = await this.#collect(watch);
+    const { runs, bytesLeft } = await this.#collect(watch, collected);
     const hasMore = bytesLeft <= 0;
-    const chosen = this.#chooseMoment(watch, found, hasMore);
-    const [moment, obstacle] = typeof chosen === 'string' ? [undefined, chosen] : [chosen, undefined];
+    const chosen = this.#chooseMoment(watch, found, { hasMore, overdue });
+    const { obstacle, candidate } = splitChoice(chosen);
+    const recorded = candidate && incomplete.record(candidate, this.#clock.now());
+    const moment = recorded?.incomplete === undefined ? recorded : undefined;
     const logs = [...watch.logs.values()];
     const isComplete = !watch.obstacle && logs.every((log) => log.isCaughtUp && log.committed === log.limit);
-    const storedBytes = await this.#store(runs, moment, isLast);
+    const storedBytes = await this.#store(runs, recorded, isLast);
+    const trimmed = this.#takeTrimmed(logs);
     await this.#catchUps.start(logs, { isBusy: hasMore });
-    const trimmed = logs.flatMap((log) => log.takeTrimmed().map((span) => ({ logId: log.logId, ...span })));
+    this.#eager.noteRound(
+      eager,
+      candidate,
+      trimmed.map(({ logId }) => logId),
+    );
     this.#isCurrent = trimmed.length === 0 && logs.every((log) => log.obstacle === undefined);
     return {
       entries: sumBy(runs, ({ from, to }) => Number(to - from)),
@@ -129,11 +159,13 @@ export class Archiver {
       hasMore,
       completeUntil: isComplete ? began : moment?.at,
       momentAt: moment?.at,
+      incomplete: recorded?.incomplete,
       obstacle: obstacle && (this.#abandoned.findObstacle() ?? obstacle),
       trimmed,
       reconfigured: this.#abandoned.takeReconfigured(),
       conflicts: logs.flatMap(({ logId, conflict: message }) => (message ? { logId, message } : [])),
-      failure: this.#catchUps.findFailure() ?? this.writer.findFailure(),
+      failure:
+        this.#catchUps.findFailure() ?? this.writer.findFailure() ?? this.incompleteWriter.findFailure(),
     };
   }
 
@@ -150,6 +182,7 @@ export class Archiver {
   async close(): Promise<void> {
     this.abandon();
     await this.writer.close();
+    await this.incompleteWriter.close();
   }
 
   /** Starts no further work. */
@@ -158,20 +191,30 @@ export class Archiver {
     this.#abandoned.stop();
   }
 
-  async #start() {
+  async #start(): Promise<Started> {
     const { cluster, archive } = this.#deps;
     const { moment } = await findArchivedMoment(archive);
+    const newestIncomplete = await findArchivedMoment(viewIncomplete(archive));
+    const incomplete = new IncompleteMoments(this.#options.incompleteAfterMs, [
+      moment,
+      newestIncomplete.moment,
+    ]);
     await unpackBatches(archive);
     const watch = new LogWatch(this.#deps, moment);
     await watch.refresh();
     await this.#catchUps.start(watch.logs.values(), { isBusy: false });
-    return { watch, finder: new MomentFinder({ ...cluster, clock: this.#clock }, watch) };
+    return { watch, incomplete, finder: new MomentFinder({ ...cluster, clock: this.#clock }, watch) };
   }
 
-  async #findMoment(finder: MomentFinder, isLast: boolean): Promise<Moment | string> {
+  async #findMoment(
+    finder: MomentFinder,
+    request: Omit<MomentRequest, 'mayPause'>,
+    isLast: boolean,
+  ): Promise<Candidate | string> {
     const now = this.#clock.now();
-    const mayPause = isLast || (now >= this.#pauseDueAt && this.#waiting === undefined);
-    const { found, hasPaused } = await finder.find({ mayPause });
+    const isPauseDue = now >= this.#pauseDueAt || request.eager.size > 0;
+    const mayPause = isLast || (isPauseDue && this.#waiting === undefined);
+    const { found, hasPaused } = await finder.find({ ...request, mayPause });
     const isFound = typeof found !== 'string';
     this.#failedPauses = isFound ? 0 : this.#failedPauses + Number(hasPaused);
     if (isFound || (hasPaused && this.#failedPauses > QUICK_RETRIES))
@@ -181,8 +224,15 @@ export class Archiver {
     return this.#obstacle ?? found;
   }
 
-  async #collect({ logs, tails }: LogWatch): Promise<Collected> {
-    const collected: Collected = { runs: [], bytesLeft: this.#options.roundBytes };
+  #takeTrimmed(logs: readonly ArchivedLog[]): Round['trimmed'] {
+    return logs.flatMap((log) => {
+      const spans = log.takeTrimmed();
+      if (spans.length > 0) this.#catchUps.noteTrim(log);
+      return spans.map((span) => ({ logId: log.logId, ...span }));
+    });
+  }
+
+  async #collect({ logs, tails }: LogWatch, collected: Collected): Promise<Collected> {
     const behind = [...logs.values()].filter((log) => !log.isCaughtUp);
     // Another log comes first in each round, so that a backlog starves none.
     this.#rounds += 1;
@@ -195,18 +245,23 @@ export class Archiver {
   }
 
   /** Returns the newest moment whose entries have all been read, or the reason why there is none. */
-  #chooseMoment({ logs }: LogWatch, found: Moment | string, hasMore: boolean): Moment | string {
-    const check = (moment: Moment): Moment | string => {
-      const [logId] = [...moment.logs].find(([id, state]) => !logs.get(id)?.holds(state)) ?? [];
-      return logId === undefined
-        ? moment
-        : `Some entries of log ${logId} have not been read from its servers.`;
+  #chooseMoment(
+    { logs }: LogWatch,
+    found: Candidate | string,
+    { hasMore, overdue }: { readonly hasMore: boolean; readonly overdue: ReadonlySet<LogId> },
+  ): Candidate | string {
+    const check = (moment: Candidate, dispensable: ReadonlySet<LogId> = new Set()): Candidate | string => {
+      const unread = [...moment.logs].filter(([id, state]) => !logs.get(id)?.holds(state));
+      const troubles = new Map(
+        unread.map(([id]) => [id, `Some entries of log ${id} have not been read from its servers.`]),
+      );
+      return leaveOut(moment, troubles, dispensable);
     };
     const newest = typeof found === 'string' ? found : check(found);
     const chosen = typeof newest === 'string' && this.#waiting ? check(this.#waiting) : newest;
     if (typeof chosen !== 'string' || !hasMore) this.#waiting = undefined;
     else if (typeof found !== 'string') this.#waiting ??= found;
-    return chosen;
+    return typeof chosen === 'string' && typeof found !== 'string' ? check(found, overdue) : chosen;
   }
 
   async #store(runs: readonly Run[], moment: Moment | undefined, isLast: boolean): Promise<number> {
@@ -215,8 +270,23 @@ export class Archiver {
     const isDue =
       moment !== undefined &&
       moment.logs.size > 0 &&
-      (isHeartbeat(moment) || diffMoments(this.#stored, moment).ends.length > 0);
-    if (isDue) this.#stored = moment;
-    return isDue || runs.length > 0 ? await this.writer.write(runs, isDue ? moment : undefined) : 0;
+      (isHeartbeat(moment) ||
+        moment.incomplete?.join() !== this.#stored?.incomplete?.join() ||
+        diffMoments(this.#stored, moment).ends.length > 0);
+    if (isDue && moment.incomplete === undefined) {
+      this.#stored = moment;
+      return await this.writer.write(runs, moment);
+    }
+    // The entries come first, because an incomplete moment is a separate object.
+    const storedBytes = runs.length > 0 ? await this.writer.write(runs, undefined) : 0;
+    if (!isDue) return storedBytes;
+    this.#stored = moment;
+    return storedBytes + (await this.incompleteWriter.write([], moment));
   }
+}
+
+function splitChoice(chosen: Candidate | string): { obstacle: string | undefined; candidate?: Moment } {
+  if (typeof chosen === 'string') return { obstacle: chosen };
+  const { trouble: obstacle, ...candidate } = chosen;
+  return { obstacle, candidate };
 }

@@ -53,6 +53,11 @@ export class CatchUps {
     if (started.length > 0) await waitAtMost(this.#clock, WAIT_MS, Promise.all(started));
   }
 
+  /** A log whose missing entries were trimmed is not stuck, and a backup would only keep it out of the moments. */
+  noteTrim(log: ArchivedLog): void {
+    this.#stuck.delete(log);
+  }
+
   /** The backups that have begun are not awaited, because the next follower resumes them. */
   stop(): void {
     this.#isStopped = true;

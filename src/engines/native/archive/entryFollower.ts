@@ -1,8 +1,10 @@
 import { asFailure, causeOf, type Failure, isFailure, isPortError } from '../../../core/errors.ts';
 import { MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
-import { durationText, ranges, truncateLines } from '../../../core/text.ts';
+import { durationText, logsText, ranges, truncateLines } from '../../../core/text.ts';
+import { viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
 import { PERIOD_MS } from '../../../repository/native/moments/periods.ts';
-import { closeAbandonedPeriods, pruneMoments } from '../../../repository/native/moments/prune.ts';
+import { closeAbandonedPeriods } from '../../../repository/native/moments/prune.ts';
+import { pruneAllMoments } from '../../../repository/native/moments/retention.ts';
 import { type Clock, MAX_SKEW_MS, steadyClock } from '../../../system/ports.ts';
 import type { Alarms } from '../../common/follow/alarms.ts';
 import type { RecordsStatus } from '../../common/follow/follower.ts';
@@ -38,6 +40,8 @@ export class EntryFollower {
   #completeUntil: number;
   #momentAt: number | undefined;
   #obstacle: string | undefined;
+  /** The logs that the newest moment names as incomplete. */
+  #incomplete: Round['incomplete'];
   #failingSince: number | undefined;
 
   constructor(deps: EntryFollowerDeps, options: EntryFollowerOptions) {
@@ -88,7 +92,7 @@ export class EntryFollower {
   checkLag(): void {
     const { alarms } = this.#deps;
     const lagMs = this.#clock.now() - (this.#momentAt ?? this.#startedAt);
-    const message = `No moment has been archived for ${durationText(lagMs)}. ${this.#obstacle ?? ''}`;
+    const message = `${describeLag(lagMs, this.#incomplete)} ${this.#obstacle ?? ''}`;
     if (lagMs > MAX_LAG_MS) alarms.update('archiveBehind', null, message.trim());
     else alarms.clear(null, 'archiveBehind');
     const { skewMs } = this.archiver.writer.clock;
@@ -103,9 +107,10 @@ export class EntryFollower {
       return undefined;
     }
     this.#account(round);
+    if (round.momentAt !== undefined || round.incomplete !== undefined) this.#incomplete = round.incomplete;
     for (const logId of round.reconfigured)
       this.#deps.cluster.reporter.warn(
-        `Reconfigured log ${logId}, because its undecided end prevented all moments. No acknowledged entry was lost.`,
+        `Reconfigured log ${logId}, because its undecided end prevented complete moments. No acknowledged entry was lost.`,
       );
     if (round.failure === undefined) {
       this.#failingSince = undefined;
@@ -139,13 +144,15 @@ export class EntryFollower {
   #maintain(signal: AbortSignal): Promise<void> {
     const { archive, cluster } = this.#deps;
     const { periodMs = PERIOD_MS } = this.#options;
-    const { clock } = this.archiver.writer;
+    const { writer, incompleteWriter } = this.archiver;
     return runTask(this.#clock, signal, {
       round: async () => {
+        const { clock } = writer.clock.isChecked ? writer : incompleteWriter;
         if (!clock.isChecked) return RETRY_MS;
         const keepMs = await this.#options.keepMs();
         await closeAbandonedPeriods(archive, { now: clock.now(), periodMs });
-        await pruneMoments(archive, { now: clock.now(), keepMs, periodMs }, signal);
+        await closeAbandonedPeriods(viewIncomplete(archive), { now: clock.now(), periodMs });
+        await pruneAllMoments(archive, { now: clock.now(), keepMs, periodMs }, signal);
         return periodMs;
       },
       failed: (error, failures) => {
@@ -157,6 +164,14 @@ export class EntryFollower {
       },
     });
   }
+}
+
+function describeLag(lagMs: number, incomplete: Round['incomplete']): string {
+  if (incomplete === undefined) return `No moment has been archived for ${durationText(lagMs)}.`;
+  return (
+    `No complete moment has been archived for ${durationText(lagMs)}. ` +
+    `The later moments do not protect ${logsText(incomplete)}, and can be restored only with --accept-loss.`
+  );
 }
 
 function describeTrimmed(trimmed: Round['trimmed']): string {

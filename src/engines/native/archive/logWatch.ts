@@ -1,6 +1,7 @@
-import { registerState } from '../../../core/chain.ts';
+import { lastSegment, registerState } from '../../../core/chain.ts';
 import { causeOf, isFailure } from '../../../core/errors.ts';
 import { listLoglets } from '../../../core/evidence.ts';
+import { sameGeneration } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/text.ts';
 import { readRestoreState } from '../../../log/restoreState.ts';
@@ -46,6 +47,14 @@ export class LogWatch {
       this.#marks.clear();
     }
     await this.pollTails();
+  }
+
+  /** Learns of a trim with a single request. Only `refresh` confirms the chain. */
+  async readTrimPoint(log: ArchivedLog): Promise<void> {
+    const chain = await this.#deps.cluster.metaStore.get(log.logId);
+    if (chain === undefined || registerState(chain, log.chain) !== 'newer') return;
+    const isSameLoglet = lastSegment(chain).logletId === log.last.logletId;
+    if (isSameLoglet && sameGeneration(chain.generation, log.chain.generation)) await log.adopt(chain);
   }
 
   async pollTails(): Promise<void> {

@@ -110,6 +110,7 @@ export async function pauseAll(
   { clock, logServers, random }: Cluster,
   loglets: readonly Segment[],
   forMs: number = LONGEST_PAUSE_MS,
+  whilePaused?: (paused: readonly PausedLoglet[]) => Promise<void>,
 ) {
   const pauseId = random.ulid();
   const askEach = async (ask: (server: LogServer, own: LogletId[]) => Promise<PausedLoglet[]>) => {
@@ -125,6 +126,7 @@ export async function pauseAll(
   const startedAt = clock.now();
   const paused = await askEach((server, own) => server.pause(pauseId, own, forMs));
   const at = clock.now();
+  if (whilePaused !== undefined) await whilePaused(paused);
   const resumed = await askEach((server, own) => server.resume(pauseId, own));
   // The pause lasts from the first request until the last sequencer has resumed.
   const pauseMs = clock.now() - startedAt;

@@ -4,7 +4,8 @@ import { DrError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import type { DataManifest, NamedData } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { findNeededFrom, type PeriodPrune } from '../../../repository/native/moments/prune.ts';
+import type { PeriodPrune } from '../../../repository/native/moments/prune.ts';
+import { findNeededByAllMoments } from '../../../repository/native/moments/retention.ts';
 import type { SnapshotRef } from '../../../repository/native/snapshots/format.ts';
 import { filterUnlocked } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
@@ -157,7 +158,7 @@ export async function planPruneBackups(
     });
   const knownPoints = await listPointKeys(archive);
   const points = archive && (await neededByPoints(archive));
-  const momentsFrom = archive && (await findNeededFrom(archive, retention.moments));
+  const momentsFrom = archive && (await findNeededByAllMoments(archive, retention.moments));
   const logs = await mapLogs(deps, undefined, async ({ snapshots, metaStore }, logId) => {
     const { chains, ...log } = await planLog(snapshots, logId, retention);
     if (archive === undefined || log.skipped !== undefined) return log;

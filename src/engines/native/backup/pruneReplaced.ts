@@ -3,6 +3,7 @@ import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { allDataPrefix } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { allBatchesPrefix } from '../../../repository/native/moments/format.ts';
+import { incompletePrefix } from '../../../repository/native/moments/incomplete.ts';
 import { findArchivedMoment, newestFirst, openMoment } from '../../../repository/native/moments/moments.ts';
 import { listPeriods } from '../../../repository/native/moments/periods.ts';
 import { listOrigins, writeOrigin } from '../../../repository/native/origins.ts';
@@ -124,6 +125,7 @@ async function planSource(
   const isObject = (key: string): boolean => key.includes('/objects/');
   const deleted = [
     ...refs.map(({ key }) => key),
+    ...(await toArray(repository.list(incompletePrefix(source)))).toReversed(),
     // A marker without its index would make the period open again.
     ...periods.flatMap(({ keys }) => keys.toReversed()),
     ...(await toArray(repository.list(allBatchesPrefix(source)))),

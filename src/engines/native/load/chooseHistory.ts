@@ -2,6 +2,7 @@ import { DrError } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import type { ClusterLineage, ClusterProgress } from '../../../core/lineage.ts';
 import { listOf } from '../../../core/text.ts';
+import { summarizeNewestIncomplete } from '../../../repository/native/moments/incomplete.ts';
 import { isFingerprint } from '../../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { ClusterHistories, DescribedCluster } from './clusterHistories.ts';
@@ -62,6 +63,12 @@ async function listRecordedChoices(
   const stored = new Set(
     cuts.filter(({ cluster }) => !isFingerprint(cluster)).map(({ cluster }) => cluster as ClusterId),
   );
+  // A follower that began during the trouble of a log has recorded only incomplete moments.
+  for (const clusterId of [destination.clusterId, destination.formerId]) {
+    if (clusterId === undefined || stored.has(clusterId)) continue;
+    if (await summarizeNewestIncomplete({ repository: points.repository, clusterId }, 0))
+      stored.add(clusterId);
+  }
   const filterCurrent = async (clusters: readonly ClusterId[]): Promise<ClusterId[]> =>
     (await histories.filterContenders(clusters)).filter((id) => stored.has(id) || lineage.findRestore(id));
   const filterNamed = async (clusters: readonly ClusterId[]): Promise<ClusterId[]> => {

@@ -1,6 +1,7 @@
 import { positionsIn } from '../../../core/archive.ts';
 import { type DrError, refusal } from '../../../core/errors.ts';
-import type { ClusterId } from '../../../core/ids.ts';
+import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { type IncompleteMoment, offerIncomplete } from '../../../core/incompleteMoment.ts';
 import type { ClusterProgress } from '../../../core/lineage.ts';
 import { formatTime, parseTime } from '../../../core/moment.ts';
 import { logsText, plural } from '../../../core/text.ts';
@@ -12,8 +13,8 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import type { Choices, Destination } from './chooseHistory.ts';
 import { askForHistory, findNamedHistory, listChoices, listReplaced } from './chooseHistory.ts';
 import { ClusterHistories } from './clusterHistories.ts';
-import type { OpenCut, StoredCut } from './cuts.ts';
-import { findExactCut, findNewestCut, openCut, toSelector } from './cuts.ts';
+import type { IncompleteCut, OpenCut, StoredCut } from './cuts.ts';
+import { findExactCut, findIncompleteCut, findNewestCut, openCut, toSelector } from './cuts.ts';
 import { filterNamesakes } from './namesakes.ts';
 
 export interface ChosenPoint extends OpenCut {
@@ -23,6 +24,8 @@ export interface ChosenPoint extends OpenCut {
   readonly replaces: readonly ClusterProgress[];
   /** The point belongs to a cluster that has replaced the configured one. */
   readonly isOfSuccessor?: boolean;
+  /** A later, incomplete moment that was not chosen. */
+  readonly newer?: IncompleteMoment | undefined;
   /** Remarks on the choice, for the operator. */
   readonly notes: readonly string[];
 }
@@ -30,29 +33,37 @@ export interface ChosenPoint extends OpenCut {
 /** A cut, and the cluster in whose history it was found. That cluster may descend from the cut's own. */
 interface Found {
   readonly history: ClusterId;
+  /** It is incomplete only if the history has no complete cut, or was restored from this one. */
   readonly cut: StoredCut;
+  readonly newer?: IncompleteCut | undefined;
 }
 
 /**
  * Selects the restore point or the archived moment to restore into the cluster `target`. `latest` and times
  * follow the replacements. `latest` is refused if a successor has backed-up entries but no cut.
+ * A later, incomplete moment is selected by its exact time, or if `takesIncomplete` agrees.
  */
 export async function findPointToRestore(
   points: RestorePoints,
   wanted: string,
   target: ClusterId,
   details: Omit<Destination, 'clusterId'> = {},
+  takesIncomplete: (logIds: readonly LogId[]) => boolean = () => false,
 ): Promise<ChosenPoint> {
   const destination = { ...details, clusterId: target };
   const histories = await ClusterHistories.read(points.repository, destination);
   const choices = await listChoices(histories, destination);
-  const found = await chooseCut(histories, destination, choices, wanted);
+  const complete = await chooseCut(histories, destination, choices, wanted);
+  const { history, newer } = complete;
+  const isNewerWanted = newer && (newer.at === parseTime(wanted) || takesIncomplete(newer.incomplete));
+  const found: Found = isNewerWanted ? { history, cut: newer } : complete;
   const leftBehind = await listLeftBehind(histories, found.cut);
   const objection = wanted === 'latest' ? findLaterEntries(found, leftBehind) : undefined;
   if (objection !== undefined) throw objection;
   return {
     ...(await openCut(points.repository, found.cut)),
     leftBehind,
+    newer: found.newer && { at: found.newer.at, incomplete: found.newer.incomplete },
     isOfSuccessor: histories.lineage.listSuccessors(target).includes(found.cut.cluster.id),
     replaces: await listReplaced(histories, destination, choices, found.history),
     notes: [
@@ -64,6 +75,7 @@ export async function findPointToRestore(
 
 export interface Preview {
   readonly cut: StoredCut;
+  readonly newer: IncompleteMoment | undefined;
   /** The error with which `latest` would be refused. */
   readonly objection: DrError | undefined;
   /** The clusters whose history may be meant. */
@@ -84,7 +96,7 @@ export async function previewLatest(
     offered.length > 1
       ? await ambiguous(histories, 'latest', offered)
       : findLaterEntries(found, await listLeftBehind(histories, found.cut));
-  return { cut: found.cut, objection, offered };
+  return { cut: found.cut, newer: found.newer, objection, offered };
 }
 
 async function chooseCut(
@@ -115,8 +127,9 @@ async function findInEach(
 ): Promise<Found[]> {
   const found: Found[] = [];
   for (const history of clusters) {
-    const cut = await findInHistory(histories, history, wanted);
-    if (cut !== undefined) found.push({ history, cut });
+    const { cut, newer } = await findInHistory(histories, history, wanted);
+    if (cut !== undefined) found.push({ history, cut, newer });
+    else if (newer !== undefined) found.push({ history, cut: newer });
   }
   return found;
 }
@@ -126,22 +139,24 @@ async function findInHistory(
   { points, lineage }: ClusterHistories,
   newest: ClusterId,
   wanted: string,
-): Promise<StoredCut | undefined> {
+): Promise<{ readonly cut: StoredCut | undefined; readonly newer: IncompleteCut | undefined }> {
+  let newer: IncompleteCut | undefined;
   const at = wanted === 'latest' ? Infinity : parseTime(wanted);
   const clusters = new Set([newest]);
   for (const cluster of clusters) {
     const cut =
       at === undefined ? await findNamed(points, cluster, wanted) : await findNewestCut(points, cluster, at);
+    if (at !== undefined) newer ??= await findIncompleteCut(points, cluster, cut, at);
     const restore = lineage.findRestore(cluster);
-    if (cut !== undefined || restore === undefined) return cut;
+    if (cut !== undefined || restore === undefined) return { cut, newer };
     // Until its first moment, a cluster is known to hold only what it was restored with.
     const wasInUse =
       at !== undefined && restore.isFinished && at >= Math.max(restore.restoredAt, restore.point.at);
     if (wasInUse || wanted === restore.point.id)
-      return await findExactCut(points, restore.source, restore.point);
+      return { cut: await findExactCut(points, restore.source, restore.point), newer };
     clusters.add(restore.replaces[0]?.clusterId ?? restore.source);
   }
-  return undefined;
+  return { cut: undefined, newer };
 }
 
 async function findNamed(
@@ -166,14 +181,17 @@ async function listLeftBehind(
   return [...later.flat(), ...(unreached ?? [])];
 }
 
-function findLaterEntries({ history, cut }: Found, leftBehind: readonly LaterEntries[]): DrError | undefined {
+function findLaterEntries(
+  { history, cut, newer }: Found,
+  leftBehind: readonly LaterEntries[],
+): DrError | undefined {
   const entries = leftBehind.filter(({ clusterId }) => clusterId === history);
   if (history === cut.cluster.id || entries.length === 0) return undefined;
   return refusal('E_NOT_RESTORABLE', {
     message:
       `${cut.moment ? 'The moment' : 'Restore point'} ${toSelector(cut)} is not the latest backup. Cluster ${history} has replaced its cluster, and ` +
       `has backed up ${plural(positionsIn(entries), 'later entry')} of ${logsText(entries.map(({ logId }) => logId))}, ` +
-      'but has no restore point.',
+      `but has no restore point.${newer ? ` ${offerIncomplete(newer)}` : ''}`,
     hint:
       `To keep these entries, set \`cluster.id\` to ${history}, start the MetaStore and the LogServers on empty ` +
       'directories with that id, and run `vlog-dr playbook run restore-in-place`. ' +

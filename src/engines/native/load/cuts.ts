@@ -1,7 +1,7 @@
 import { ascending, omitUndefined } from '../../../core/compare.ts';
 import { refusal } from '../../../core/errors.ts';
 import { compareGenerations } from '../../../core/generation.ts';
-import type { ClusterId } from '../../../core/ids.ts';
+import type { ClusterId, LogId } from '../../../core/ids.ts';
 import {
   formatTime,
   isTimeWord,
@@ -12,6 +12,7 @@ import {
 } from '../../../core/moment.ts';
 import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
 import { joinRanges } from '../../../repository/native/moments/check.ts';
+import { toIncompleteKey, viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
 import {
   type ArchivedMoment,
   findArchivedMoment,
@@ -25,7 +26,7 @@ import type { NativePoint } from '../../../repository/restorePoint.ts';
 import { type PointItem, RestorePoints } from '../../../repository/restorePoints.ts';
 import type { Cluster } from '../cluster.ts';
 
-/** A consistent state of all logs in the repository: a restore point, or a moment of the continuous archive. */
+/** A restore point, or a moment of the continuous archive. It is consistent unless that moment is incomplete. */
 export type StoredCut = ((NativePoint & { readonly moment?: never }) | MomentCut) & {
   /** The keys of unreadable objects that may hold a later moment. */
   readonly damage?: readonly string[];
@@ -41,13 +42,20 @@ export interface OpenCut {
   /** A read-only view in which the point's objects, and all later archived entries, can be read. */
   readonly repository: Repository;
   readonly isArchived: boolean;
+  /** The logs that may lack entries on which the others depend. */
+  readonly incomplete?: readonly LogId[] | undefined;
   readonly damage: readonly string[];
 }
 
 export async function openCut(repository: Repository, { damage = [], ...cut }: StoredCut): Promise<OpenCut> {
   const location = { repository, clusterId: cut.cluster.id };
   if (cut.moment !== undefined)
-    return { ...(await openMoment(location, cut.moment)), isArchived: true, damage };
+    return {
+      ...(await openMoment(location, cut.moment)),
+      isArchived: true,
+      incomplete: cut.moment.incomplete,
+      damage,
+    };
   return { point: cut, repository: (await viewWithBatches(location)).repository, isArchived: false, damage };
 }
 
@@ -56,7 +64,7 @@ export function toSelector({ id, at, moment }: StoredCut): string {
   return moment === undefined ? id : formatTime(at);
 }
 
-/** Finds the newest cut of a cluster that is not after `at`. Throws if damage leaves none, or affects that point. */
+/** Finds the newest complete cut of a cluster up to `at`. Throws if damage leaves none, or affects that point. */
 export async function findNewestCut(
   points: RestorePoints,
   clusterId: ClusterId,
@@ -77,6 +85,34 @@ export async function findNewestCut(
   const point = 'point' in item ? item.point : await points.find(ref.id, clusterId);
   if (point.engine !== 'native') return undefined;
   return archived !== undefined && compareCuts(archived, point) > 0 ? archived : { ...point, damage };
+}
+
+export interface IncompleteCut extends MomentCut {
+  readonly incomplete: readonly LogId[];
+  readonly damage: readonly string[];
+}
+
+/** Finds the newest incomplete moment up to `at`, if it has anything that the cluster's `complete` cut lacks. */
+export async function findIncompleteCut(
+  { repository }: RestorePoints,
+  clusterId: ClusterId,
+  complete: StoredCut | undefined,
+  at = Infinity,
+): Promise<IncompleteCut | undefined> {
+  const { moment, damage } = await findArchivedMoment(viewIncomplete({ repository, clusterId }), { at });
+  if (moment?.incomplete === undefined || moment.at <= (complete?.moment?.at ?? 0)) return undefined;
+  const cut = toCut(clusterId, moment);
+  const others = new Map(complete?.logs.map((log) => [log.logId, log]));
+  const isAhead = cut.logs.some((log) => {
+    const other = others.get(log.logId);
+    return other === undefined || compareLogs(log, other) > 0;
+  });
+  if (!isAhead) return undefined;
+  return {
+    ...cut,
+    incomplete: moment.incomplete,
+    damage: damage.map(({ key }) => toIncompleteKey(clusterId, key)),
+  };
 }
 
 /** Prefers a point with logs, because followers of earlier releases kept creating empty ones after a total loss. */
@@ -103,7 +139,10 @@ export async function findExactCut(
   const ref = (await points.list(clusterId)).find((one) => one.id === id);
   const item = ref && (await points.read(ref));
   if (item !== undefined) return 'point' in item && item.point.engine === 'native' ? item.point : undefined;
-  const { moment } = await findArchivedMoment({ repository: points.repository, clusterId }, { id, at });
+  const location = { repository: points.repository, clusterId };
+  const moment =
+    (await findArchivedMoment(location, { id, at })).moment ??
+    (await findArchivedMoment(viewIncomplete(location), { id, at })).moment;
   return moment && toCut(clusterId, moment);
 }
 
@@ -115,16 +154,21 @@ function toCut(clusterId: ClusterId, moment: ArchivedMoment): MomentCut {
 /** Different machines have dated the two cuts, so their times decide only if their logs are the same. */
 function compareCuts(a: StoredCut, b: StoredCut): number {
   const others = new Map(b.logs.map((log) => [log.logId, log]));
-  for (const { logId, chain, end } of a.logs) {
-    const other = others.get(logId);
+  for (const log of a.logs) {
+    const other = others.get(log.logId);
     if (other === undefined) continue;
-    const order =
-      compareGenerations(chain.generation, other.chain.generation) ||
-      chain.version - other.chain.version ||
-      ascending(end, other.end);
+    const order = compareLogs(log, other);
     if (order !== 0) return order;
   }
   return a.logs.length - b.logs.length || a.at - b.at;
+}
+
+function compareLogs({ chain, end }: MomentCut['logs'][number], other: MomentCut['logs'][number]): number {
+  return (
+    compareGenerations(chain.generation, other.chain.generation) ||
+    chain.version - other.chain.version ||
+    ascending(end, other.end)
+  );
 }
 
 /** The times of a cluster's first and last archived moment. */

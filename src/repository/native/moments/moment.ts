@@ -10,7 +10,7 @@ import {
   spanSchema,
   versionSchema,
 } from '../../../core/codec/common.ts';
-import { ascending, largest, sumBy } from '../../../core/compare.ts';
+import { ascending, largest, smallest, sumBy } from '../../../core/compare.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
 
 /**
@@ -45,6 +45,8 @@ export const momentChangeSchema = z.strictObject({
   pauseMs: z.number().min(0),
   layouts: z.array(layoutSchema),
   ends: z.array(z.strictObject({ logId: logIdSchema, end: positionSchema })),
+  /** The logs that may lack entries. Every incomplete moment repeats the whole list. */
+  incomplete: z.array(logIdSchema).min(1).exactOptional(),
 });
 export type MomentChange = Frozen<z.infer<typeof momentChangeSchema>>;
 
@@ -54,8 +56,8 @@ export interface MomentLog {
   readonly end: Position;
 }
 
-/** A consistent state of all logs. It contains every entry that was acknowledged before `at`. */
-export interface Moment extends Pick<MomentChange, 'id' | 'at' | 'pauseMs'> {
+/** A consistent state of all logs except the `incomplete` ones, with every entry that was acknowledged before `at`. */
+export interface Moment extends Pick<MomentChange, 'id' | 'at' | 'pauseMs' | 'incomplete'> {
   readonly logs: ReadonlyMap<LogId, MomentLog>;
 }
 
@@ -83,14 +85,18 @@ export function replayMoments(changes: readonly MomentChange[]): Moment | undefi
     }
   }
   const last = changes.at(-1);
-  return last && { id: last.id, at: last.at, pauseMs: last.pauseMs, logs };
+  if (last === undefined) return undefined;
+  const { id, at, pauseMs, incomplete } = last;
+  return { id, at, pauseMs, logs, ...(incomplete && { incomplete }) };
 }
 
 /** Lists the positions that a moment needs of each loglet. */
 export function listNeededSpans({ layout, end }: MomentLog): (LogLayout['segments'][number] & Span)[] {
   const { segments, from, gaps = [] } = layout;
   return segments.flatMap((segment, index) => {
-    const whole = { from: largest(segment.start, from), to: segments[index + 1]?.start ?? end };
+    // An incomplete log may end before its last segment.
+    const to = smallest(segments[index + 1]?.start ?? end, end);
+    const whole = { from: largest(segment.start, from), to };
     return without(whole, gaps).map((span) => ({ ...segment, ...span }));
   });
 }
@@ -104,7 +110,7 @@ export type Rank = readonly [generations: bigint, segments: bigint, entries: big
 /** A new segment must outweigh the objects that were set aside in its predecessor. */
 const SEGMENT_WEIGHT = 2 ** 20;
 
-export function rankMoment(moment: Moment | undefined): Rank {
+export function rankMoment(moment: Pick<Moment, 'logs'> | undefined): Rank {
   const logs = [...(moment?.logs.values() ?? [])];
   const countSegments = ({ layout }: MomentLog): number => {
     const { index = 0, setAside = 0 } = layout.segments.at(-1) ?? {};

@@ -84,7 +84,7 @@ function momentAt({ batches: [batch], changes }: PeriodContent, index: number): 
  */
 export async function openMoment(
   location: ArchiveLocation,
-  { logs, clusterName, ...head }: ArchivedMoment,
+  { logs, clusterName, incomplete: _, ...head }: ArchivedMoment,
 ): Promise<{ readonly point: NativePoint; readonly repository: Repository }> {
   const view = await viewWithBatches(location);
   const sorted = [...logs.values()].sort((a, b) => ascending(a.layout.logId, b.layout.logId));

@@ -20,6 +20,8 @@ interface Ages {
 
 export interface MomentRetention extends Ages {
   readonly keepMs: number;
+  /** The time from which ages count, if the periods of this location do not decide that alone. */
+  readonly countedFrom?: number;
 }
 
 /** A running follower would have ended the period long ago, and readers have finished with its batches. */
@@ -73,8 +75,8 @@ export async function* planMomentsPrune(
   const { repository, clusterId } = location;
   const periods = await listPeriods(location);
   const [newest] = newestFirst(periods);
-  const expiry =
-    Math.min(retention.now, newest?.isStopped ? Infinity : (newest?.lastAt ?? 0)) - retention.keepMs;
+  const { countedFrom = newest?.isStopped ? Infinity : (newest?.lastAt ?? 0) } = retention;
+  const expiry = Math.min(retention.now, countedFrom) - retention.keepMs;
   // A restore to the start of the retention selects the newest moment before it, however old that is.
   const earlier = newestFirst(periods).filter(({ lastAt }) => lastAt < expiry);
   const isNeeded =

@@ -2,6 +2,7 @@ import { nextCommand } from '../../../commandLine.ts';
 import type { DrError } from '../../../errors.ts';
 import { isRunningUnseen, listLoglets } from '../../../evidence.ts';
 import type { LogId, ServerId } from '../../../ids.ts';
+import { type IncompleteMoment, offerIncomplete } from '../../../incompleteMoment.ts';
 import { isRestoredFrom } from '../../../restorePoint.ts';
 import { inflect, listed, listOf, logsText } from '../../../text.ts';
 import type { Finding, FindingCode } from '../../finding.ts';
@@ -14,6 +15,7 @@ interface TotalLoss {
   readonly choices?: readonly { readonly description: string }[];
   /** Describes the newest restore point or archived moment. */
   readonly newest: string | undefined;
+  readonly newer?: IncompleteMoment | undefined;
   /** The logs with backed-up entries that the point lacks. */
   readonly later: readonly LogId[];
 }
@@ -23,7 +25,7 @@ interface TotalLoss {
  * consistent across logs, but entries that were backed up after it can be restored only log by log, so both
  * may be reported.
  */
-export function reportTotalLoss({ unheard, newest, later, choices = [] }: TotalLoss): Finding[] {
+export function reportTotalLoss({ unheard, newest, newer, later, choices = [] }: TotalLoss): Finding[] {
   const question =
     choices.length === 0
       ? ''
@@ -40,7 +42,7 @@ export function reportTotalLoss({ unheard, newest, later, choices = [] }: TotalL
       code: 'CLUSTER_LOST',
       message:
         `${lost} The repository has ${newest}. If the old disks are gone, restore it onto these servers. ` +
-        `They need not be admitted or formatted again. Later entries are not restored.${question}`,
+        `They need not be admitted or formatted again. Later entries are not restored.${newer ? ` ${offerIncomplete(newer)}` : ''}${question}`,
       next: nextCommand('restore', '--to', 'latest'),
     },
     later.length > 0 && {

@@ -41,10 +41,10 @@ export async function observePast(cluster: BackedUpCluster, request: PastRequest
   // A cut that cannot be read counts too.
   const hasCuts = (await findNewestCut(points, clusterId).catch(asFailure)) !== undefined;
   const from = request.from ?? (hasCuts ? clusterId : undefined);
-  const { point, repository, isArchived } = await findPointToRestore(points, wanted, clusterId, {
-    name,
-    from,
-  });
+  // The trouble of another log does not matter to this one.
+  const hasWholeSource = (logIds: readonly LogId[]): boolean => !logIds.includes(source);
+  const chosen = await findPointToRestore(points, wanted, clusterId, { name, from }, hasWholeSource);
+  const { point, repository, isArchived, incomplete = [] } = chosen;
   const log = point.logs.find((one) => one.logId === source);
   if (log === undefined)
     throw refusal('E_UNKNOWN_LOG', {
@@ -77,6 +77,7 @@ export async function observePast(cluster: BackedUpCluster, request: PastRequest
     repository: { url: repository.url, isSigned: repository.signed !== undefined },
     point,
     isArchived,
+    incomplete: hasWholeSource(incomplete) ? undefined : [source],
     timing: await observeTiming(points, point, wanted),
     source: {
       logId: source,

@@ -3,6 +3,7 @@ import type { Frozen } from '../../../../core/codec/common.ts';
 import { logIdSchema, positionSchema } from '../../../../core/codec/common.ts';
 import { type AcceptedLoss, planConsents } from '../../../../core/consent.ts';
 import type { LogId } from '../../../../core/ids.ts';
+import { describeIncomplete } from '../../../../core/incompleteMoment.ts';
 import { findPointDoubt } from '../../../../core/restorePoint.ts';
 import { listOf } from '../../../../core/text.ts';
 import type { OpenCut } from '../../../../engines/native/load/cuts.ts';
@@ -32,7 +33,7 @@ export const restoreAsResultSchema = plannedResult(restoreAsPlanSchema.shape, {
   restored: z.object({ logId: logIdSchema, from: positionSchema, end: positionSchema }),
 });
 
-export interface PastObservation extends Pick<OpenCut, 'point' | 'isArchived'> {
+export interface PastObservation extends Pick<OpenCut, 'point' | 'isArchived' | 'incomplete'> {
   readonly cluster: RestoreAsPlan['cluster'];
   readonly repository: { readonly url: string; readonly isSigned: boolean };
   readonly timing: Timing;
@@ -44,10 +45,12 @@ export interface PastObservation extends Pick<OpenCut, 'point' | 'isArchived'> {
 
 /** Pure. */
 export function draftRestoreAs(observed: PastObservation, acceptLoss: AcceptedLoss): Draft<RestoreAsPlan> {
-  const { cluster, repository, point, source, logId, obstacles } = observed;
+  const { cluster, repository, point, source, logId, obstacles, incomplete } = observed;
   const { unreadable } = source;
   const { needs, given } = planConsents(
-    unreadable === undefined ? [] : [{ kind: 'accept-loss', subject: source.logId } as const],
+    unreadable === undefined && incomplete === undefined
+      ? []
+      : [{ kind: 'accept-loss', subject: source.logId } as const],
     ({ subject }) => acceptLoss.has(subject),
   );
   const isRefused = obstacles.length > 0 || given.length < needs.length;
@@ -59,6 +62,7 @@ export function draftRestoreAs(observed: PastObservation, acceptLoss: AcceptedLo
     decision: isRefused ? 'refuse' : source.state === 'there' ? 'nothing to do' : 'apply',
     problems: listOf(
       ...obstacles,
+      incomplete && describeIncomplete({ at: point.at, incomplete }),
       unreadable && describeDamage(source.logId, unreadable),
       source.from > 0n &&
         `Log ${source.logId} was already trimmed to ${source.from} at that moment. An earlier moment may have more entries.`,

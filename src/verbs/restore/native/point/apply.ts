@@ -39,7 +39,15 @@ import type { Applying, NativePlanKind } from '../../../planTarget.ts';
 import { timingText } from '../timing.ts';
 import type { PlannedPoint } from './plan.ts';
 import { draftRestorePoint, type RestorePointPlan } from './plan.ts';
-import { cutTitle, laterText, leftBehindText, lossText, restorePointText, roleText } from './text.ts';
+import {
+  cutTitle,
+  incompleteText,
+  laterText,
+  leftBehindText,
+  lossText,
+  restorePointText,
+  roleText,
+} from './text.ts';
 
 interface PointApply extends Applying<RestorePointPlan> {
   readonly repository: Repository;
@@ -209,6 +217,7 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
   recap: (plan) => [
     `Loss: every log returns to its state of ${formatTime(plan.point.at)}, and loses its later entries.`,
     ...listOf(timingText(plan), roleText(plan)),
+    ...incompleteText(plan),
     ...lossText(plan),
     ...leftBehindText(plan),
   ],
@@ -224,7 +233,7 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
     const target = newClusterId === undefined ? cluster : await connectAs(newClusterId);
     await applyRestorePoint({ ...cut, cluster, target, plan, journal, adoptClusterId });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
-    const losses = lossText(plan);
+    const losses = [...incompleteText(plan), ...lossText(plan)];
     // Another run may have made the restore a copy since this plan was made.
     const { replaces } = (await readRestoreState(target)) ?? plan;
     return {

@@ -49,8 +49,11 @@ export async function observeAndPlanPoint(
   const { asCopy, from } = request;
   const destination = { name, isLost: empty.isLost, formerId: unfinished?.formerId, asCopy, from };
   const repeated = earlier && isRepeated(earlier, request) ? await reopen(shared, earlier) : undefined;
+  // Only a log's name selects an incomplete moment, because scripts pass `all` to accept damage to a complete one.
+  const takesIncomplete = (logIds: readonly string[]): boolean =>
+    logIds.some((logId) => acceptLoss.has(logId, ['all']));
   const { repository, ...chosen } =
-    repeated ?? (await findPointToRestore(shared, wanted, clusterId, destination));
+    repeated ?? (await findPointToRestore(shared, wanted, clusterId, destination, takesIncomplete));
 
   const isEarlier = earlier?.point.id === chosen.point.id;
   const state = await observePoint(cluster, repository, chosen.point, {
@@ -79,8 +82,9 @@ export async function observeAndPlanPoint(
     ),
     later: await countLaterEntries(repository, state),
   };
-  const unread = planRestorePoint(observed);
-  if (unread.decision !== 'apply') return unread;
+  // A missing consent must not skip the read, which may show that further consents are needed.
+  const unread = planRestorePoint({ ...observed, acceptLoss: new Set(chosen.incomplete) });
+  if (unread.decision !== 'apply') return planRestorePoint({ ...observed, acceptLoss });
   const unreadable = await findUnreadablePositions(repository, observed, cluster.reporter);
   return planRestorePoint({ ...observed, unreadable, acceptLoss });
 }

@@ -16,6 +16,11 @@ import { nextCommand } from '../../../../core/commandLine.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
 import { type AcceptedLoss, planConsents } from '../../../../core/consent.ts';
 import { type ClusterId, type LogId, clusterId as toClusterId } from '../../../../core/ids.ts';
+import {
+  describeIncomplete,
+  type IncompleteMoment,
+  incompleteMomentSchema,
+} from '../../../../core/incompleteMoment.ts';
 import { progressSchema } from '../../../../core/lineage.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../../core/quorum.ts';
@@ -74,6 +79,10 @@ export const restorePointPlanSchema = z.strictObject({
   command: z.literal('restore'),
   repository: z.string(),
   point: plannedPointSchema,
+  /** The logs that the restored moment names as incomplete. One that is not in `logs` is not restored at all. */
+  incomplete: z.array(logIdSchema).exactOptional(),
+  /** A later, incomplete moment, which `--accept-loss` for its incomplete logs selects. */
+  newer: incompleteMomentSchema.exactOptional(),
   ...timingShape,
   /** The value of `--to`, as the restore was first given it. */
   requested: z.string().exactOptional(),
@@ -106,7 +115,8 @@ export const restorePointResultSchema = plannedResult(restorePointPlanSchema.sha
 interface PointInput
   extends PointState,
     Pick<RestorePointPlan, 'leftBehind' | 'later' | 'requested' | 'requestedAt' | 'nextAt' | 'replaces'>,
-    Partial<Pick<OpenCut, 'isArchived' | 'damage'>> {
+    Partial<Pick<OpenCut, 'isArchived' | 'damage' | 'incomplete'>> {
+  readonly newer?: IncompleteMoment | undefined;
   readonly empty?: EmptyServers;
   readonly unfinished?: EarlierRestore | undefined;
   readonly mayAbandon?: boolean | undefined;
@@ -142,7 +152,8 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
   ];
   const hasWork = isResumed || logs.some(({ state }) => state !== 'there');
   const damaged = [...(observed.unreadable ?? [])];
-  const damagedLogs = damaged.map(([logId]) => logId);
+  const incomplete = hasWork ? observed.incomplete : undefined;
+  const damagedLogs = [...new Set([...(incomplete ?? []), ...damaged.map(([logId]) => logId)])];
   const { needs, given } = planConsents(
     damagedLogs.map((logId) => ({ kind: 'accept-loss', subject: logId }) as const),
     ({ subject }) => observed.acceptLoss?.has(subject, damagedLogs) === true,
@@ -158,6 +169,7 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
     decision,
     problems: [
       ...problems,
+      ...listOf(incomplete && describeIncomplete({ at: point.at, incomplete })),
       ...damaged.map(([logId, spans]) => describeDamage(logId, spans)),
       ...damage.map((key) => `A later moment may have been recorded, but the archive is damaged at ${key}.`),
       ...(problems.length > 0 ? [] : notes),
@@ -178,7 +190,14 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
         : [],
     repository,
     point: toPlannedPoint(point, observed.isArchived),
-    ...omitUndefined({ requested, requestedAt, nextAt, replaces }),
+    ...omitUndefined({
+      requested,
+      requestedAt,
+      nextAt,
+      replaces,
+      incomplete: observed.incomplete,
+      newer: observed.newer,
+    }),
     ...(isResumed && { isResumed }),
     ...(other && unabandoned.length === 0 && { abandons: other.point }),
     ...(newClusterId && { newClusterId }),
@@ -188,7 +207,9 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
     ...(later && { later }),
     servers,
     logs,
-    createdLater: observed.knownLogs.filter((logId) => !held.has(logId)),
+    createdLater: observed.knownLogs.filter(
+      (logId) => !held.has(logId) && !observed.incomplete?.includes(logId),
+    ),
     ...(leftBehind.length > 0 && { leftBehind }),
   };
 }

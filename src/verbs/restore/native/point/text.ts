@@ -1,4 +1,5 @@
 import type { Output } from '../../../../cli/app.ts';
+import { describeIncomplete } from '../../../../core/incompleteMoment.ts';
 import { decodeLogStep } from '../../../../core/logSteps.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { describeLogGaps } from '../../../../core/restorePoint.ts';
@@ -41,7 +42,7 @@ export function restorePointText(plan: RestorePointPlan, { table }: Output): str
   return listOf(
     titleOf(plan, `restore ${point.cluster.name} to ${cutTitle(point)}`),
     point.archived
-      ? 'This moment contains every entry that was acknowledged before it.'
+      ? `This moment contains every entry that was acknowledged before it${plan.incomplete ? `, except in ${logsText(plan.incomplete)}` : ''}.`
       : `The restore point was created on ${momentText(point.at)}.`,
     timingText(plan),
     plan.isResumed && 'An earlier run has begun this restore. This plan finishes it.',
@@ -49,7 +50,9 @@ export function restorePointText(plan: RestorePointPlan, { table }: Output): str
     table(['log', 'from', 'end', 'bytes', 'later entries in the repository'], rows),
     'GONE: every entry at or after the end of its log. It is unknown how many never reached the repository.',
     createdLater.length > 0 && `GONE: logs created after the point: ${createdLater.join(', ')}`,
+    ...incompleteText(plan),
     laterText(plan),
+    newerText(plan),
     ...truncateLines(describeLogGaps(logs)),
     ...leftBehindText(plan),
     ...endingText({ ...plan, actions, problems: truncateLines(plan.problems) }),
@@ -83,6 +86,22 @@ export function laterText({ later = [] }: RestorePointPlan): string | undefined 
   return (
     `The repository holds ${plural(count, 'later entry')} of ${logsText(later.map(({ logId }) => logId))}. ` +
     `Once the cluster is restored, save them with ${command}${others.length > 0 ? ', and likewise for each other log' : ''}.`
+  );
+}
+
+function newerText({ newer, decision }: RestorePointPlan): string | undefined {
+  if (newer === undefined || decision === 'nothing to do') return undefined;
+  return `NEWER: ${describeIncomplete(newer)} To restore that moment instead, add \`--accept-loss ${newer.incomplete.join(',')}\`.`;
+}
+
+export function incompleteText({ logs, incomplete = [] }: RestorePointPlan): readonly string[] {
+  return truncateLines(
+    incomplete.map((logId) => {
+      const end = logs.find((log) => log.logId === logId)?.end;
+      return end === undefined
+        ? `Loss: log ${logId} is not restored, because the moment holds nothing of it.`
+        : `Loss: log ${logId} is incomplete. It lacks any entries from position ${end} on, although other logs may depend on them.`;
+    }),
   );
 }
 
