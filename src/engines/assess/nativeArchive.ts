@@ -6,6 +6,7 @@ import { secondsSince } from '../../core/quantities.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { findListedAt } from '../../repository/native/catalogue/store.ts';
 import { checkMoments, checkNewestMoment, joinRanges } from '../../repository/native/moments/check.ts';
+import { summarizeNewestIncomplete } from '../../repository/native/moments/incomplete.ts';
 import { rankMoment } from '../../repository/native/moments/moment.ts';
 import { findArchivedMoment, newestFirst } from '../../repository/native/moments/moments.ts';
 import {
@@ -30,7 +31,9 @@ export async function observeArchive(
     asFailure,
   );
   if (isFailure(found)) return undefined;
-  const [state, ofPoint] = found;
+  const [complete, ofPoint] = found;
+  const newer = await summarizeNewestIncomplete(archive, complete.newest?.at ?? 0).catch(asFailure);
+  const state = isFailure(newer) ? complete : { ...complete, newer };
   return ofPoint !== undefined && ofPoint.entries > (state.newest?.entries ?? -1n)
     ? { ...state, newest: ofPoint }
     : state;

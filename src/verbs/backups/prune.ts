@@ -24,7 +24,8 @@ import { findBranches, findCurrentBranch } from '../../engines/restate/backup/br
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
 import { withCatalogue } from '../../repository/native/catalogue/store.ts';
-import { applyPeriodPrune, planMomentsPrune } from '../../repository/native/moments/prune.ts';
+import { applyPeriodPrune } from '../../repository/native/moments/prune.ts';
+import { planAllMomentsPrune } from '../../repository/native/moments/retention.ts';
 import type { ArchivePrune } from '../../repository/restate/records/prune.ts';
 import {
   applyBranchesPrune,
@@ -67,7 +68,7 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   const momentsKeepMs = retention.asked?.keepMs ?? policy.keepPointsForMs ?? Infinity;
   const moments =
     archive && skipped === undefined
-      ? await toArray(planMomentsPrune(archive, { now, keepMs: momentsKeepMs }))
+      ? await toArray(planAllMomentsPrune(archive, { now, keepMs: momentsKeepMs }))
       : [];
   const ofArchive = moments.flatMap(({ batches, keys }) => [...batches, ...keys]);
   const plan = await planPruneBackups(
