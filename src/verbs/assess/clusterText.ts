@@ -153,8 +153,7 @@ function archiveText({ archive, findings }: Assessment): string[] {
 function totalLossText({ ifAllLost, logs }: Assessment): string[] {
   if (ifAllLost === undefined) return [];
   const { restorableAt, lostEntries, unknownLogs, newer } = ifAllLost;
-  const count = (lost: bigint): string => `${unknownLogs ? 'at least ' : ''}${plural(Number(lost), 'entry')}`;
-  const entries = count(lostEntries);
+  const entries = `${unknownLogs ? 'at least ' : ''}${plural(Number(lostEntries), 'entry')}`;
   const cost =
     restorableAt !== null
       ? `${entries}: a restore returns to ${momentText(restorableAt)}`
@@ -162,9 +161,10 @@ function totalLossText({ ifAllLost, logs }: Assessment): string[] {
         ? `${entries}${logs.length > 1 ? "; the logs' backups have no common moment" : ''}`
         : `every entry (${lostEntries} now): none is backed up`;
   const unknown = unknownLogs ? `. The end of ${logsText(unknownLogs)} is unknown` : '';
-  const alternative = newer
-    ? `. With --accept-loss for ${logsText(newer.incomplete)}, the incomplete moment of ${momentText(newer.at)} would cost ${count(newer.lostEntries)}`
-    : '';
+  const alternative =
+    newer && newer.lostEntries < lostEntries
+      ? `. With --accept-loss for ${logsText(newer.incomplete)}, the incomplete moment of ${momentText(newer.at)} would save ${lostEntries - newer.lostEntries} of those entries`
+      : '';
   return folded(`would cost ${cost}${unknown}${alternative}`, 'Total loss  INFO  ');
 }
 

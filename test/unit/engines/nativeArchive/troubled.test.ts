@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { parseAcceptLoss } from '../../../../src/cli/acceptLoss.ts';
+import { PortError } from '../../../../src/core/errors.ts';
 import { logId, serverId } from '../../../../src/core/ids.ts';
 import { formatTime } from '../../../../src/core/moment.ts';
 import { DAY_MS, HOUR_MS } from '../../../../src/core/quantities.ts';
@@ -31,14 +32,19 @@ const accepting = (name: string) => ({
 });
 const show = (plan) => restorePointText(plan, { table: () => '' } as never);
 
-/** Log 1 gets `a`, the scratch log loses its servers, and log 1 gets `b` and `c`. */
-async function withDeadLog(follower: 'running' | 'restarted' | 'new' = 'running') {
-  const site = await RestoredSite.start(4, { nodesetSize: 2 });
+async function withSeparateLogs(): Promise<RestoredSite> {
+  const site = await RestoredSite.start(4, { nodesetSize: 2, durability: { kind: 'all' } });
   await site.log(SCRATCH).create({ clusterId: CLUSTER_ID });
   await site.log().reconfigure({ servers: ['s1', 's2'].map(serverId) });
   await site.log(SCRATCH).reconfigure({ servers: ['s3', 's4'].map(serverId) });
   await site.log(SCRATCH).append(payloads('x'));
   await site.log().append(payloads('a'));
+  return site;
+}
+
+/** The scratch log loses its servers, and log 1 then gets `b` and `c`. */
+async function withDeadLog(follower: 'running' | 'restarted' | 'new' = 'running') {
+  const site = await withSeparateLogs();
   let archiver = new Archiver(site.open());
   const completeAt = follower === 'new' ? undefined : (await runUntilMoment(archiver)).momentAt;
   const dead = ['s3', 's4'].map((id) => site.world.servers.get(serverId(id)));
@@ -79,6 +85,46 @@ test.each(['running', 'restarted'] as const)(
     expect(await site.listArchiveKeys(CLUSTER_ID)).toEqual([]);
   },
 );
+
+test.each(['cannot be read', 'cannot commit'])('a log that %s does not hold up another', async (trouble) => {
+  const site = await withSeparateLogs();
+  const { clock, servers } = site.world;
+  const archiver = new Archiver(site.open());
+  await runUntilMoment(archiver);
+  const error = new PortError('unavailable', { subject: 'read', message: 'down' });
+  for (const server of ['s3', 's4'].map((id) => servers.get(serverId(id)))) {
+    if (trouble === 'cannot be read') vi.spyOn(server, 'read').mockRejectedValue(error);
+    else {
+      // The follower sees an entry on only one store, and the pause expires before the sequencer answers.
+      vi.spyOn(server, 'pause').mockImplementation((_id, _loglets, forMs) =>
+        clock.sleep(forMs + 1).then(() => []),
+      );
+    }
+  }
+  await site.log(SCRATCH).append(payloads('y'));
+  if (trouble === 'cannot commit') {
+    const { sequencer, logletId } = (await site.log(SCRATCH).refresh()).segments.at(-1);
+    servers.get(serverId(sequencer.serverId === 's3' ? 's4' : 's3')).kill();
+    const server = servers.get(sequencer.serverId);
+    const [{ copy }] = (await server.tails([logletId])).loglets;
+    vi.spyOn(server, 'tails').mockResolvedValue({
+      cursor: '',
+      loglets: [{ logletId, copy: { ...copy, localTail: 3n } }],
+    });
+  }
+  let isDone = false;
+  const writing = (async () => {
+    for (; !isDone; await clock.sleep(200)) await site.log().append(payloads('b'));
+  })();
+  const named = [];
+  for (const until = clock.now() + 9_000; clock.now() < until; await clock.sleep(300))
+    named.push(...((await archiver.runRound()).incomplete ?? []));
+  isDone = true;
+  await writing;
+  expect(new Set(named)).toEqual(new Set([SCRATCH]));
+  site.lose();
+  expect(await site.restore('latest', accepting(SCRATCH))).toMatch(/^ab{20,}$/);
+});
 
 test('an archive without any complete moment asks for the consent', async () => {
   const { site } = await withDeadLog('new');
