@@ -11,7 +11,8 @@ import { observeCluster } from '../../../src/engines/native/observe/clusterState
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { assertCurrent } from '../../../src/engines/native/registers/currentRegister.ts';
 import { observeSeal } from '../../../src/engines/native/registers/seal.ts';
-import { applyPeriodPrune, planMomentsPrune } from '../../../src/repository/native/moments/prune.ts';
+import { applyPeriodPrune } from '../../../src/repository/native/moments/prune.ts';
+import { planAllMomentsPrune } from '../../../src/repository/native/moments/retention.ts';
 import { RestorePoints } from '../../../src/repository/restorePoints.ts';
 import { toArray } from '../../../src/system/concurrency.ts';
 import { applyAdmit, observeAdmit, planAdmit } from '../../../src/verbs/admit/apply.ts';
@@ -55,7 +56,7 @@ export async function prune(
   { keep, keepMs }: { readonly keep: number; readonly keepMs: number },
   review: () => Promise<void>,
 ) {
-  const moments = await toArray(planMomentsPrune(cluster.archive, { now: cluster.clock.now(), keepMs }));
+  const moments = await toArray(planAllMomentsPrune(cluster.archive, { now: cluster.clock.now(), keepMs }));
   const plan = await planPruneBackups(cluster, { keep, moments }, cluster.archive);
   await review();
   for (const period of moments) await applyPeriodPrune(cluster.archive.repository, period);
@@ -73,13 +74,13 @@ export async function restorePoint(cluster: BackedUpCluster, wanted: string): Pr
   return plan.decision !== 'refuse';
 }
 
-/** Runs `restore --to`, and returns its plan. A plan that needs a consent is not applied. */
+/** Runs `restore --to`, and returns its plan. A plan that lacks a consent is not applied. */
 export async function restoreTo(site: Site, wanted: string, options = {}, process?: SimProcess) {
   const cluster = site.open(process);
   const points = new RestorePoints(cluster.archive.repository);
   const request = { wanted: await resolveRelativeTime(cluster, wanted), typed: wanted, ...options };
-  const plan = await observeAndPlanPoint(cluster, points, { ...request, acceptLoss: new Set() });
-  if (plan.needs.length > 0) return plan;
+  const plan = await observeAndPlanPoint(cluster, points, { acceptLoss: new Set(), ...request });
+  if (plan.needs.length > plan.given.length) return plan;
   restorePointKind.refuseUnlessApplicable?.(plan);
   const connectAs = async (id: ClusterId) => site.open(process, id);
   const adoptClusterId = async (id: ClusterId) => {

@@ -7,11 +7,14 @@ test.each([1, 2, 4])('backups restore what the clients were promised: seed %i', 
   expect((verdicts['point restored'] ?? 0) + (verdicts['backup restored'] ?? 0)).toBeGreaterThan(0);
 });
 
-test.each([3, 6, 9])('archived moments restore what the clients were promised: seed %i', async (seed) => {
-  const { violations, verdicts } = await runBackupSeed(seed);
-  expect(violations).toEqual([]);
-  expect(verdicts['moment restored']).toBeGreaterThan(0);
-});
+test.each([3, 6, 9, 30, 57])(
+  'archived moments restore what the clients were promised: seed %i',
+  async (seed) => {
+    const { violations, verdicts } = await runBackupSeed(seed);
+    expect(violations).toEqual([]);
+    expect(verdicts['moment restored']).toBeGreaterThan(0);
+  },
+);
 
 test.each([5, 12])('seed %i always produces the same history', async (seed) => {
   expect(await runBackupSeed(seed, { told: true })).toEqual(await runBackupSeed(seed, { told: true }));

@@ -2,6 +2,7 @@ import { Stuck } from '../sim/scheduler.ts';
 import type { RunReport } from '../tally.ts';
 import { checkMoments } from './archive/moments.ts';
 import { runFollowedRound } from './archive/round.ts';
+import { runTroubledRound } from './archive/troubledRound.ts';
 import { Bucket } from './bucket.ts';
 import { acceptLosses, INCIDENTS, scrub } from './incidents.ts';
 import { MAINTENANCE } from './maintenance.ts';
@@ -67,6 +68,7 @@ async function live(world: BackupWorld): Promise<void> {
     moments: new Map(),
     inherited: [],
   };
+  if (world.hasTroubledLog) return await runTroubledRound(history);
   // A third log is created while the followers run.
   await site.createLogs(world.logIds.slice(0, 2));
   const rounds = rng.pick(world.isFollowed ? [1, 1, 1, 1, 2, 3] : [1, 1, 1, 2, 4]);

@@ -25,6 +25,8 @@ export class BackupWorld {
   readonly isFollowed: boolean;
   /** Whether the followers must record moments after a killed reconfiguration, without any further append. */
   readonly abandonsLogs: boolean;
+  /** Whether the history consists of a round in which one log is in trouble. */
+  readonly hasTroubledLog: boolean;
   readonly periodMs: number;
   keepMs: number;
   /** The offsets that a follower's clock may have. */
@@ -58,6 +60,13 @@ export class BackupWorld {
     this.servers = this.rng.between(3, 5);
     this.durability = { kind: this.rng.pick(['all', 'majority'] as const) };
     this.objectBytes = this.rng.pick([30, 80, 1_000]);
+    this.hasTroubledLog = !hasSeveralSites && [0, 27].includes(seed % 30);
+    if (this.hasTroubledLog) {
+      // The troubled log needs servers of its own.
+      this.logIds = ['log1', 'log2', 'log3'].map(logId);
+      this.servers = 4;
+      this.durability = { kind: 'all' };
+    }
     if (!hasSeveralSites) return;
     // These histories spend their time on more clusters, and leave the faults of one cluster to the others.
     this.logIds = ['log1', 'log2'].map(logId);

@@ -14,7 +14,7 @@ const MAX_APPEND_MS = 2_000;
  */
 export async function runWorkflow(
   history: History,
-  { isUndisturbed }: { readonly isUndisturbed: boolean },
+  { isUndisturbed, logIds }: { readonly isUndisturbed: boolean; readonly logIds?: readonly LogId[] },
 ): Promise<void> {
   const { world, site, record } = history;
   const { rng, scheduler } = world;
@@ -30,7 +30,7 @@ export async function runWorkflow(
   let cause: KnownEntry | undefined;
   for (let step = rng.between(5, 12); step > 0; step -= 1) {
     await world.sleep(rng.pick([0, 0, 0, 30, 150]));
-    const logId = rng.pick(await site.metaStore.registers.list());
+    const logId = rng.pick(logIds ?? (await site.metaStore.registers.list()));
     const client =
       clients.get(logId) ?? new VirtualLog({ ...ports, logId, patience, append: { retryUnknown: false } });
     clients.set(logId, client);

@@ -5,6 +5,7 @@ import type { LogId, LogletId, Position } from '../../../../src/core/ids.ts';
 import { formatTime } from '../../../../src/core/moment.ts';
 import { viewWithBatches } from '../../../../src/repository/native/moments/batchedEntries.ts';
 import { reportArchive } from '../../../../src/repository/native/moments/check.ts';
+import { viewIncomplete } from '../../../../src/repository/native/moments/incomplete.ts';
 import { listNeededSpans, type Moment } from '../../../../src/repository/native/moments/moment.ts';
 import { listMoments } from '../../../../src/repository/native/moments/moments.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
@@ -29,6 +30,8 @@ export type MomentClaim = Pick<ClientRecord, 'entries' | 'trims'>;
 interface State {
   readonly found: readonly KnownEntry[];
   readonly ends: ReadonlyMap<LogId, Position>;
+  /** The logs that are declared incomplete. They owe only the entries before their ends. */
+  readonly excused?: readonly LogId[] | undefined;
 }
 
 type StoredEntry = KnownEntry & { readonly logletId: LogletId };
@@ -53,23 +56,26 @@ export async function readStored({ world, bucket, clusterId }: Site): Promise<St
   return stored;
 }
 
-/** Compares every listed moment, with the entries that the repository holds for it, against the clients' record. */
+/** Compares every moment and its stored entries with the clients' record. Returns the complete ones. */
 export async function checkMoments(history: History): Promise<Moment[]> {
   const { world, site, record, moments: claims } = history;
   const { bucket, clusterId } = site;
   const moments = await toArray(listMoments({ repository: bucket.open(), clusterId }));
-  const stored = moments.length === 0 ? [] : await readStored(site);
+  const incomplete = await toArray(listMoments(viewIncomplete({ repository: bucket.open(), clusterId })));
+  const stored = moments.length + incomplete.length === 0 ? [] : await readStored(site);
   const current = { entries: [...record.entries], trims: [...record.trims] };
-  for (const moment of moments) {
+  for (const moment of [...moments, ...incomplete]) {
     const claim = claims.get(moment.id) ?? current;
-    if (claim === current) world.note('moment checked', `${moment.id} at ${moment.at}`);
+    if (claim === current)
+      world.note(`${moment.incomplete ? 'incomplete ' : ''}moment checked`, `${moment.id} at ${moment.at}`);
     claims.set(moment.id, claim);
     const spans = [...moment.logs.values()].flatMap(listNeededSpans);
     const found = stored.filter((entry) =>
       spans.some((span) => span.logletId === entry.logletId && holds([span], entry.position)),
     );
     const ends = new Map([...moment.logs].map(([logId, { end }]) => [logId, end]));
-    checkState(history, { ...claim, at: moment.at }, { found, ends });
+    const excused = incomplete.includes(moment) ? moment.incomplete : [];
+    checkState(history, { ...claim, at: moment.at }, { found, ends, excused });
   }
   return moments;
 }
@@ -97,8 +103,11 @@ function checkState(history: History, claim: MomentClaim & { readonly at: number
 }
 
 /** A trim excuses entries only if the state reaches its checkpoint, or if that checkpoint was given up. */
-function listNeeded({ site }: History, { entries, trims }: MomentClaim, { ends }: State): KnownEntry[] {
-  const effective = trims.filter(
+function listNeeded({ site }: History, claim: MomentClaim, { ends, excused }: State): KnownEntry[] {
+  const entries = claim.entries.filter(
+    ({ logId, position }) => !excused?.includes(logId) || position < (ends.get(logId) ?? 0n),
+  );
+  const effective = claim.trims.filter(
     ({ checkpoint }) =>
       checkpoint.position < (ends.get(checkpoint.logId) ?? 0n) || !includes(entries, checkpoint),
   );
@@ -158,23 +167,26 @@ interface Request {
   readonly to: number | 'latest';
   /** The result must hold the entries that were acknowledged before this time. Without it, the restore may fail. */
   readonly promisedAt?: number;
+  readonly acceptLoss?: readonly LogId[];
 }
 
 /** Runs `restore --to` on empty servers, with the configuration of the lost cluster, and checks the result. */
 export async function restoreMoment(
   history: History,
   bucket: Bucket,
-  { to, promisedAt }: Request,
+  { to, promisedAt, acceptLoss }: Request,
 ): Promise<Site | undefined> {
   const { world, record } = history;
   const site = new Site(world, bucket, history.site);
-  const plan = await world.attempt(restoreTo(site, to === 'latest' ? to : formatTime(to)));
+  const plan = await world.attempt(
+    restoreTo(site, to === 'latest' ? to : formatTime(to), { acceptLoss: new Set(acceptLoss) }),
+  );
   if (plan === undefined) {
     world.require(RESTORES, promisedAt === undefined, `the restore to ${to} failed`);
     return undefined;
   }
   const { id, at } = plan.point;
-  if (plan.needs.length > 0) {
+  if (plan.needs.length > plan.given.length) {
     world.require(RESTORES, promisedAt === undefined || bucket.damage.size > 0, `${id} lacks entries`);
     world.note('damaged moment refused');
     return undefined;
@@ -183,6 +195,7 @@ export async function restoreMoment(
   world.require(RESTORES, to === 'latest' || at <= to, `the restore to ${to} selects ${at}`);
   const state = {
     found: await readAll(site),
+    excused: acceptLoss,
     ends: new Map(plan.logs.map(({ logId, end }) => [logId, end])),
   };
   // The command may also select a restore point.

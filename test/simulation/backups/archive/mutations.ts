@@ -82,4 +82,20 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
     'const contested = listContested(checked);',
     'const contested = new Set();',
   ),
+  mutation('archive: a troubled log prevents all moments', 'now - since >= this.#afterMs', 'false'),
+  mutation(
+    'archive: the incomplete moments of a troubled log are stored as complete',
+    'isDue && moment.incomplete === undefined',
+    'isDue',
+  ),
+  mutation(
+    'archive: the last complete moment before a troubled log expires',
+    'countFrom(complete?.lastAt)',
+    'countFrom(newest?.lastAt)',
+  ),
+  mutation(
+    'archive: a troubled log that trims eagerly is not read during its pause',
+    'await readPausedLog(this.#watch, log, collected);',
+    '',
+  ),
 ];

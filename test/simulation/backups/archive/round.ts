@@ -108,7 +108,7 @@ async function abandonReconfiguration(history: History): Promise<void> {
 }
 
 /** A follower that recorded nothing would break no other rule. Returns one of the running followers. */
-async function awaitMoment(
+export async function awaitMoment(
   { world }: History,
   followers: readonly SimFollower[],
 ): Promise<SimFollower | undefined> {
@@ -145,7 +145,10 @@ function checkRetention({ world }: History, moments: readonly Moment[], since: n
   world.require('moments are kept for their retention', isKept, `no moment is left from before ${since}`);
 }
 
-async function checkLag({ world, site, record }: History, followers: readonly SimFollower[]): Promise<void> {
+export async function checkLag(
+  { world, site, record }: History,
+  followers: readonly SimFollower[],
+): Promise<void> {
   const reported = followers.flatMap(({ entries }) =>
     entries.hasMoment ? entries.status.completeUntil : [],
   );
