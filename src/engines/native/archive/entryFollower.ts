@@ -1,6 +1,7 @@
 import { asFailure, causeOf, type Failure, isFailure, isPortError } from '../../../core/errors.ts';
 import { MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
 import { durationText, logsText, ranges, truncateLines } from '../../../core/text.ts';
+import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
 import { PERIOD_MS } from '../../../repository/native/moments/periods.ts';
 import { closeAbandonedPeriods } from '../../../repository/native/moments/prune.ts';
@@ -12,6 +13,7 @@ import { runTask, runTogether } from '../../common/follow/loop.ts';
 import { RoundPacer } from '../../common/follow/roundPacer.ts';
 import type { DataBackup } from '../cluster.ts';
 import { Archiver, type ArchiverOptions, type Round } from './archiver.ts';
+import { Upkeep, type UpkeepOptions } from './upkeep.ts';
 
 interface EntryFollowerDeps extends DataBackup {
   readonly writtenBy: string;
@@ -23,6 +25,7 @@ interface EntryFollowerOptions extends Partial<ArchiverOptions> {
   readonly roundMs?: number;
   /** Returns the retention of the moments. */
   readonly keepMs: () => Promise<number>;
+  readonly upkeep?: UpkeepOptions;
 }
 
 const RETRY_MS = 1_000;
@@ -45,8 +48,12 @@ export class EntryFollower {
   #failingSince: number | undefined;
 
   constructor(deps: EntryFollowerDeps, options: EntryFollowerOptions) {
-    this.archiver = new Archiver(deps, options);
-    this.#deps = deps;
+    const { archive, cluster } = deps;
+    this.#deps = {
+      ...deps,
+      archive: archive.withRepository(withCatalogue(archive.repository, cluster.clock)),
+    };
+    this.archiver = new Archiver(this.#deps, options);
     this.#options = options;
     this.#clock = steadyClock(deps.cluster.clock);
     this.#startedAt = this.#clock.now();
@@ -69,6 +76,7 @@ export class EntryFollower {
 
   async run(stop: AbortSignal): Promise<void> {
     const pacer = new RoundPacer();
+    const upkeep = new Upkeep({ ...this.#deps, clock: this.archiver.writer.clock }, this.#options.upkeep);
     const round = async (): Promise<number> => {
       const began = this.#clock.now();
       const done = await this.#runRound();
@@ -79,6 +87,7 @@ export class EntryFollower {
       await runTogether(stop, [
         (signal) => runTask(this.#clock, signal, { round }),
         (signal) => this.#maintain(signal),
+        (signal) => upkeep.run(signal),
       ]);
       // A last round archives what was committed before the stop.
       if (this.#failingSince === undefined && (await this.#runRound({ isLast: true })))

@@ -3,7 +3,7 @@ import type { LogId, Position } from '../../../core/ids.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import { toIncompleteKey, viewIncomplete } from './incomplete.ts';
 import { newestFirst } from './moments.ts';
-import { type ArchiveLocation, listPeriods } from './periods.ts';
+import { type ArchiveLocation, listPeriods, listRecentPeriods } from './periods.ts';
 import {
   findNeededFrom,
   type MomentRetention,
@@ -24,7 +24,7 @@ async function splitRetention(
   const periods = await listPeriods(viewIncomplete(location));
   if (periods.length === 0) return { complete: retention };
   const [incomplete] = newestFirst(periods);
-  const [complete] = newestFirst(await listPeriods(location));
+  const [complete] = newestFirst(await listRecentPeriods(location));
   const newest = (incomplete?.lastAt ?? 0) > (complete?.lastAt ?? 0) ? incomplete : complete;
   const countFrom = (at = 0): MomentRetention => ({
     ...retention,
