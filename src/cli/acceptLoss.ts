@@ -18,6 +18,7 @@ const SYNTAX = {
   'rebuild-metastore': { all: 'every log', isList: true },
   seal: { all: 'every log', isList: true },
   verify: { all: 'every log', isList: true },
+  // The plan asks about each log separately, so `all` covers every log even if one has that name.
   'restore --to': { all: 'every log', isList: true },
   'restore LOG': { all: 'a name', isList: true },
   // The plan asks for one consent for the whole cluster, and calls it `all`.
@@ -44,5 +45,5 @@ export function parseAcceptLoss(options: Options<Declaring<'acceptLoss'>>, job: 
   const names = isList ? options.list('acceptLoss') : options.texts('acceptLoss');
   const expand = <Name extends string>(logs: readonly Name[]): ReadonlySet<Name> =>
     all === 'every log' ? expandAll(names, logs) : new Set(names as readonly Name[]);
-  return { names, expand, has: (subject, logs = [subject]) => expand(logs).has(subject) };
+  return { names, expand, has: (subject) => expand([subject]).has(subject) };
 }

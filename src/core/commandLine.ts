@@ -62,8 +62,9 @@ export function commandOn(verb: 'reconfigure' | 'seal', logs: readonly string[])
  * unless the plan's command reads `all` as the name of a log.
  */
 export function consentFlags(needs: readonly ConsentFlag[], planKind?: string): ConsentFlag[] {
-  if (planKind === 'retire') return [...new Set(needs)];
   const risks = [...new Set(needs)].map(decodeConsent);
+  const isAllAName = planKind === 'retire' || risks.some((risk) => isOfLog(risk) && risk.subject === 'all');
+  if (isAllAName) return [...new Set(needs)];
   const collapse = (risk: Risk): Risk =>
     isOfLog(risk) && risks.filter((one) => isOfLog(one) && one.kind === risk.kind).length > MOST_TYPED
       ? { kind: risk.kind, subject: 'all' }

@@ -64,8 +64,7 @@ function isKeyOf<Table extends object>(table: Table, key: string): key is string
 
 /** The losses that the operator accepts. A set of names is one, in which `all` has no special meaning. */
 export interface AcceptedLoss {
-  /** `logs` are all logs of the plan. They are needed only if one of them can be named `all`. */
-  has(subject: string, logs?: readonly string[]): boolean;
+  has(subject: string): boolean;
 }
 
 /** Expands `all` to every log of the plan, unless one of the logs is itself named `all`. */

@@ -135,7 +135,7 @@ describe('--accept-loss all', () => {
     ['seal --all', loseMajority, ['1', '2'], ['all']],
     ['rebuild-metastore --from-loglets', loseMajority, ['1', '2'], ['all']],
     ['verify --apply', damageAllCopies, ['1', '2'], ['all']],
-    ['restore --to latest', loseClusterToo, ['1', '2'], ['all']],
+    ['restore --to latest', loseClusterToo, ['1', '2'], ['1', 'all']],
     ['restore 1 --to latest --as past', damageBackups, ['1'], ['1']],
     ['restore 1', damageAllCopies, [], []],
     ['retire s1', leaveOneCopy, [], ['all']],
@@ -168,11 +168,13 @@ test.each<[LossJob, string, string, boolean]>([
   expect(parseAcceptLoss(new Options({ acceptLoss: [value] }), job).has(subject)).toBe(isAccepted);
 });
 
-test.each<[string, Accident]>([
-  ['retire s1', leaveOneCopy],
-  ['restore --to latest', loseClusterToo],
-])('`%s` proposes consents that it accepts when many logs need one', async (line, accident) => {
-  const logs = ['1', '2', '3', '4', '5'];
+test.each<[string, string, Accident]>([
+  ['retire s1', '5', leaveOneCopy],
+  ['restore --to latest', '5', loseClusterToo],
+  ['restore --to latest', 'all', loseClusterToo],
+  ['rebuild-metastore --from-loglets', 'all', loseMajority],
+])('`%s` proposes consents that it accepts for logs 1 to 4 and %s', async (line, last, accident) => {
+  const logs = ['1', '2', '3', '4', last];
   const site = await afterAccident(logs, accident);
   const [consents] = /--accept-loss .*(?= --apply)/.exec((await run(site, line)).next) ?? [];
   expect(listAccepted(await run(site, `${line} ${consents}`))).toEqual(logs);

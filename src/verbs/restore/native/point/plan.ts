@@ -142,10 +142,9 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
   ];
   const hasWork = isResumed || logs.some(({ state }) => state !== 'there');
   const damaged = [...(observed.unreadable ?? [])];
-  const damagedLogs = damaged.map(([logId]) => logId);
   const { needs, given } = planConsents(
-    damagedLogs.map((logId) => ({ kind: 'accept-loss', subject: logId }) as const),
-    ({ subject }) => observed.acceptLoss?.has(subject, damagedLogs) === true,
+    damaged.map(([logId]) => ({ kind: 'accept-loss', subject: logId }) as const),
+    ({ subject }) => observed.acceptLoss?.has(subject) === true,
   );
   const isRefused = problems.length > 0 || given.length < needs.length;
   const decision = isRefused ? 'refuse' : hasWork ? 'apply' : 'nothing to do';
