@@ -185,14 +185,26 @@ function ifAllIsLost({ restorePoint, archive }: Assessment): string {
  */
 function withoutCommand({ logServers, cluster, findings }: Assessment): string {
   const silent = logServers.find(({ state }) => state === 'unreachable');
+  const worst = findings.find(({ severity }) => severity !== 'info');
+  if (cluster.engine === 'native' && worst?.code === 'ARCHIVE_DAMAGED')
+    return (
+      'start the follower with --data if it is not running, and let it upload the entries again. If the ' +
+      'LogServers no longer have them, put the object back from an earlier version or a replica of the bucket.'
+    );
   if (silent === undefined) return adviseRemedy(findings);
   const playbook = findings.find((one) => one.playbook !== null)?.playbook ?? null;
   const leads = playbook === null ? '' : ` (playbook ${playbook})`;
-  const retire =
-    cluster.engine === 'native'
-      ? ` If ${silent.id} is permanently lost, run \`vlog-dr retire ${silent.id}\`.`
-      : '';
-  return `bring back the servers named above, and assess again${leads}.${retire}`;
+  const ifLost = cluster.engine === 'native' ? ` ${adviseIfLost(silent.id, findings)}` : '';
+  return `bring back the servers named above, and assess again${leads}.${ifLost}`;
+}
+
+/** `retire` refuses while a log has no other servers to continue on. */
+function adviseIfLost(server: string, findings: Assessment['findings']): string {
+  const codes = new Set(findings.map(({ code }) => code));
+  const isStranded = codes.has('LOG_NOT_WRITABLE') && !codes.has('LOGLET_UNSEALABLE');
+  return isStranded || codes.has('SUCCESSOR_IMPOSSIBLE')
+    ? `If ${server} is permanently lost, start another server, and add it to the configuration.`
+    : `If ${server} is permanently lost, run \`vlog-dr retire ${server}\`.`;
 }
 
 function adviseRemedy(findings: Assessment['findings']): string {

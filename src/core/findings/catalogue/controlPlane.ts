@@ -179,7 +179,8 @@ export const CONTROL_PLANE_FINDINGS = {
     next: nextCommand('verify'),
     many: ({ logs }) => `The data on the servers contradicts the chains of ${logs}.`,
     remedy:
-      'Stop the writers, keep all disks, and find out which server or MetaStore was put back from another copy.',
+      'Keep all disks. If the finding names a server to stop, stop that server, and assess again. Otherwise ' +
+      'stop the writers, and find out which server or MetaStore was put back from another copy.',
     weighs: 'loss',
   },
   NODES_MOVED: {

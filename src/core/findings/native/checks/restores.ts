@@ -108,7 +108,7 @@ export function reportRecreation(
     code: 'CLUSTER_RECREATED',
     message:
       `This cluster has none of the entries of an earlier one with the same name: ${description} ` +
-      'To restore that one, stop the applications, save the new entries with `vlog-dr log read LOG`, start the ' +
+      'To restore that one, stop the applications, save the entries of each new log with `log read`, start the ' +
       'MetaStore and the LogServers on empty directories, and run ' +
       `\`${nextCommand('restore', '--to', 'latest', '--from', clusterId)}\`. ` +
       'If you have started over on purpose, run `vlog-dr backup --as-production`.',
