@@ -6,6 +6,7 @@ import { findZooKeeper } from '../../src/engines/metastore/zookeeper/server.ts';
 import { findHostPrograms } from './hosts/lab.ts';
 import { findRemotePrograms } from './remote/processes.ts';
 import { findGateway } from './s3/packages.ts';
+import { canMount } from './smallDisk.ts';
 
 /**
  * Tests that need an external program or server request it here by name. With VLOG_DR_REQUIRE_ALL=1 (set in
@@ -32,6 +33,7 @@ const known: Readonly<Record<string, External>> = {
     find: findHostPrograms,
     howToGet: 'run .ci/install-remote, and the tests under .ci/offline, as root',
   },
+  tmpfs: { find: () => (canMount() ? inPath('mount') : undefined), howToGet: 'run the tests as root' },
   etcd: { find: () => inPath('etcd'), howToGet: 'apt-get install etcd-server' },
   etcdctl: { find: () => inPath('etcdctl'), howToGet: 'apt-get install etcd-client' },
   zookeeper: { find: () => zookeeper?.java, howToGet: 'apt-get install zookeeper' },

@@ -1,5 +1,10 @@
 import { spawnSync } from 'node:child_process';
 
+/** Creating a mount namespace needs the same right as mounting a disk. */
+export function canMount(): boolean {
+  return spawnSync('unshare', ['--mount', 'true']).status === 0;
+}
+
 /**
  * Mounts a disk of this size on an empty directory. If mounting is not allowed, returns false, or throws with
  * VLOG_DR_REQUIRE_ALL=1.

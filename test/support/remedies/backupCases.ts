@@ -1,18 +1,9 @@
-import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { onTestFinished } from 'vitest';
 import { CliSandbox } from '../cli.ts';
 import type { NativeCase, NativeLab } from './nativeLab.ts';
 
 const ALL = 's1 s2 s3';
-
-async function listObjects(lab: NativeLab, pattern: RegExp): Promise<string[]> {
-  const keys = await readdir(lab.repository, { recursive: true });
-  return keys
-    .filter((key) => pattern.test(key))
-    .sort()
-    .map((key) => join(lab.repository, key));
-}
 
 /** Puts every server back from a copy that lacks ten backed-up entries. */
 async function rollBack(lab: NativeLab): Promise<void> {
@@ -146,7 +137,7 @@ export const BACKUP_CASES: readonly NativeCase[] = [
     accident: 'the snapshots of a log are deleted',
     codes: ['BACKUP_MISSING'],
     cause: async (lab) => {
-      for (const dir of await listObjects(lab, /\/logs$/)) await rm(dir, { recursive: true });
+      for (const dir of await lab.listObjects(/\/logs$/)) await rm(dir, { recursive: true });
     },
   },
   {
@@ -161,9 +152,9 @@ export const BACKUP_CASES: readonly NativeCase[] = [
   {
     accident: 'the newest snapshot is damaged',
     codes: ['SNAPSHOT_BROKEN'],
-    cause: async (lab) => writeFile((await listObjects(lab, /\/logs\/.*\.json$/)).at(-1), 'garbage'),
+    cause: async (lab) => writeFile((await lab.listObjects(/\/logs\/.*\.json$/)).at(-1), 'garbage'),
     tasks: [
-      [/move the damaged object/, async (lab) => rm((await listObjects(lab, /\/logs\/.*\.json$/)).at(-1))],
+      [/move the damaged object/, async (lab) => rm((await lab.listObjects(/\/logs\/.*\.json$/)).at(-1))],
     ],
   },
   {
@@ -171,7 +162,7 @@ export const BACKUP_CASES: readonly NativeCase[] = [
     codes: ['RESTORE_POINT_DAMAGED'],
     cause: async (lab) => {
       await lab.must('restore-point create');
-      for (const object of await listObjects(lab, /\.entries$/)) await rm(object);
+      for (const object of await lab.listObjects(/\.entries$/)) await rm(object);
     },
   },
   {

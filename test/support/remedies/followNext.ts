@@ -29,6 +29,8 @@ export interface RemedyCase<Lab extends RemedyLab> {
   readonly answers?: Readonly<Record<string, string>>;
   /** The consents that `Next:` may carry, because no way without them exists. */
   readonly consents?: RegExp;
+  /** The consents that the operator has typed as part of the accident. */
+  readonly consented?: readonly string[];
   /** Throws if anything other than the entries was lost. */
   check?(lab: Lab): Promise<unknown>;
 }
@@ -43,7 +45,7 @@ const CONSENT = /--(accept-\S+|choose-side|old-metastore-destroyed|repository-de
 export async function followNext<Lab extends RemedyLab>(lab: Lab, remedy: RemedyCase<Lab>): Promise<void> {
   await remedy.cause(lab);
   const screens: string[] = [];
-  const commands: string[] = [];
+  const commands: string[] = [...(remedy.consented ?? [])];
   const seen = new Set<string>();
   const tasks = new Set(remedy.tasks);
   const fail = (problem: string): never => {

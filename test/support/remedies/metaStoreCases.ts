@@ -1,14 +1,10 @@
 import { execFile } from 'node:child_process';
-import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { rename, rm, writeFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { expect, test } from 'vitest';
+import { expect } from 'vitest';
 import { parse } from 'yaml';
-import { openSandbox } from '../../../src/lab/sandbox/layout.ts';
-import { readState, startProcess } from '../../../src/lab/sandbox/processes.ts';
 import { skipWrites } from '../etcdSkippedWrites.ts';
-import { describeWith } from '../programs.ts';
-import { realClock } from '../realClock.ts';
-import { type NativeCase, NativeLab } from './nativeLab.ts';
+import type { NativeCase, NativeLab } from './nativeLab.ts';
 
 const run = promisify(execFile);
 const ON_ETCD = { cluster: ['--metastore', 'etcd'], programs: ['etcd', 'etcdctl'] };
@@ -25,41 +21,13 @@ async function etcdctl(lab: NativeLab, name: string, ...args: string[]): Promise
   return (await run('etcdctl', ['--endpoints', await findClientUrl(lab, name), ...args])).stdout;
 }
 
-async function listProblems(lab: NativeLab): Promise<string[]> {
-  const { findings } = JSON.parse((await lab.run(['assess', '--json'])).stdout);
-  return findings.filter(({ severity }) => severity !== 'info').map(({ code }) => code);
-}
-
-/** Members need a moment to notice a change, and to elect a leader. */
-function untilReported(lab: NativeLab, code: string): Promise<void> {
-  return expect.poll(() => listProblems(lab), { interval: 200 }).toContain(code);
-}
-
-function untilHealthy(lab: NativeLab): Promise<void> {
-  return expect.poll(() => listProblems(lab), { interval: 200 }).toEqual([]);
-}
-
 async function startMembers(lab: NativeLab, ...names: string[]): Promise<void> {
   await Promise.all(names.map((name) => lab.must(`sandbox start ${name}`)));
-  await untilHealthy(lab);
-}
-
-/** Kills a member. The result starts it as a process of the sandbox again, with an edited command line. */
-async function stopForEdit(lab: NativeLab, name: string) {
-  const sandbox = await openSandbox(lab.sandbox.dir);
-  const { pid } = await readState(sandbox, name);
-  const [path, ...args] = (await readFile(`/proc/${pid}/cmdline`, 'utf8')).split('\0').slice(0, -1);
-  await lab.must(`sandbox kill ${name}`);
-  return (edit = (same: string[]) => same) =>
-    startProcess({ sandbox, clock: realClock }, name, {
-      args: edit(args),
-      program: { path, env: process.env },
-      ready: async () => true,
-    });
+  await lab.untilHealthy();
 }
 
 async function restartEtcd(lab: NativeLab, ...flags: string[]): Promise<void> {
-  for (const name of MEMBERS) await (await stopForEdit(lab, name))((args) => [...args, ...flags]);
+  for (const name of MEMBERS) await (await lab.stopForEdit(name))((args) => [...args, ...flags]);
   for (const name of MEMBERS)
     await expect.poll(() => etcdctl(lab, name, 'get', OTHER_KEY), { interval: 200 }).toBeDefined();
 }
@@ -86,7 +54,7 @@ export const METASTORE_CASES: readonly NativeCase[] = [
     codes: ['METASTORE_DEGRADED'],
     cause: async (lab) => {
       await lab.must('sandbox wipe m3');
-      await untilReported(lab, 'METASTORE_DEGRADED');
+      await lab.untilReported('METASTORE_DEGRADED');
     },
     answers: { member: 'replace', lost: 'm3' },
   }),
@@ -107,10 +75,10 @@ export const METASTORE_CASES: readonly NativeCase[] = [
     codes: ['METASTORE_STARTED_EMPTY'],
     cause: async (lab) => {
       await lab.must('sandbox kill m1');
-      const starts = [await stopForEdit(lab, 'm2'), await stopForEdit(lab, 'm3')];
+      const starts = [await lab.stopForEdit('m2'), await lab.stopForEdit('m3')];
       for (const name of ['m2', 'm3']) await rm(lab.file('metastore', name), { recursive: true });
       for (const start of starts) await start();
-      await untilReported(lab, 'METASTORE_STARTED_EMPTY');
+      await lab.untilReported('METASTORE_STARTED_EMPTY');
       const { stdout } = await lab.must('rebuild-metastore --from-loglets');
       expect(stdout).toMatch(/^Next: `vlog-dr force-new-cluster /m);
     },
@@ -119,11 +87,11 @@ export const METASTORE_CASES: readonly NativeCase[] = [
     accident: 'a replaced etcd member starts as a cluster of its own',
     codes: ['METASTORE_SPLIT'],
     cause: async (lab) => {
-      const start = await stopForEdit(lab, 'm3');
+      const start = await lab.stopForEdit('m3');
       await rm(lab.file('metastore', 'm3'), { recursive: true });
       await start((args) => args.map((arg) => arg.replace(/^m1=.*,m3=/, 'm3=')));
       await expect.poll(() => etcdctl(lab, 'm3', 'get', OTHER_KEY), { interval: 200 }).toBe('');
-      await untilReported(lab, 'METASTORE_SPLIT');
+      await lab.untilReported('METASTORE_SPLIT');
     },
   }),
   sharingEtcd({
@@ -136,7 +104,7 @@ export const METASTORE_CASES: readonly NativeCase[] = [
       await lab.must('reconfigure 1 --apply');
       await skipWrites(lab.file('metastore', 'm1'), await findClientUrl(lab, 'm2'));
       await lab.must('sandbox start m1');
-      await untilReported(lab, 'METASTORE_DIVERGED');
+      await lab.untilReported('METASTORE_DIVERGED');
     },
   }),
   sharingEtcd({
@@ -146,7 +114,7 @@ export const METASTORE_CASES: readonly NativeCase[] = [
       await restartEtcd(lab, '--quota-backend-bytes', '2000000');
       const write = () => etcdctl(lab, 'm1', 'put', '/busy', 'x'.repeat(100_000)).catch(String);
       await expect.poll(write, { interval: 1 }).toContain('database space exceeded');
-      await untilReported(lab, 'METASTORE_FILLING');
+      await lab.untilReported('METASTORE_FILLING');
     },
     tasks: [
       [
@@ -165,7 +133,7 @@ export const METASTORE_CASES: readonly NativeCase[] = [
     codes: ['METASTORE_UNREACHABLE'],
     cause: async (lab) => {
       await lab.must('sandbox kill m2 m3');
-      await untilReported(lab, 'METASTORE_UNREACHABLE');
+      await lab.untilReported('METASTORE_UNREACHABLE');
     },
     tasks: [[/^Next: start m2 and m3 with their data/, (lab) => startMembers(lab, 'm2', 'm3')]],
   },
@@ -176,7 +144,7 @@ export const METASTORE_CASES: readonly NativeCase[] = [
     cause: async (lab) => {
       await moveToEnsemble(lab);
       await lab.must('sandbox kill zk3');
-      await untilReported(lab, 'ENSEMBLE_DEGRADED');
+      await lab.untilReported('ENSEMBLE_DEGRADED');
     },
     tasks: [[/Start or replace the failed members/, (lab) => startMembers(lab, 'zk3')]],
   },
@@ -186,11 +154,11 @@ export const METASTORE_CASES: readonly NativeCase[] = [
     codes: ['ENSEMBLE_SPLIT'],
     cause: async (lab) => {
       await moveToEnsemble(lab);
-      const start = await stopForEdit(lab, 'zk3');
+      const start = await lab.stopForEdit('zk3');
       const settings = await lab.sandbox.text('data', 'zk3.cfg');
       await writeFile(lab.file('data', 'zk3.cfg'), settings.replaceAll(/^server\..*\n/gm, ''));
       await start();
-      await untilReported(lab, 'ENSEMBLE_SPLIT');
+      await lab.untilReported('ENSEMBLE_SPLIT');
     },
     tasks: [
       [
@@ -217,11 +185,3 @@ export const SLOWEST: readonly string[] = [
   'METASTORE_UNREACHABLE',
   'METASTORE_STARTED_EMPTY',
 ];
-
-/** Defines a test for each case. */
-export function carryOutAll(cases: readonly NativeCase[]): void {
-  for (const remedy of cases)
-    describeWith(remedy.programs ?? [], remedy.codes.join(', '), () => {
-      test(`the advice ends the problem if ${remedy.accident}`, () => NativeLab.carryOut(remedy));
-    });
-}

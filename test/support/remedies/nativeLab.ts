@@ -1,8 +1,13 @@
-import { cp, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { onTestFinished } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
+import type { Assessment } from '../../../src/core/findings/assessment.ts';
+import { openSandbox } from '../../../src/lab/sandbox/layout.ts';
+import { readState, startProcess } from '../../../src/lab/sandbox/processes.ts';
 import { type CliResult, CliSandbox } from '../cli.ts';
+import { describeWith } from '../programs.ts';
+import { realClock } from '../realClock.ts';
 import { followNext, type RemedyCase, type RemedyLab } from './followNext.ts';
 
 export interface NativeCase extends RemedyCase<NativeLab> {
@@ -59,6 +64,58 @@ export class NativeLab implements RemedyLab {
     return this.must(`sandbox load --log ${log} --entries ${entries}`);
   }
 
+  /**
+   * Applies a plan, and kills the command when it begins this step. It runs as if on another machine, because
+   * `assess` would otherwise propose resuming the run instead of the finding's remedy.
+   */
+  async killAt(step: string, line: string): Promise<void> {
+    const record = `"begin","step":"${step}"`;
+    const args = [...line.split(' '), '--apply', '--yes', '--state-dir', this.file('elsewhere')];
+    const options = { killAtRecord: 1, env: { TEST_AT_RECORD_LIKE: record } };
+    const { signal, stdout, stderr } = await this.sandbox.run(args, options);
+    if (signal !== 'SIGKILL') throw new Error(`${line} did not reach ${record}\n${stdout}${stderr}`);
+  }
+
+  async assess(): Promise<Assessment> {
+    return JSON.parse((await this.run(['assess', '--json'])).stdout);
+  }
+
+  async listProblems(): Promise<string[]> {
+    const { findings } = await this.assess();
+    return findings.filter(({ severity }) => severity !== 'info').map(({ code }) => code);
+  }
+
+  /** Waits for a process that acts by itself, such as a follower or a member that rejoins. */
+  untilHealthy(): Promise<void> {
+    return expect.poll(() => this.listProblems(), { interval: 200 }).toEqual([]);
+  }
+
+  untilReported(code: string): Promise<void> {
+    return expect.poll(() => this.listProblems(), { interval: 200 }).toContain(code);
+  }
+
+  async listObjects(pattern: RegExp): Promise<string[]> {
+    const keys = await readdir(this.repository, { recursive: true });
+    return keys
+      .filter((key) => pattern.test(key))
+      .sort()
+      .map((key) => resolve(this.repository, key));
+  }
+
+  /** Kills a process. The result starts it in the sandbox again, with an edited command line. */
+  async stopForEdit(name: string): Promise<(edit?: (args: string[]) => string[]) => Promise<unknown>> {
+    const sandbox = await openSandbox(this.sandbox.dir);
+    const { pid } = await readState(sandbox, name);
+    const [path, ...args] = (await readFile(`/proc/${pid}/cmdline`, 'utf8')).split('\0').slice(0, -1);
+    await this.must(`sandbox kill ${name}`);
+    return (edit = (same) => same) =>
+      startProcess({ sandbox, clock: realClock }, name, {
+        args: edit(args),
+        program: { path, env: process.env },
+        ready: async () => true,
+      });
+  }
+
   async replaceDisks(servers: string): Promise<void> {
     await this.must(`sandbox wipe ${servers}`);
     await this.must(`sandbox start ${servers}`);
@@ -102,4 +159,12 @@ export class NativeLab implements RemedyLab {
     );
     if (lost.length > 0) throw new Error(`${lost.length} acknowledged entries are missing.`);
   }
+}
+
+/** Defines a test for each case. */
+export function carryOutAll(cases: readonly NativeCase[]): void {
+  for (const remedy of cases)
+    describeWith(remedy.programs ?? [], remedy.codes.join(', '), () => {
+      test(`the advice ends the problem if ${remedy.accident}`, () => NativeLab.carryOut(remedy));
+    });
 }

@@ -25,7 +25,7 @@ function misconfigured(
   };
 }
 
-async function via(startProxy: StartProxy, target: string): Promise<string> {
+export async function via(startProxy: StartProxy, target: string): Promise<string> {
   const proxy = await startProxy(target);
   onTestFinished(() => proxy.close());
   return proxy.address;
@@ -155,7 +155,7 @@ export const SERVER_CASES: readonly NativeCase[] = [
     cluster: ['--durability', 'majority'],
     cause: async (lab) => {
       const { logs } = JSON.parse((await lab.run(['assess', '--json'])).stdout);
-      const putBack = await lab.snapshotDisks(logs[0].segments[0].sequencer === 's3' ? 's2' : 's3');
+      const putBack = await lab.snapshotDisks(logs[0].sequencer === 's3' ? 's2' : 's3');
       await lab.append();
       await putBack();
     },
