@@ -1,5 +1,6 @@
 import { ignoreDrError } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
+import { groupByCause } from '../core/findings/causes.ts';
 import type { App } from '../verbs/app.ts';
 import { reasonsFor } from './choose.ts';
 import type { Playbook } from './format.ts';
@@ -10,7 +11,7 @@ import { eventsIn, runCommand } from './session.ts';
  * end in the same way.
  */
 export async function madeNoProgress(app: App, playbook: Playbook, assessment: Assessment): Promise<boolean> {
-  const reasons = reasonsFor(playbook, assessment);
+  const reasons = groupByCause(reasonsFor(playbook, assessment));
   if (assessment.next !== null || reasons.length === 0) return false;
   const runs = app.playbookRuns(await app.anyConfig());
   const last = (await runs.list()).findLast(({ command }) => command === runCommand(playbook.id));

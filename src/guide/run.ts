@@ -1,6 +1,7 @@
 import { shellText } from '../core/commandLine.ts';
 import { DrError } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
+import { groupByCause } from '../core/findings/causes.ts';
 import { applyPlanned, assertSucceeded, nameOf, resumeEarlierRun } from './applyPlanned.ts';
 import { answerTo } from './ask.ts';
 import { unfit } from './choose.ts';
@@ -67,8 +68,8 @@ async function findUnfinished(context: Context, step: RunStep): Promise<string |
   );
   const hasActed = didSomething(context, step);
   if (failed === undefined && hasActed) return undefined;
-  const [left] = selectFindings(step.when?.finding ?? [], await runner.observe());
-  if (left !== undefined) return `${left.code} remains: ${left.message}`;
+  const left = groupByCause(selectFindings(step.when?.finding ?? [], await runner.observe()));
+  if (left.length > 0) return left.map(({ code, message }) => `${code} remains: ${message}`).join(' ');
   if (failed === undefined || hasActed) return undefined;
   return `\`vlog-dr ${shellText(failed.command)}\` changed nothing, and ended with exit code ${failed.exit}.`;
 }
