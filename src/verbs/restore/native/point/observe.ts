@@ -51,7 +51,7 @@ export async function observeAndPlanPoint(
   const repeated = earlier && isRepeated(earlier, request) ? await reopen(shared, earlier) : undefined;
   // Only a log's name selects an incomplete moment, because scripts pass `all` to accept damage to a complete one.
   const takesIncomplete = (logIds: readonly string[]): boolean =>
-    logIds.some((logId) => acceptLoss.has(logId, ['all']));
+    logIds.some((logId) => acceptLoss.names?.includes(logId) ?? acceptLoss.has(logId));
   const { repository, ...chosen } =
     repeated ?? (await findPointToRestore(shared, wanted, clusterId, destination, takesIncomplete));
 

@@ -156,7 +156,7 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
   const damagedLogs = [...new Set([...(incomplete ?? []), ...damaged.map(([logId]) => logId)])];
   const { needs, given } = planConsents(
     damagedLogs.map((logId) => ({ kind: 'accept-loss', subject: logId }) as const),
-    ({ subject }) => observed.acceptLoss?.has(subject, damagedLogs) === true,
+    ({ subject }) => observed.acceptLoss?.has(subject) === true,
   );
   const isRefused = problems.length > 0 || given.length < needs.length;
   const decision = isRefused ? 'refuse' : hasWork ? 'apply' : 'nothing to do';
