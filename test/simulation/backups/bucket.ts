@@ -1,4 +1,5 @@
 import type { Span } from '../../../src/core/archive.ts';
+import { without } from '../../../src/core/archive.ts';
 import type { LogId } from '../../../src/core/ids.ts';
 import type { StoreFailure } from '../../../src/repository/backends/bucketFailures.ts';
 import type { Attempt } from '../../../src/repository/backends/progress.ts';
@@ -29,6 +30,8 @@ export class Bucket {
   readonly damage = new Map<string, Damage>();
   /** The longest time that the upload of a data object takes. */
   uploadMs = 0;
+  /** Whether the next object with only known positions is stored with wrong bytes. That excuses no missing entry. */
+  rotsMerges = false;
   /** When a data object was last deleted. */
   entriesDeletedAt = 0;
   readonly #world: BackupWorld;
@@ -123,8 +126,23 @@ export class Bucket {
   }
 
   #put(key: string, bytes: Uint8Array): void {
+    const isMerged = this.#isMerged(key);
+    if (isMerged) this.#world.note('objects merged', key);
+    if (isMerged && this.rotsMerges) {
+      bytes.fill(0xff, -2);
+      this.rotsMerges = false;
+    }
     this.#objects.set(key, { bytes, storedAt: this.#world.scheduler.now });
     this.damage.delete(key);
+  }
+
+  #isMerged(key: string): boolean {
+    const object = objectOfKey(key);
+    if (object === undefined || this.#objects.has(key)) return false;
+    const others = this.#list(key.slice(0, key.lastIndexOf('/'))).flatMap(
+      (other) => objectOfKey(other) ?? [],
+    );
+    return without(object, others).length === 0;
   }
 
   #delete(key: string): void {

@@ -4,13 +4,14 @@ import { backupNow } from '../../../src/engines/native/backup/backupChains.ts';
 import { backupData } from '../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../src/engines/native/backup/createPoint.ts';
 import { applyPrune, planPruneBackups } from '../../../src/engines/native/backup/prune.ts';
-import { prepareDataBackup } from '../../../src/engines/native/backup/repairData.ts';
+import { prepareDataBackup, preparePointBackup } from '../../../src/engines/native/backup/repairData.ts';
 import type { BackedUpCluster, Cluster } from '../../../src/engines/native/cluster.ts';
 import { resolveRelativeTime } from '../../../src/engines/native/load/cuts.ts';
 import { observeCluster } from '../../../src/engines/native/observe/clusterState.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { assertCurrent } from '../../../src/engines/native/registers/currentRegister.ts';
 import { observeSeal } from '../../../src/engines/native/registers/seal.ts';
+import { withCatalogue } from '../../../src/repository/native/catalogue/store.ts';
 import { applyPeriodPrune } from '../../../src/repository/native/moments/prune.ts';
 import { planAllMomentsPrune } from '../../../src/repository/native/moments/retention.ts';
 import { RestorePoints } from '../../../src/repository/restorePoints.ts';
@@ -47,20 +48,22 @@ export async function backUp(cluster: BackedUpCluster): Promise<boolean> {
 
 export async function createPoint(cluster: BackedUpCluster): Promise<{ id: string; at: number }> {
   const points = new RestorePoints(cluster.archive.repository);
-  const data = await prepareDataBackup(cluster);
+  const data = await preparePointBackup(cluster);
   return (await createNativePoint({ ...data, points, writtenBy: 'a simulation' })).point;
 }
 
 export async function prune(
   cluster: BackedUpCluster,
-  { keep, keepMs }: { readonly keep: number; readonly keepMs: number },
+  { keep, keepMs, graceMs }: { readonly keep: number; readonly graceMs: number; readonly keepMs: number },
   review: () => Promise<void>,
 ) {
-  const moments = await toArray(planAllMomentsPrune(cluster.archive, { now: cluster.clock.now(), keepMs }));
-  const plan = await planPruneBackups(cluster, { keep, moments }, cluster.archive);
+  const now = cluster.clock.now();
+  const archive = cluster.archive.withRepository(withCatalogue(cluster.archive.repository, cluster.clock));
+  const moments = await toArray(planAllMomentsPrune(archive, { now, keepMs }));
+  const plan = await planPruneBackups(cluster, { keep, moments, storedBefore: now - graceMs }, archive);
   await review();
   for (const period of moments) await applyPeriodPrune(cluster.archive.repository, period);
-  await applyPrune(cluster, plan, cluster.archive);
+  await applyPrune(cluster, plan, archive);
 }
 
 export async function restorePoint(cluster: BackedUpCluster, wanted: string): Promise<boolean> {

@@ -77,14 +77,16 @@ export async function takePoint(history: History, process?: SimProcess): Promise
 }
 
 export const pruneBackups: Activity = async (history, process) => {
-  const { rng, keepMs } = history.world;
+  const { rng, keepMs, graceMs } = history.world;
   const cluster = history.site.open(process);
   const points = new RestorePoints(cluster.archive.repository);
   for (const ref of (await points.list(cluster.clusterId)).slice(0, -rng.between(1, 3))) {
     history.points = history.points.filter(({ id }) => id !== ref.id);
     await points.remove(ref);
   }
-  await prune(cluster, { keep: rng.between(1, 2), keepMs }, () => process.clock.sleep(rng.pick([0, 500])));
+  await prune(cluster, { keep: rng.between(1, 2), keepMs, graceMs }, () =>
+    process.clock.sleep(rng.pick([0, 500])),
+  );
 };
 
 export const reconfigure: Activity = ({ world: { rng, logIds }, site }, process) => {

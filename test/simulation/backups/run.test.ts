@@ -7,7 +7,7 @@ test.each([1, 2, 4])('backups restore what the clients were promised: seed %i', 
   expect((verdicts['point restored'] ?? 0) + (verdicts['backup restored'] ?? 0)).toBeGreaterThan(0);
 });
 
-test.each([3, 6, 9, 30, 57])(
+test.each([3, 6, 8, 9, 30, 57])(
   'archived moments restore what the clients were promised: seed %i',
   async (seed) => {
     const { violations, verdicts } = await runBackupSeed(seed);

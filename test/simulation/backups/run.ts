@@ -1,5 +1,6 @@
 import { Stuck } from '../sim/scheduler.ts';
 import type { RunReport } from '../tally.ts';
+import { runAgedRound } from './archive/agedRound.ts';
 import { checkMoments } from './archive/moments.ts';
 import { runFollowedRound } from './archive/round.ts';
 import { runTroubledRound } from './archive/troubledRound.ts';
@@ -68,6 +69,7 @@ async function live(world: BackupWorld): Promise<void> {
     moments: new Map(),
     inherited: [],
   };
+  if (world.isAged) return await runAgedRound(history);
   if (world.hasTroubledLog) return await runTroubledRound(history);
   // A third log is created while the followers run.
   await site.createLogs(world.logIds.slice(0, 2));

@@ -27,6 +27,10 @@ export class BackupWorld {
   readonly abandonsLogs: boolean;
   /** Whether the history consists of a round in which one log is in trouble. */
   readonly hasTroubledLog: boolean;
+  /** Whether the history consists of a round in which the archive is catalogued and merged. */
+  readonly isAged: boolean;
+  /** How long merged objects are kept. */
+  readonly graceMs = 1_500;
   readonly periodMs: number;
   keepMs: number;
   /** The offsets that a follower's clock may have. */
@@ -66,6 +70,13 @@ export class BackupWorld {
       this.logIds = ['log1', 'log2', 'log3'].map(logId);
       this.servers = 4;
       this.durability = { kind: 'all' };
+    }
+    this.isAged = !hasSeveralSites && seed % 10 === 8;
+    if (this.isAged) {
+      this.periodMs = 300;
+      this.keepMs = this.rng.pick([300, 6_000, 600_000]);
+      this.skewsMs = [0];
+      this.clockErrorMs = 0;
     }
     if (!hasSeveralSites) return;
     // These histories spend their time on more clusters, and leave the faults of one cluster to the others.

@@ -1,5 +1,6 @@
 import { Alarms } from '../../../../src/engines/common/follow/alarms.ts';
 import { EntryFollower } from '../../../../src/engines/native/archive/entryFollower.ts';
+import type { UpkeepOptions } from '../../../../src/engines/native/archive/upkeep.ts';
 import type { BackedUpCluster } from '../../../../src/engines/native/cluster.ts';
 import type { SimProcess } from '../../sim/simProcess.ts';
 import type { History } from '../oracle.ts';
@@ -20,7 +21,7 @@ export class SimFollower {
   readonly #world: BackupWorld;
   readonly #stop = new AbortController();
 
-  constructor(history: History) {
+  constructor(history: History, upkeep: UpkeepOptions = {}) {
     const { world, site } = history;
     const { rng, network } = world;
     this.#world = world;
@@ -37,6 +38,7 @@ export class SimFollower {
       { cluster, archive: cluster.archive, writtenBy: name, alarms },
       {
         momentEveryMs: rng.pick([0, 0, 200]),
+        upkeep,
         heartbeatMs: 2_000,
         roundBytes: rng.pick([40, 10_000, 10_000]),
         periodMs: world.periodMs,
@@ -62,9 +64,9 @@ export class SimFollower {
   }
 
   /** Lets one fault strike just before one of the follower's next calls. */
-  armFault(): void {
+  armFault(targets: readonly RegExp[] = TARGETS): void {
     const { rng } = this.#world;
-    const target = rng.pick(TARGETS);
+    const target = rng.pick(targets);
     this.process.beforeCall = (what) => {
       if (!target.test(what) || !rng.chance(0.5)) return;
       this.disarm();

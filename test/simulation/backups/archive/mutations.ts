@@ -98,4 +98,16 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
     'await readPausedLog(this.#watch, log, collected);',
     '',
   ),
+  mutation(
+    'aged: merged objects are deleted without a read of their replacement',
+    'await archive.filterHeldBy(superseded, superseded.by, superseded.objects)',
+    'superseded.objects',
+  ),
+  mutation('aged: the catalogue hides that a prune has deleted objects', '!starts.has(from)', 'false'),
+  mutation('aged: the catalogue hides that periods have expired', '!hasEarlier || !hasLater', 'false'),
+  mutation(
+    'aged: a merge repeats the entries of overlapping objects',
+    'entry.position >= next && entry.position < to',
+    'true',
+  ),
 ];
