@@ -1,8 +1,8 @@
-import { type ArchiveRef, holds, type Span } from '../../core/archive.ts';
+import { type ArchiveRef, type DataObject, holds, type Span } from '../../core/archive.ts';
 import type { Entry, Segment } from '../../core/chain.ts';
 import { smallest } from '../../core/compare.ts';
 import { attempt, type DrError, isPortError, type PortError, refusal } from '../../core/errors.ts';
-import type { LogId } from '../../core/ids.ts';
+import type { LogId, Position } from '../../core/ids.ts';
 import { objectKey } from '../../repository/native/data/format.ts';
 import { type LogArchive, OBJECTS_AHEAD } from '../../repository/native/data/logArchive.ts';
 import { NativeLoglet } from './native.ts';
@@ -66,14 +66,14 @@ export async function readArchived(
   if (ref === undefined || span === undefined) throw new Error(`position ${from} is not archived`);
   const { objects } = await archive.manifestAt(logId, segment, ref);
   let failure = new Error(`no object of the manifest holds ${from}`);
-  for (const object of objects.filter((one) => one.from <= from && from < one.to)) {
+  const { covering, following } = findObjectsAt(objects, from);
+  for (const object of covering) {
     const wanted = { from, to: [object.to, span.to, to].reduce(smallest), maxBytes: CHUNK_BYTES };
     const reading = attempt(() => archive.readChunk(logId, logletId, object, wanted), 'corrupt', 'notFound');
     // A read that starts at an object's first entry is sequential, so prefetch the next objects. If a
     // prefetch fails, the read that needs the object reports the error.
-    const later = from === object.from ? objects.filter((one) => one.from > from && one.from < to) : [];
-    for (const next of later.slice(0, OBJECTS_AHEAD))
-      archive.verifyObject(logId, logletId, next).catch(() => {});
+    const later = from === object.from ? following.filter((one) => one.from < to) : [];
+    for (const next of later) archive.verifyObject(logId, logletId, next).catch(() => {});
     const entries = await reading;
     if (!isPortError(entries)) return entries;
     failure = entries;
@@ -81,6 +81,19 @@ export async function readArchived(
       await onDamage?.(objectKey(archive.clusterId, logId, logletId, object), entries.detail);
   }
   throw failure;
+}
+
+/** A manifest lists the fewest objects that cover its spans, so both their starts and their ends ascend. */
+function findObjectsAt(objects: readonly DataObject[], position: Position) {
+  let end = 0;
+  for (let high = objects.length; end < high; ) {
+    const middle = (end + high) >> 1;
+    if ((objects[middle]?.from ?? 0n) <= position) end = middle + 1;
+    else high = middle;
+  }
+  let start = end;
+  while ((objects[start - 1]?.to ?? 0n) > position) start -= 1;
+  return { covering: objects.slice(start, end), following: objects.slice(end, end + OBJECTS_AHEAD) };
 }
 
 function unusable({ index, logletId }: Segment, { from }: ReadRequest, error: PortError): DrError {

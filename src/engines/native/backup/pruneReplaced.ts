@@ -1,11 +1,12 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { cataloguePrefix } from '../../../repository/native/catalogue/format.ts';
 import { allDataPrefix } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { allBatchesPrefix } from '../../../repository/native/moments/format.ts';
 import { incompletePrefix } from '../../../repository/native/moments/incomplete.ts';
 import { findArchivedMoment, newestFirst, openMoment } from '../../../repository/native/moments/moments.ts';
-import { listPeriods } from '../../../repository/native/moments/periods.ts';
+import { listPeriods, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
 import { listOrigins, writeOrigin } from '../../../repository/native/origins.ts';
 import { filterUnlocked } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
@@ -120,19 +121,10 @@ async function planSource(
 ): Promise<SourcePrune> {
   const { repository } = points;
   const refs = await points.list(source);
-  const data = await toArray(repository.list(allDataPrefix(source)));
-  const periods = await listPeriods({ repository, clusterId: source });
-  const isObject = (key: string): boolean => key.includes('/objects/');
-  const deleted = [
-    ...refs.map(({ key }) => key),
-    ...(await toArray(repository.list(incompletePrefix(source)))).toReversed(),
-    // A marker without its index would make the period open again.
-    ...periods.flatMap(({ keys }) => keys.toReversed()),
-    ...(await toArray(repository.list(allBatchesPrefix(source)))),
-    ...data.filter((key) => !isObject(key)),
-    ...data.filter(isObject),
-  ];
-  if (deleted.length === 0) return { clusterId: source, deleted };
+  const periods = await listRecentPeriods({ repository, clusterId: source });
+  // The backups of a source may be large, so they are listed only once they have expired.
+  const isEmpty = refs.length + periods.length === 0 && (await listBackupKeys(points, source)).length === 0;
+  if (isEmpty) return { clusterId: source, deleted: [] };
   if (retention === undefined)
     return keep(source, 'They expire only with --data and an --older-than above 0.');
   const { keepFrom, archivedFrom = keepFrom } = retention;
@@ -143,9 +135,29 @@ async function planSource(
   if (hasCuts && (await findNewestCut(points, current, Math.max(keepFrom, archivedFrom))) === undefined)
     return keep(source, 'The retention includes times before the first moment of this cluster.');
   if (refs.some(({ name }) => name !== undefined)) return keep(source, 'It has a named restore point.');
+  const deleted = await listBackupKeys(points, source);
   if ((await filterUnlocked(repository, deleted, (key) => key)).length < deleted.length)
     return keep(source, 'Some of its objects are still locked.');
   return { clusterId: source, deleted };
+}
+
+/** In the order of deletion. */
+async function listBackupKeys(points: RestorePoints, source: ClusterId): Promise<string[]> {
+  const { repository } = points;
+  const refs = await points.list(source);
+  const data = await toArray(repository.list(allDataPrefix(source)));
+  const periods = await listPeriods({ repository, clusterId: source });
+  const isObject = (key: string): boolean => key.includes('/objects/');
+  return [
+    ...(await toArray(repository.list(cataloguePrefix(source)))),
+    ...refs.map(({ key }) => key),
+    ...(await toArray(repository.list(incompletePrefix(source)))).toReversed(),
+    // A marker without its index would make the period open again.
+    ...periods.flatMap(({ keys }) => keys.toReversed()),
+    ...(await toArray(repository.list(allBatchesPrefix(source)))),
+    ...data.filter((key) => !isObject(key)),
+    ...data.filter(isObject),
+  ];
 }
 
 function keep(clusterId: ClusterId, keptBecause: string): SourcePrune {
