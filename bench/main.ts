@@ -17,6 +17,7 @@ import { longChain } from './longChain.ts';
 import { manyLogs } from './manyLogs.ts';
 import { nativeArchive } from './nativeArchive.ts';
 import { rebuild } from './rebuild.ts';
+import { restateAge } from './restateAge.ts';
 import { restateArchive } from './restateArchive.ts';
 import { restateReplay } from './restateReplay.ts';
 import { restateRestore } from './restateRestore.ts';
@@ -37,6 +38,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   data,
   totalLoss,
   restateArchive,
+  restateAge,
   restateRestore,
   restateReplay,
   restateStandby,
