@@ -147,7 +147,12 @@ function archiveText({ archive, findings }: Assessment): string[] {
     : 'nothing is restorable';
   const more = archive.restorable.length > 1 ? `, and ${archive.restorable.length - 1} earlier ranges` : '';
   const checked = `, checked at ${momentText(archive.checkedAt)}`;
-  return folded(`${range}${more}${checked}`, `Archive     ${isOk ? 'OK  ' : 'WARN'}  `);
+  const { olderCheckedAt } = archive;
+  const older =
+    olderCheckedAt === undefined
+      ? ''
+      : ` (the follower checked the older moments at ${momentText(olderCheckedAt)})`;
+  return folded(`${range}${more}${checked}${older}`, `Archive     ${isOk ? 'OK  ' : 'WARN'}  `);
 }
 
 function totalLossText({ ifAllLost, logs }: Assessment): string[] {

@@ -49,6 +49,11 @@ export const archiveReportSchema = z.object({
   restorable: z.array(z.object({ history: z.number(), from: z.number(), until: z.number() })),
   /** When the objects of these ranges were listed. */
   checkedAt: z.number().exactOptional(),
+  /**
+   * Present if the objects that only older moments need were not listed again: when the follower listed
+   * them, by its own clock.
+   */
+  olderCheckedAt: z.number().exactOptional(),
   problems: z.array(archiveProblemSchema),
 });
 

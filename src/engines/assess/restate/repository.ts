@@ -13,7 +13,7 @@ import type { Base } from '../../../repository/restate/bases/format.ts';
 import { measureRestoreSize, readMeasurements } from '../../../repository/restate/bases/measurements.ts';
 import { readBaseTimes } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import { describeArchive } from '../../restate/archive/summary.ts';
+import { describeFollowedArchive } from '../../restate/archive/summary.ts';
 import { ClusterClock } from '../../restate/client/clusterClock.ts';
 import type { RestateContext } from '../../restate/context.ts';
 
@@ -65,7 +65,9 @@ export async function assessArchive(
   if (repository === undefined || fingerprint === undefined) return {};
   const clock = new ClusterClock(context);
   const began = clock.monotonic();
-  const report = await ignorePortError(() => describeArchive(new RecordArchive(repository, fingerprint)));
+  const report = await ignorePortError(() =>
+    describeFollowedArchive(new RecordArchive(repository, fingerprint), context.clock.now()),
+  );
   if (report === undefined) return {};
   // The archive is dated by the nodes' clocks. This machine's clock is used only if no node answers.
   await ignorePortError(() => clock.read(addresses));

@@ -3,6 +3,7 @@ import type { History } from '../../../core/restate/restore/history.ts';
 import type { BaseRef } from '../../../repository/restate/bases/bases.ts';
 import { findUsableBase } from '../../../repository/restate/records/check.ts';
 import { SETS_KEPT } from '../../../repository/restate/records/expiredSets.ts';
+import { OutlineCache } from '../../../repository/restate/records/outlines.ts';
 import { applyBranchesPrune, planBranchesPrune } from '../../../repository/restate/records/pruneBranches.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { backOffMs, pollUntil } from '../../../system/retry.ts';
@@ -59,6 +60,11 @@ export class BaseKeeper {
 
   get newest(): Pick<BaseRef, 'id' | 'at'> | undefined {
     return this.#newest;
+  }
+
+  /** The follower's checks share these, so that each base is read only once. */
+  get outlines(): OutlineCache {
+    return this.#pruner.outlines;
   }
 
   /** The moments from this time on are retained. */
@@ -147,6 +153,7 @@ export class BaseKeeper {
  * delete is a sensible setup.
  */
 export class Pruner {
+  readonly outlines: OutlineCache = new OutlineCache();
   readonly #deps: PrunerOptions;
   #hasWarned = false;
 
@@ -165,6 +172,7 @@ export class Pruner {
         sets,
         now: clock.now(),
         lockedDays,
+        outlines: this.outlines,
       });
       const deleted = await applyBranchesPrune(plan);
       this.#warn(plan.skipped[0]);

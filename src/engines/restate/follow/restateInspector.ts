@@ -1,3 +1,4 @@
+import { ignorePortError } from '../../../core/errors.ts';
 import { findExtent, type History } from '../../../core/restate/restore/history.ts';
 import { momentText } from '../../../core/text.ts';
 import type { KnownDamage } from '../../../repository/checks/knownDamage.ts';
@@ -7,6 +8,7 @@ import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts'
 import { ArchiveCheck, type CheckedArchive } from '../../../repository/restate/records/check.ts';
 import { encodeCheckpoint } from '../../../repository/restate/records/format.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { saveListing } from '../../../repository/restate/records/savedListing.ts';
 import { idOf } from '../../../repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { ConfigWatch } from '../../common/follow/checks/configWatch.ts';
@@ -77,7 +79,10 @@ class ClusterInspector {
     this.#deps = deps;
     this.#archive = new RecordArchive(intact, fingerprint);
     this.#bases = new Bases(intact, fingerprint);
-    this.#check = new ArchiveCheck(deps.damage, fingerprint, { checksEveryBase: true });
+    this.#check = new ArchiveCheck(deps.damage, fingerprint, {
+      checksEveryBase: true,
+      outlines: deps.data?.bases.outlines,
+    });
     const text = deps.config;
     if (text !== undefined)
       this.#config = new ConfigWatch({
@@ -99,7 +104,11 @@ class ClusterInspector {
       base: data?.bases.newest,
     };
     const points = await this.#points.list(String(this.fingerprint), keeper?.newest);
+    const listedAt = this.#deps.clock.now();
     const checked = await this.#check.run();
+    // A failed write must not hide the result of the check. The previous listing then expires.
+    if (checked.histories.length > 0)
+      await ignorePortError(() => saveListing(this.#archive, checked, listedAt));
     const sets = await listed(damage.intact, `restate/${this.fingerprint}/sets/`, (key) => key);
     const ofSet = this.#checkSet(written.set, sets);
     const ofConfig = (written.set !== undefined && (await this.#config?.check())) || [];

@@ -17,6 +17,9 @@ export type BaseItem =
   | { readonly ref: BaseRef; readonly base: Base }
   | { readonly ref: BaseRef; readonly problem: string };
 
+/** The digests of the chunks of intact bases, by the key of each base. */
+export type ChunksByBase = ReadonlyMap<string, readonly string[]>;
+
 const TIME_DIGITS = 16;
 const PARALLEL_REQUESTS = 16;
 
@@ -77,13 +80,16 @@ export class Bases {
   /**
    * Deletes bases, and then the chunks that only they used and the given orphans. Other chunks that no base
    * lists are kept, because a base that is being taken may need them. If a remaining base is unreadable, no
-   * chunk is deleted. Returns the deleted keys.
+   * chunk is deleted. The remaining bases in `known` are not read again. Returns the deleted keys.
    */
-  async remove(refs: readonly BaseRef[], orphans: readonly string[] = []): Promise<string[]> {
+  async remove(
+    refs: readonly BaseRef[],
+    orphans: readonly string[] = [],
+    known?: ChunksByBase,
+  ): Promise<string[]> {
     const unused = new Set(orphans);
     for (const ref of refs) {
-      const item = await this.read(ref);
-      for (const digest of 'base' in item ? listChunks(item.base) : []) unused.add(digest);
+      for (const digest of (await this.#readChunkList(ref)) ?? []) unused.add(digest);
       await this.repository.delete(ref.key);
     }
     const deleted = refs.map(({ key }) => key);
@@ -92,9 +98,9 @@ export class Bases {
       // The bases are listed again before each group, because a new base may have reused one of the chunks.
       for (const ref of (await this.list()).filter(({ key }) => !seen.has(key))) {
         seen.add(ref.key);
-        const item = await this.read(ref);
-        if ('problem' in item) return deleted;
-        for (const digest of listChunks(item.base)) unused.delete(digest);
+        const chunks = known?.get(ref.key) ?? (await this.#readChunkList(ref));
+        if (chunks === undefined) return deleted;
+        for (const digest of chunks) unused.delete(digest);
       }
       await TaskPool.each([...unused].slice(0, PARALLEL_REQUESTS), PARALLEL_REQUESTS, async (digest) => {
         unused.delete(digest);
@@ -108,12 +114,9 @@ export class Bases {
   }
 
   /** Finds the digests of the chunks that were stored before this time and that none of the bases lists. */
-  async findOrphans(items: readonly BaseItem[], storedBefore: number): Promise<string[]> {
+  async findOrphans(bases: ChunksByBase, storedBefore: number): Promise<string[]> {
     const unlisted = await this.storedChunks();
-    for (const item of items) {
-      if ('problem' in item) return [];
-      for (const digest of listChunks(item.base)) unlisted.delete(digest);
-    }
+    for (const chunks of bases.values()) for (const digest of chunks) unlisted.delete(digest);
     const old = await TaskPool.each([...unlisted], PARALLEL_REQUESTS, async (digest) => {
       const storedAt = await this.repository.storedAt?.(this.chunkKey(digest));
       return storedAt !== undefined && storedAt < storedBefore ? [digest] : [];
@@ -154,6 +157,11 @@ export class Bases {
       message: `${key} in ${this.repository.url} cannot be used. ${found?.problem ?? 'It is missing.'}`,
       context: { key },
     });
+  }
+
+  async #readChunkList(ref: BaseRef): Promise<string[] | undefined> {
+    const item = await this.read(ref);
+    return 'base' in item ? listChunks(item.base) : undefined;
   }
 }
 

@@ -1,29 +1,19 @@
-import { findExtent, type History } from '../../../core/restate/restore/history.ts';
+import { smallest } from '../../../core/compare.ts';
+import type { History, LogExtent } from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withRoomFor } from '../../../system/largeObjects.ts';
 import { withMethods } from '../../../system/ports.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import { toMissing } from '../../checks/problem.ts';
-import { type BaseRef, Bases, listChunks } from '../bases/bases.ts';
+import type { KeyRange } from '../../keyRange.ts';
+import { type BaseRef, Bases } from '../bases/bases.ts';
 import type { ArchiveProblem } from './format.ts';
-import { HistoryReader } from './historyReader.ts';
+import { findHoles, type LogListing, listCompactedExtents } from './holes.ts';
 import { type LoadedHistory, loadHistory } from './load.ts';
-import {
-  type BaseTimes,
-  findHistoryEnd,
-  hasWriterTimes,
-  mayBeTakenDuring,
-  readBaseTimes,
-} from './moments.ts';
+import { findHistoryEnd, hasWriterTimes, mayBeTakenDuring } from './moments.ts';
+import { type Outline, OutlineCache } from './outlines.ts';
 import { RecordArchive } from './recordArchive.ts';
-import {
-  addRange,
-  type BaseOutline,
-  continuesBase,
-  findHolesAhead,
-  type Hole,
-  type RestorableRange,
-} from './restorable.ts';
+import { addRange, continuesBase, findHolesAhead, type Hole, type RestorableRange } from './restorable.ts';
 
 /** The state of a Restate cluster's bases and records, according to their listings. */
 export interface CheckedArchive {
@@ -41,9 +31,19 @@ export interface CheckedArchive {
   readonly bases: readonly BaseRef[];
   /** The bases that were read and that lack a chunk. */
   readonly incompleteBases: readonly BaseRef[];
+  readonly listings: readonly (LogListing & { readonly history: number })[];
 }
 
-type Outline = BaseOutline & BaseTimes & { readonly chunks: readonly string[] };
+interface CheckOptions {
+  /** Without it, only the bases that decide the ranges are read, and the newest one of each history. */
+  readonly checksEveryBase?: boolean;
+  readonly outlines?: OutlineCache | undefined;
+  /**
+   * Returns the LSN below which a log's chunks may be assumed to exist. The chunks that the newest base of a
+   * history needs are listed regardless.
+   */
+  readonly assumesUntil?: ((history: number, log: LogExtent) => bigint) | undefined;
+}
 
 const PARALLEL_REQUESTS = 8;
 
@@ -56,24 +56,25 @@ export class ArchiveCheck {
   readonly #bases: Bases;
   readonly #damage: KnownDamage;
   readonly #checksEveryBase: boolean;
-  /** Bases are immutable, so a repeated check reads each of them only once. */
-  readonly #outlines = new Map<string, Outline>();
+  readonly #assumesUntil: CheckOptions['assumesUntil'];
+  readonly #outlines: OutlineCache;
   #chunks: ReadonlySet<string> = new Set();
   #keys = new Set<string>();
 
-  /**
-   * Without `checksEveryBase`, it reads only the bases that decide the ranges, and the newest one of each
-   * history.
-   */
-  constructor(damage: KnownDamage, fingerprint: bigint, { checksEveryBase = false } = {}) {
-    const repository = withMethods(damage.intact, { list: (prefix) => this.#list(prefix) });
+  constructor(damage: KnownDamage, fingerprint: bigint, options: CheckOptions = {}) {
+    const { checksEveryBase = false, outlines = new OutlineCache(), assumesUntil } = options;
+    const repository = checksEveryBase
+      ? withMethods(damage.intact, { list: (prefix, range) => this.#list(prefix, range) })
+      : damage.intact;
     this.#archive = new RecordArchive(repository, fingerprint);
     this.#bases = new Bases(repository, fingerprint);
     this.#damage = damage;
     this.#checksEveryBase = checksEveryBase;
+    this.#assumesUntil = assumesUntil;
+    this.#outlines = outlines;
   }
 
-  /** The objects that the last run listed. */
+  /** The objects that the last run listed. They are recorded only with `checksEveryBase`. */
   get keys(): ReadonlySet<string> {
     return this.#keys;
   }
@@ -90,9 +91,7 @@ export class ArchiveCheck {
     const archive = this.#archive;
     this.#keys = new Set();
     // A base is written after its chunks and records, so it is listed before them.
-    const bases = await this.#bases.list();
-    const keys = new Set(bases.map(({ key }) => key));
-    for (const key of this.#outlines.keys()) if (!keys.has(key)) this.#outlines.delete(key);
+    const bases = await this.#outlines.list(this.#bases);
     this.#chunks = bases.length === 0 ? new Set() : await this.#bases.storedChunks();
     const checked = await TaskPool.each(await archive.listNumbers(), PARALLEL_REQUESTS, async (number) => {
       // The summary downloads batches, which may hold large records.
@@ -115,8 +114,9 @@ export class ArchiveCheck {
       ),
       ...(newestBase && { newestBase }),
       bases,
-      incompleteBases: bases.filter(({ key }) =>
-        this.#outlines.get(key)?.chunks.some((digest) => !this.#chunks.has(digest)),
+      listings: checked.flatMap((one) => one.listings ?? []),
+      incompleteBases: bases.filter((ref) =>
+        this.#outlines.get(ref)?.chunks.some((digest) => !this.#chunks.has(digest)),
       ),
     };
   }
@@ -133,7 +133,8 @@ export class ArchiveCheck {
   async #checkHistory(loaded: LoadedHistory & { readonly history: History }, all: readonly BaseRef[]) {
     const { history } = loaded;
     const { refs, end } = await this.#listBases(history, all);
-    const holes = refs.length === 0 ? [] : await this.#findHoles(loaded);
+    const listings = await this.#listLogs(loaded, refs.at(-1));
+    const holes = listings.flatMap((listing) => listing.holes);
     const ranges: RestorableRange[] = [];
     const problems: ArchiveProblem[] = [];
     const needed = new Set<Hole>();
@@ -150,7 +151,7 @@ export class ArchiveCheck {
       newestBase = { ref, problems: [...own, ...ahead.map(({ problem }) => problem)] };
       problems.push(...newestBase.problems);
     }
-    return { ranges, end, problems, holes: [...needed], newestBase };
+    return { ranges, end, problems, holes: [...needed], newestBase, listings };
   }
 
   /**
@@ -167,47 +168,40 @@ export class ArchiveCheck {
     return { refs, end: findHistoryEnd(history, own) };
   }
 
-  async *#list(prefix: string): AsyncIterable<string> {
-    for await (const key of this.#damage.intact.list(prefix)) {
+  async *#list(prefix: string, range?: KeyRange): AsyncIterable<string> {
+    for await (const key of this.#damage.intact.list(prefix, range)) {
       this.#keys.add(key);
       yield key;
     }
   }
 
   async #read(ref: BaseRef): Promise<Outline | ArchiveProblem> {
-    const known = this.#outlines.get(ref.key);
+    const known = this.#outlines.get(ref);
     if (known !== undefined) return known;
-    const item = await this.#bases.read(ref);
-    if ('problem' in item) return { key: ref.key, state: 'damaged', problem: item.problem };
-    const spans = item.base.logs.map(({ logId, from, end }) => ({ logId, from, end }));
-    const outline = { ...readBaseTimes(item.base), logs: spans, chunks: listChunks(item.base) };
-    this.#outlines.set(ref.key, outline);
-    return outline;
+    const item = await this.#outlines.read(this.#bases, ref);
+    return 'base' in item ? item.base : { key: ref.key, state: 'damaged', problem: item.problem };
   }
 
-  /** Finds the compacted records that no chunk holds. Loading the history has already checked the batches. */
-  async #findHoles(loaded: LoadedHistory & { readonly history: History }): Promise<Hole[]> {
-    const { history, recent, compacted } = loaded;
-    const logs = history.logs.map((log) => {
-      const runs = recent.get(log.logId);
-      const next = runs ? (runs[0]?.from ?? log.next) : (findExtent(compacted, log.logId)?.next ?? log.from);
-      return { ...log, next };
+  async #listLogs(
+    loaded: LoadedHistory & { readonly history: History },
+    newest: BaseRef | undefined,
+  ): Promise<CheckedArchive['listings']> {
+    if (newest === undefined) return [];
+    const { history } = loaded;
+    const keys = this.#archive.keys(history.number);
+    // If the newest base is unusable, the latest moment needs older records, so nothing is assumed.
+    const base = this.#assumesUntil && (await this.#readIfUsable(history, newest));
+    return await TaskPool.each(listCompactedExtents(loaded), PARALLEL_REQUESTS, async (log) => {
+      const needed = base?.logs.find(({ logId }) => logId === log.logId)?.from ?? log.from;
+      const start = smallest(needed, this.#assumesUntil?.(history.number, log) ?? log.from);
+      return { ...(await findHoles(this.#archive.repository, keys, log, start)), history: history.number };
     });
-    const reader = new HistoryReader(this.#archive.repository, this.#archive.keys(history.number), {
-      ...loaded,
-      history: { ...history, logs },
-    });
-    const chunked = logs.filter(({ from, next }) => from < next);
-    const byLog = await TaskPool.each(chunked, PARALLEL_REQUESTS, async ({ logId }) => {
-      const { ranges, missing } = await reader.coverage(logId);
-      return missing.flatMap((problem): Hole[] => {
-        const { records } = problem;
-        const before = ranges.find(({ to }) => to === records?.from);
-        const intactUntil = before === undefined ? 0 : Number(before.newest / 1_000_000n) - 1;
-        return records === undefined ? [] : [{ ...records, intactUntil, problem }];
-      });
-    });
-    return byLog.flat();
+  }
+
+  async #readIfUsable(history: History, ref: BaseRef): Promise<Outline | undefined> {
+    const base = await this.#read(ref);
+    if ('problem' in base || !continuesBase(history, base)) return undefined;
+    return (await this.checkBase(ref)).length === 0 ? base : undefined;
   }
 }
 
@@ -216,7 +210,11 @@ export async function findUsableBase(
   { repository, fingerprint }: RecordArchive,
   { number }: History,
 ): Promise<BaseRef | undefined> {
-  const { newestBase, histories } = await new ArchiveCheck(new KnownDamage(repository), fingerprint).run();
+  // The records before the newest base do not affect the answer.
+  const check = new ArchiveCheck(new KnownDamage(repository), fingerprint, {
+    assumesUntil: (_, log) => log.next,
+  });
+  const { newestBase, histories } = await check.run();
   return histories.at(-1)?.number === number && newestBase?.problems.length === 0
     ? newestBase.ref
     : undefined;

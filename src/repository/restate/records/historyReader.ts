@@ -1,7 +1,12 @@
 import { type Span, without } from '../../../core/archive.ts';
 import { ascending, largest, smallest } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
-import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/restore/history.ts';
+import {
+  type ArchivedRecord,
+  findExtent,
+  type History,
+  type LogGap,
+} from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
 import type { IndexedFact } from './factIndex.ts';
@@ -226,13 +231,17 @@ export class HistoryReader {
   }
 
   #missing(logId: number, { from, to }: Span): ArchiveProblem {
-    return {
-      key: this.#keys.chunksFrom(logId, from),
-      state: 'missing',
-      problem: `No object holds records ${from} to ${to - 1n} of log ${logId}.`,
-      records: { logId, from, to },
-    };
+    return toMissingRecords(this.#keys, { logId, from, to });
   }
+}
+
+export function toMissingRecords(keys: HistoryKeys, { logId, from, to }: LogGap): ArchiveProblem {
+  return {
+    key: keys.chunksFrom(logId, from),
+    state: 'missing',
+    problem: `No object holds records ${from} to ${to - 1n} of log ${logId}.`,
+    records: { logId, from, to },
+  };
 }
 
 /** The pieces with this record. The one that reaches furthest comes first. */

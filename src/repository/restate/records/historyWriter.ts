@@ -124,8 +124,7 @@ export class HistoryWriter {
    * pending records until it compacts them.
    */
   async adoptCheckpoints(): Promise<boolean> {
-    const numbers = await listed(this.#repository, this.#keys.checkpoints, parseNumberedKey);
-    const newest = numbers.at(-1) ?? 0;
+    const newest = await this.#findNewestCheckpoint();
     if (newest <= this.#checkpoint) return false;
     const isLeftBehind = newest > this.#checkpoint + 1;
     const found = await readCheckpoint(this.#repository, this.#keys, newest);
@@ -137,7 +136,7 @@ export class HistoryWriter {
 
   /** Whether another writer has stored records beyond those of this one. */
   async isOvertaken(): Promise<boolean> {
-    const newest = (await listed(this.#repository, this.#keys.checkpoints, parseNumberedKey)).at(-1) ?? 0;
+    const newest = await this.#findNewestCheckpoint();
     const isAhead = (other: Progress | undefined): boolean =>
       other?.logs.some(({ logId, next }) => next > (findExtent(this.#history, logId)?.next ?? 0n)) === true;
     if (newest <= this.#checkpoint && !(await this.#hasOtherWriters())) return isAhead(this.#covered);
@@ -191,6 +190,15 @@ export class HistoryWriter {
     }
     this.#dropCovered();
     return { history: this.#history, pending: new Map(this.#pending) };
+  }
+
+  /** Lists only the checkpoints after the known one, because Object Lock keeps thousands of earlier ones. */
+  async #findNewestCheckpoint(): Promise<number> {
+    let newest = this.#checkpoint;
+    const after = newest === 0 ? undefined : this.#keys.checkpoint(newest);
+    for await (const key of this.#repository.list(this.#keys.checkpoints, { after }))
+      newest = parseNumberedKey(key) ?? newest;
+    return newest;
   }
 
   async #hasOtherWriters(): Promise<boolean> {

@@ -4,12 +4,13 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import { filterUnlocked, listed } from '../../repository.ts';
 import { RestorePoints } from '../../restorePoints.ts';
-import { type BaseItem, type BaseRef, Bases, listChunks } from '../bases/bases.ts';
+import { type BaseRef, Bases, type ChunksByBase } from '../bases/bases.ts';
 import { findExpiredSets, type SetRetention } from './expiredSets.ts';
 import { encodeFloor, type Floor } from './format.ts';
 import { listCompacted } from './historyWriter.ts';
 import { parseChunkKey, parseNumberedKey } from './keys.ts';
 import { ObjectLocks } from './objectLocks.ts';
+import { OutlineCache, type OutlineItem } from './outlines.ts';
 import type { RecordArchive } from './recordArchive.ts';
 import { decideRetention } from './retention.ts';
 
@@ -23,6 +24,7 @@ export interface PrunePolicy {
   readonly sets?: SetRetention | undefined;
   /** See `RetentionInput`. */
   readonly isSuperseded?: boolean;
+  readonly outlines?: OutlineCache | undefined;
 }
 
 /** The objects that a prune deletes from one cluster's bases, record archive and register sets. */
@@ -30,6 +32,7 @@ export interface ArchivePrune {
   readonly bases: readonly BaseRef[];
   /** The digests of the chunks that failed bases and interrupted prunes have left behind. */
   readonly orphans: readonly string[];
+  readonly chunksByBase?: ChunksByBase;
   readonly histories: readonly HistoryPrune[];
   /** The keys of the register sets. */
   readonly sets: readonly string[];
@@ -58,7 +61,7 @@ export async function planArchivePrune(archive: RecordArchive, policy: PrunePoli
   const { now, sets, isSuperseded } = policy;
   const locks = new ObjectLocks(repository, policy);
   const store = new Bases(repository, fingerprint);
-  const bases = await TaskPool.each(await store.list(), PARALLEL_REQUESTS, (ref) => store.read(ref));
+  const bases = await readOutlines(store, policy);
   const { histories, problems } = await archive.summarize();
   const [problem] = problems;
   if (problem !== undefined) {
@@ -80,10 +83,18 @@ export async function planArchivePrune(archive: RecordArchive, policy: PrunePoli
   const expiredSets = unlockedSets ? await findExpiredSets(unlockedSets, fingerprint, retention.ranges) : [];
   const oldBases = retention.expiredBases.filter(({ at }) => at < locks.lockedFrom);
   const expiredBases = await filterUnlocked(repository, oldBases, ({ key }) => key);
-  const orphans = await store.findOrphans(bases, Math.min(now - ORPHAN_AFTER_MS, locks.lockedFrom));
+  const chunksByBase = new Map(
+    bases.flatMap((item) => ('base' in item ? [[item.ref.key, item.base.chunks]] : [])),
+  );
+  // An unreadable base may list any chunk.
+  const orphans =
+    chunksByBase.size < bases.length
+      ? []
+      : await store.findOrphans(chunksByBase, Math.min(now - ORPHAN_AFTER_MS, locks.lockedFrom));
   const unreadable = bases.find((item) => 'problem' in item && !expiredBases.includes(item.ref));
   return {
     bases: expiredBases,
+    chunksByBase,
     orphans: await filterUnlocked(repository, orphans, (digest) => store.chunkKey(digest)),
     histories: plans.filter(({ isExpired, keys }) => isExpired || keys.length > 0),
     sets: await filterUnlocked(repository, expiredSets, (key) => key),
@@ -93,15 +104,28 @@ export async function planArchivePrune(archive: RecordArchive, policy: PrunePoli
   };
 }
 
+/**
+ * A base at or before `keepFrom` lets older objects expire, so it is read again in case it was damaged. A
+ * later base only keeps objects, and its remembered outline is enough for that.
+ */
+async function readOutlines(
+  store: Bases,
+  { keepFrom, outlines = new OutlineCache() }: PrunePolicy,
+): Promise<OutlineItem[]> {
+  return await TaskPool.each(await outlines.list(store), PARALLEL_REQUESTS, async (ref) => {
+    const base = outlines.get(ref);
+    const isLater = base !== undefined && Math.min(base.moment, base.at) > keepFrom;
+    return isLater ? { ref, base } : await outlines.read(store, ref);
+  });
+}
+
 async function findBrokenBases(
   { repository, fingerprint }: RecordArchive,
-  items: readonly BaseItem[],
+  items: readonly OutlineItem[],
 ): Promise<Set<string>> {
   const { intact } = await KnownDamage.read(repository, fingerprint);
   const usable = await new Bases(intact, fingerprint).storedChunks();
-  const broken = items.filter(
-    (item) => 'base' in item && !listChunks(item.base).every((one) => usable.has(one)),
-  );
+  const broken = items.filter((item) => 'base' in item && !item.base.chunks.every((one) => usable.has(one)));
   return new Set(broken.map(({ ref }) => ref.id));
 }
 
@@ -138,9 +162,8 @@ async function planHistory(
   const keys = archive.keys(number);
   const byLog = await TaskPool.each(needed, PARALLEL_REQUESTS, async ({ logId, from }) => {
     const below: string[] = [];
-    for await (const key of repository.list(keys.chunks(logId))) {
+    for await (const key of repository.list(keys.chunks(logId), { before: keys.chunksFrom(logId, from) })) {
       const chunk = parseChunkKey(key);
-      if (chunk !== undefined && chunk.from >= from) break;
       if (chunk !== undefined && chunk.to <= from) below.push(key);
     }
     return await locks.takeUnlocked(below, (key) => key);
@@ -171,7 +194,11 @@ async function planHistory(
  */
 export async function applyArchivePrune(archive: RecordArchive, plan: ArchivePrune): Promise<string[]> {
   const { repository, fingerprint } = archive;
-  const deleted = await new Bases(repository, fingerprint).remove(plan.bases, plan.orphans);
+  const deleted = await new Bases(repository, fingerprint).remove(
+    plan.bases,
+    plan.orphans,
+    plan.chunksByBase,
+  );
   const remove = async (keys: readonly string[]): Promise<void> => {
     await TaskPool.each(keys, PARALLEL_REQUESTS, (key) => repository.delete(key));
     for (const key of keys) deleted.push(key);

@@ -6,6 +6,7 @@ import { type Branch, isRenamed, listAncestry, readClusterName } from '../bases/
 import type { SetBackups } from '../registerSets.ts';
 import { ArchiveCheck } from './check.ts';
 import { readBaseTimes } from './moments.ts';
+import type { OutlineCache } from './outlines.ts';
 import { type ArchivePrune, applyArchivePrune, planArchivePrune } from './prune.ts';
 import { RecordArchive } from './recordArchive.ts';
 
@@ -26,6 +27,7 @@ export interface BranchesPolicy {
   readonly now: number;
   /** The days of `repository.retention`. */
   readonly lockedDays?: number | undefined;
+  readonly outlines?: OutlineCache;
 }
 
 export interface BranchPrune {
@@ -122,6 +124,7 @@ export async function planBranchesPrune(
       now,
       lockedDays,
       isSuperseded,
+      outlines: policy.outlines,
       sets: sets && {
         backups,
         keep: Math.max(0, sets.keep - newerSets),

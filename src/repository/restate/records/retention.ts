@@ -1,15 +1,15 @@
 import { smallest } from '../../../core/compare.ts';
 import type { History } from '../../../core/restate/restore/history.ts';
-import type { BaseItem, BaseRef } from '../bases/bases.ts';
-import type { Base } from '../bases/format.ts';
+import type { BaseRef } from '../bases/bases.ts';
 import type { Floor } from './format.ts';
-import { findHistoryEnd, sortByMoment } from './moments.ts';
+import { findHistoryEnd } from './moments.ts';
+import type { Outline, OutlineItem } from './outlines.ts';
 import { continuesBase, type RestorableRange } from './restorable.ts';
 
 export interface RetentionInput {
   readonly histories: readonly History[];
   /** Oldest first. */
-  readonly bases: readonly BaseItem[];
+  readonly bases: readonly OutlineItem[];
   /** The ids of the restore points. A point's base has the id of the point. */
   readonly points: ReadonlySet<string>;
   /** The ids of the bases that list a missing or damaged chunk. They do not replace an older base. */
@@ -43,11 +43,12 @@ const GRACE_MS = 10 * 60_000;
  */
 export function decideRetention(input: RetentionInput): Retention {
   const { histories, bases, points, keepFrom, now, isSuperseded = false } = input;
-  const intact = sortByMoment(bases.flatMap((item) => ('base' in item ? [item.base] : [])));
+  const intact = bases.flatMap((item) => ('base' in item ? [item.base] : []));
+  intact.sort((a, b) => a.moment - b.moment);
   const continued = new Map(
     histories.map((history) => [history, intact.filter((base) => continuesBase(history, base))]),
   );
-  const isUsable = ({ id }: Pick<Base, 'id'>): boolean => input.broken?.has(id) !== true;
+  const isUsable = ({ id }: Outline): boolean => input.broken?.has(id) !== true;
   const newestRestorable =
     histories.findLast((history) => continued.get(history)?.some(isUsable)) ??
     histories.findLast((history) => continued.get(history)?.length);
@@ -76,7 +77,7 @@ export function decideRetention(input: RetentionInput): Retention {
     ranges.push({ history: history.number, from: retained[0].moment, until: endsAt });
   }
   const superseded = new Set([...continued.values()].flat().map(({ id }) => id));
-  const isExpired = (item: BaseItem): boolean => {
+  const isExpired = (item: OutlineItem): boolean => {
     const { id, at } = item.ref;
     if (needed.has(id)) return false;
     // An unreadable base may be intact for a reader with another key, so it stays while its time is retained.
@@ -84,7 +85,7 @@ export function decideRetention(input: RetentionInput): Retention {
       return (
         at < keepFrom && intact.some((base) => needed.has(base.id) && base.at > at && base.at <= keepFrom)
       );
-    const hasOwnRecords = item.base.logs.every(({ records }) => records !== undefined);
+    const { hasOwnRecords } = item.base;
     if (superseded.has(id) && !hasOwnRecords) return true;
     const mayBeReached = !hasOwnRecords && at > (histories.at(-1)?.completeUntil ?? 0) && at >= keepFrom;
     return !mayBeReached && at < now - GRACE_MS;
@@ -92,7 +93,7 @@ export function decideRetention(input: RetentionInput): Retention {
   return { expiredBases: bases.filter(isExpired).map(({ ref }) => ref), expiredHistories, floors, ranges };
 }
 
-function findFloor(bases: readonly Base[]): Floor {
+function findFloor(bases: readonly Outline[]): Floor {
   const floor = new Map<number, bigint>();
   for (const { logId, from } of bases.flatMap(({ logs }) => logs))
     floor.set(logId, smallest(from, floor.get(logId) ?? from));
