@@ -91,6 +91,9 @@ async function follow(site: SteadySite, done: (part: string) => void): Promise<v
     done('its hourly base and prune');
     await checker.check(inspector, stop.signal);
     done('a later check');
+    // The heap reaches its usual size only after several checks.
+    for (let checks = 0; checks < 10; checks += 1) await checker.check(inspector, stop.signal);
+    done('ten more checks');
     if (checker.status.problemsTotal > 0) throw new Error('a check has found damage');
   } finally {
     allowPrune();
