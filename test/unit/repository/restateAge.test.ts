@@ -149,3 +149,14 @@ test('a writer does not list the checkpoints that it knows', async () => {
   await writer?.adoptCheckpoints();
   expect(list.mock.calls).toEqual([[archive.keys(1).checkpoints, { after: archive.keys(1).checkpoint(10) }]]);
 });
+
+test('a repeated check forgets the keys of deleted objects', async () => {
+  const { repository, archive } = await SampleArchive.filled();
+  const check = new ArchiveCheck(new KnownDamage(repository), 7n, { checksEveryBase: true });
+  const start = archive.keys(1).checkpoint(0);
+  await check.run();
+  expect(check.hasListed(start)).toBe(true);
+  await repository.delete(start);
+  await check.run();
+  expect(check.hasListed(start)).toBe(false);
+});

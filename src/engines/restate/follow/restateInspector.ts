@@ -184,7 +184,7 @@ class ClusterInspector {
   /** A history is readable without its start as soon as it has another checkpoint. */
   #checkStart({ number }: History): ObjectProblem[] {
     const key = this.#archive.keys(number).checkpoint(0);
-    return this.#check.keys.has(key) ? [] : [{ key, state: 'missing', problem: 'It began the history.' }];
+    return this.#check.hasListed(key) ? [] : [{ key, state: 'missing', problem: 'It began the history.' }];
   }
 
   async #rewriteStart({ number, start, logs }: History): Promise<void> {

@@ -59,7 +59,9 @@ export class ArchiveCheck {
   readonly #assumesUntil: CheckOptions['assumesUntil'];
   readonly #outlines: OutlineCache;
   #chunks: ReadonlySet<string> = new Set();
-  #keys = new Set<string>();
+  /** The last run that listed each key. A new set for each run would keep a new copy of every key. */
+  readonly #keys = new Map<string, number>();
+  #runs = 0;
 
   constructor(damage: KnownDamage, fingerprint: bigint, options: CheckOptions = {}) {
     const { checksEveryBase = false, outlines = new OutlineCache(), assumesUntil } = options;
@@ -75,8 +77,12 @@ export class ArchiveCheck {
   }
 
   /** The objects that the last run listed. They are recorded only with `checksEveryBase`. */
-  get keys(): ReadonlySet<string> {
-    return this.#keys;
+  get keys(): Iterable<string> {
+    return this.#keys.keys();
+  }
+
+  hasListed(key: string): boolean {
+    return this.#keys.has(key);
   }
 
   /**
@@ -89,7 +95,7 @@ export class ArchiveCheck {
 
   async run(): Promise<CheckedArchive> {
     const archive = this.#archive;
-    this.#keys = new Set();
+    this.#runs += 1;
     // A base is written after its chunks and records, so it is listed before them.
     const bases = await this.#outlines.list(this.#bases);
     this.#chunks = bases.length === 0 ? new Set() : await this.#bases.storedChunks();
@@ -101,6 +107,7 @@ export class ArchiveCheck {
       const found = history && (await this.#checkHistory({ ...loaded, history }, bases));
       return { history, ...found, problems: [...loaded.problems, ...(found?.problems ?? [])] };
     });
+    for (const [key, run] of this.#keys) if (run < this.#runs) this.#keys.delete(key);
     const problems = [...checked.flatMap((one) => one.problems), ...this.#damage.problems];
     const newestBase = checked.at(-1)?.newestBase;
     const ranges = checked.flatMap((one) => one.ranges ?? []);
@@ -170,7 +177,7 @@ export class ArchiveCheck {
 
   async *#list(prefix: string, range?: KeyRange): AsyncIterable<string> {
     for await (const key of this.#damage.intact.list(prefix, range)) {
-      this.#keys.add(key);
+      this.#keys.set(key, this.#runs);
       yield key;
     }
   }
