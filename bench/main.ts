@@ -18,6 +18,7 @@ import { manyLogs } from './manyLogs.ts';
 import { nativeAge } from './nativeAge.ts';
 import { nativeArchive } from './nativeArchive.ts';
 import { rebuild } from './rebuild.ts';
+import { restateAge } from './restateAge.ts';
 import { restateArchive } from './restateArchive.ts';
 import { restateReplay } from './restateReplay.ts';
 import { restateRestore } from './restateRestore.ts';
@@ -39,6 +40,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   data,
   totalLoss,
   restateArchive,
+  restateAge,
   restateRestore,
   restateReplay,
   restateStandby,
