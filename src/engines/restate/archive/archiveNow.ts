@@ -41,7 +41,10 @@ export async function archiveNow(
       onProgress(total.records);
       const { archive } = archiver;
       const isComplete = obstacles.length === 0 && (round.completeUntil ?? -1) >= calledAt;
-      if (isComplete && archive !== undefined) return { ...total, archive, history };
+      if (isComplete && archive !== undefined) {
+        if (records > 0) await archiver.confirmEnds();
+        return { ...total, archive, history };
+      }
       if (hasMore && records > 0) progressedAt = clock.now();
       if (clock.now() - progressedAt > PATIENCE_MS)
         throw new PortError('unavailable', {

@@ -125,6 +125,14 @@ export class Archiver {
     if (this.#session !== undefined) this.#session.appendedAt = 0;
   }
 
+  /**
+   * Repeats the ends of the logs in a batch without records. Only a later batch can show that one is missing,
+   * so the loss of the last records would otherwise look like an archive that ends earlier.
+   */
+  async confirmEnds(): Promise<void> {
+    await this.#session?.writer.append([], { logs: [] });
+  }
+
   /** See `Compactor.request`. */
   requestCompaction(): void {
     this.#session?.compactor.request();

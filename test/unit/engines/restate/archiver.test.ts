@@ -224,3 +224,22 @@ test('the cached versions change with the chains and with a node’s reachabilit
   logs.now += 2_000;
   expect(archiver.cachedVersions).toBeUndefined();
 });
+
+test('the deletion of any batch of a single run either loses no record or is reported', async () => {
+  const { logs, repository, archive } = await Setup.begun();
+  const earlier = await keysWith(repository, '/batches/');
+  logs.append(0, 5);
+  await archiveNow(logs.deps(repository));
+  const outcomes = [];
+  for (const key of (await keysWith(repository, '/batches/')).filter((one) => !earlier.includes(one))) {
+    const bytes = await repository.get(key);
+    await repository.delete(key);
+    const { histories, problems } = await archive.summarize();
+    outcomes.push({ end: histories[0].logs[0].next, missing: problems.map(({ records }) => records) });
+    await repository.put(key, bytes);
+  }
+  expect(outcomes).toEqual([
+    { end: 11n, missing: [{ logId: 0, from: 11n, to: 16n }] },
+    { end: 16n, missing: [] },
+  ]);
+});
