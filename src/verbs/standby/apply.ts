@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { positionSchema } from '../../core/codec/common.ts';
 import { inlineCommand, nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import { hasConsent } from '../../core/consent.ts';
+import { hasConsent, missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { causeOf, DrError } from '../../core/errors.ts';
 import { pausedSubscriptionSchema } from '../../core/restate/application/subscriptions.ts';
@@ -283,6 +283,11 @@ export const promoteKind: RestatePlanKind<PromotePlan> = {
     plan.decision === 'refuse' && hasConsent(plan.needs, 'production-fenced')
       ? undefined
       : nextByDecision(plan, typed),
+  wayWithoutLoss: (plan, { command }) => {
+    const missing = missingFlags(plan);
+    if (!hasConsent(missing, 'accept-loss') || hasConsent(missing, 'production-fenced')) return undefined;
+    return `resolve the problems above, so that the standby can apply the whole archive, and plan again: \`${command}\``;
+  },
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_STANDBY'),
   apply: async (plan, { connection, journal, connectRestateTo: connectTo, command, startWatchdog }) => {

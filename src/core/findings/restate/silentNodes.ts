@@ -20,12 +20,13 @@ export function adviseOnSilentNodes(metaStoreKind: string): string {
   ).join(' ');
 }
 
-/** Puts the way without loss before a command that continues without the named servers. */
+export function adviseStarting(names: readonly string[]): string {
+  return `start ${listed(names)} with ${inflect(names.length, 'its', 'their')} data, and assess again.`;
+}
+
+/** Puts the way without loss before a command that only plans to continue without the named servers. */
 export function adviseStartingFirst(names: readonly string[], command: string): string {
-  return (
-    `start ${listed(names)} with ${inflect(names.length, 'its', 'their')} data, and assess again. ` +
-    `If that is impossible: ${command}`
-  );
+  return `${adviseStarting(names)} If that is impossible: ${command}`;
 }
 
 /**
@@ -43,6 +44,8 @@ export function withTaskFirst({ next, metaStore, findings }: Assessment, command
     return adviseStartingFirst(['etcd'], command);
   const listServers = (wanted: FindingCode) =>
     findings.flatMap(({ code, servers = [] }) => (code === wanted ? servers : []));
+  const full = listServers('STORAGE_FAILED').find((name) => next?.command.args.includes(name));
+  if (full !== undefined) return `free or repair the disk of ${full}, and then restart the node: ${command}`;
   // Restate stops a node that is marked as having lost its data.
   const marked = listServers('STORAGE_DATA_LOSS');
   const down = listServers('SERVER_UNREACHABLE').filter((name) => !marked.includes(name));

@@ -4,9 +4,14 @@ import { evidenceFrom } from '../../../cli/evidence.ts';
 import { type Options, replicationIn } from '../../../cli/options.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
+import { hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../../core/errors.ts';
-import { adviseStartingFirst, IF_METADATA_DAMAGED } from '../../../core/findings/restate/silentNodes.ts';
+import {
+  adviseStarting,
+  adviseStartingFirst,
+  IF_METADATA_DAMAGED,
+} from '../../../core/findings/restate/silentNodes.ts';
 import { splitList } from '../../../core/quantities.ts';
 import { needsAttention } from '../../../core/restate/application/applicationText.ts';
 import { isIncomplete } from '../../../core/restate/application/recoveredServices.ts';
@@ -114,7 +119,8 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
   exitCode: (plan) =>
     isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,
   next: adviseAfterPlan,
-  wayWithoutLoss: ({ newEtcd, given }, { command }) => newEtcd && adviseKeepingData(newEtcd, given, command),
+  wayWithoutLoss: (plan, { command }) =>
+    (plan.newEtcd && adviseKeepingData(plan.newEtcd, plan.given, command)) ?? adviseBringingBack(plan),
   refuseUnlessApplicable,
   apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
     const admin = plan.newEtcd && (await registerStoreAdmin());
@@ -143,15 +149,28 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
 function adviseAfterPlan(plan: RegistersPlan, typed: Typed): Advice | undefined {
   // `assess` says whether the nodes must be emptied before the restore.
   if (shouldRestore(plan)) return nextCommand('assess');
-  if (plan.newEtcd === undefined && plan.store.kind === 'etcd' && plan.store.state === 'lost')
-    return adviseStartingFirst(['etcd'], adviceText(nextCommand('force-new-cluster')));
-  const next = nextByDecision(plan, typed);
-  if (next === undefined || plan.decision !== 'refuse' || plan.stated.lost !== undefined) return next;
+  if (awaitsEtcd(plan)) return adviseStartingFirst(['etcd'], adviceText(nextCommand('force-new-cluster')));
+  return nextByDecision(plan, typed);
+}
+
+/** Names the unreachable nodes whose return would make a consent unnecessary, unless they were declared lost. */
+function adviseBringingBack(plan: RegistersPlan): Advice | undefined {
+  const missing = missingFlags(plan);
+  if (missing.length === 0 || shouldRestore(plan) || awaitsEtcd(plan)) return undefined;
   const settling = new Set(plan.logs.flatMap(({ wouldSettle }) => wouldSettle.flat()));
+  const mayHoldStore = plan.store.kind === 'builtin' && hasConsent(missing, 'old-metastore-destroyed');
   const names = plan.nodes
-    .filter(({ id, state }) => state === 'silent' && id !== undefined && settling.has(id))
+    .filter(({ name, state }) => state === 'silent' && !hasConsent(plan.given, 'lost', name))
+    .filter(
+      ({ id, name }) =>
+        mayHoldStore || hasConsent(missing, 'lost', name) || (id !== undefined && settling.has(id)),
+    )
     .map(({ name }) => name);
-  return names.length === 0 ? next : adviseStartingFirst(names, adviceText(next));
+  return names.length === 0 ? undefined : adviseStarting(names);
+}
+
+function awaitsEtcd({ newEtcd, store }: RegistersPlan): boolean {
+  return newEtcd === undefined && store.kind === 'etcd' && store.state === 'lost';
 }
 
 function isClear({ decision, verdict, unknowns }: RegistersPlan): boolean {

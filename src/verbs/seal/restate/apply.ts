@@ -11,6 +11,7 @@ import { type Procedure, planner, runProcedure } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
 import { stepResult } from '../../../runs/step.ts';
 import type { RestateApplying, RestatePlanKind } from '../../planTarget.ts';
+import { adviseAfterEndLog } from './advice.ts';
 import { draftEndLog, type EndLogPlan, endedStepSchema } from './plan.ts';
 
 /**
@@ -81,6 +82,7 @@ async function prove({ cluster }: RestateApplying<EndLogPlan>): Promise<void> {
 export const endLogKind: RestatePlanKind<EndLogPlan> = {
   steps: endLogSteps,
   text: endLogText,
+  next: adviseAfterEndLog,
   refuseUnlessApplicable: (plan) => {
     if (plan.decision === 'refuse' && plan.store.state !== 'serves')
       throw refusal('E_METASTORE_UNAVAILABLE', {

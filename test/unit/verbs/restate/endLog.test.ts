@@ -1,8 +1,9 @@
 import { describe, expect, test } from 'vitest';
+import { typedIn } from '../../../../src/cli/typed.ts';
 import { endOfLog } from '../../../../src/core/restate/logs/endLog.ts';
 import { toServerId } from '../../../../src/core/restate/values.ts';
 import type { EndLogState } from '../../../../src/engines/restate/observe/logEnd.ts';
-import { planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
+import { endLogKind, planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
 import type { EndLogRequest } from '../../../../src/verbs/seal/restate/plan.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 
@@ -80,4 +81,20 @@ describe('when too few log-servers are available', () => {
     expect(refused.problems).toEqual([expect.stringContaining('n9 cannot store the new segment')]);
     expect(plan(clusterState([1, 2, 3]), { servers: ['n1', 'N2'] }).extension?.nodeset).toEqual(['N1', 'N2']);
   });
+});
+
+test.for([
+  ['the store is lost', clusterState([1, 2, 3], { store: { state: 'lost' } }), [], /^vlog-dr assess$/],
+  ['most nodes are gone', clusterState([1]), [], /^start N2 and N3 .*rebuild-metastore --without-silent`$/],
+  ['a node is gone', clusterState([1, 2]), [], /reconfigure 0 --replication '{node: 2}'`$/],
+  [
+    'too many copies were typed',
+    clusterState([1, 2]),
+    ['--replication', '3'],
+    /0 --replication '{node: 2}'`$/,
+  ],
+  ['too few servers were typed', clusterState([1, 2]), ['--servers=n1,n2'], /^correct `--servers`/],
+])('a refused plan names the next step if %s', ([, state, flags, advice]) => {
+  const refused = plan(state, { replication: { node: 3 } });
+  expect(`${endLogKind.next(refused, typedIn(['reconfigure', '0', ...flags]))}`).toMatch(advice);
 });

@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { sameCommand } from '../../../../cli/typed.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
-import { encodeConsent } from '../../../../core/consent.ts';
+import { encodeConsent, listSubjects, missingFlags } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { attempt, causeOf, DrError, isPortError, reasonOf } from '../../../../core/errors.ts';
 import {
@@ -331,6 +331,14 @@ export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
       return 'decide which cluster is production. Set `cluster.fingerprint` to it, or add the required flags.';
     const offersProven = plan.nearestProven !== undefined && !plan.given.includes(ACCEPT_UNPROVEN);
     return offersProven ? sameCommand(typed, '--nearest-proven') : nextByDecision(plan, typed);
+  },
+  wayWithoutLoss: (plan, { command }) => {
+    const running = [...listSubjects(missingFlags(plan), 'accept-running')];
+    if (running.length === 0 || running.some((id) => plan.competitors?.includes(id))) return undefined;
+    return (
+      `unless it is production, stop the nodes and the follower of cluster ${running.join(', ')}, ` +
+      `and plan again: \`${command}\``
+    );
   },
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(
