@@ -49,7 +49,8 @@ export async function initFromRepository(
     config.driver === 'native'
       ? { cluster: config.cluster, logServers: config.logServers }
       : { cluster: { id: stored.id, name: config.cluster.name }, logServers: listNodes(stored.nodes) };
-  const next = nextCommand('guide', ...(options.text('config') === undefined ? ['--config', file] : []));
+  const isTypedConfig = options.text('config') !== undefined && options.text('out') === undefined;
+  const next = nextCommand('guide', ...(isTypedConfig ? [] : ['--config', file]));
   app.out.result({ file, ...result }, () => describeResult(config, found, options.flag('new')), next);
   return EXIT.done;
 }
