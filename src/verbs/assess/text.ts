@@ -1,6 +1,8 @@
+import { nextCommand } from '../../core/commandLine.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { CUT_OFF } from '../../core/findings/native/lastLoglet.ts';
 import { findRemedy, isDiagnostic } from '../../core/findings/remedies.ts';
+import { isGapOpen } from '../../core/findings/restate/checks/backups.ts';
 import { adviseOnSilentNodes, withTaskFirst } from '../../core/findings/restate/silentNodes.ts';
 import { describeService } from '../../core/findings/service.ts';
 import { capital, folded, listOf, logsText } from '../../core/text.ts';
@@ -127,6 +129,11 @@ export function nextAfterAssess(assessment: Assessment): string {
     return 'use the configuration of the promoted cluster.';
   if (next === null && findings.some(({ code }) => code === 'RESTORED_ELSEWHERE'))
     return 'find out which cluster your applications use, and then follow the advice above.';
+  if (next?.because === 'RESTORED_ELSEWHERE' && cluster.engine === 'restate')
+    return (
+      `\`${next.command}\` shows both clusters. Stop the cluster that is not production, and its follower. ` +
+      'If this one is production, then run `vlog-dr backup --data`, and wait for the time that the finding names.'
+    );
   if (next === null && findings.some(({ code }) => code === 'SWITCHOVER_UNFINISHED'))
     return 'finish the switchover, with the configuration of the standby.';
   if (verdict === 'unreachable' && next?.command.verb === 'assess')
@@ -147,7 +154,8 @@ export function nextAfterAssess(assessment: Assessment): string {
   if (findings[0]?.code === 'ENSEMBLE_SPLIT') return adviseRemedy(findings);
   if (next === null && assessment.logs.some(({ taking }) => taking === CUT_OFF))
     return 'restore the connections between the servers as described above, and assess again.';
-  if (next === null) return withoutCommand(assessment);
+  if (next === null)
+    return cluster.engine === 'restate' ? withoutRestateCommand(assessment) : withoutCommand(assessment);
   // A backup cannot replace a damaged object that occupies the key of the current version.
   if (next.command.verb === 'backup' && findings[0]?.code === 'SNAPSHOT_BROKEN')
     return adviseRemedy(findings);
@@ -183,16 +191,32 @@ function ifAllIsLost({ restorePoint, archive }: Assessment): string {
  * We wait for an unreachable server until an operator retires it, because only the operator can know that it
  * is gone.
  */
-function withoutCommand({ logServers, cluster, findings }: Assessment): string {
+function withoutCommand({ logServers, findings }: Assessment): string {
   const silent = logServers.find(({ state }) => state === 'unreachable');
   if (silent === undefined) return adviseRemedy(findings);
   const playbook = findings.find((one) => one.playbook !== null)?.playbook ?? null;
   const leads = playbook === null ? '' : ` (playbook ${playbook})`;
-  const retire =
-    cluster.engine === 'native'
-      ? ` If ${silent.id} is permanently lost, run \`vlog-dr retire ${silent.id}\`.`
-      : '';
+  const retire = ` If ${silent.id} is permanently lost, run \`vlog-dr retire ${silent.id}\`.`;
   return `bring back the servers named above, and assess again${leads}.${retire}`;
+}
+
+function withoutRestateCommand(assessment: Assessment): string {
+  const { findings } = assessment;
+  const split = findings.filter(({ code }) => code === 'METASTORE_SPLIT');
+  if (split.length > 0) return adviseRemedy(split);
+  const down = findings.filter(({ code }) => code === 'SERVER_UNREACHABLE');
+  if (down[0] !== undefined) {
+    const names = down.flatMap(({ servers = [] }) => servers).join(',');
+    return (
+      `bring back the servers named above, and assess again (playbook ${down[0].playbook}). ` +
+      `If they are permanently lost: \`${nextCommand('repair', '--replace', names)}\``
+    );
+  }
+  const problems = findings.filter(({ severity }) => severity !== 'info');
+  const others = problems.filter(({ code }) => code !== 'ARCHIVE_GAP');
+  if (others.length > 0 || problems.length === 0) return adviseRemedy(others);
+  if (isGapOpen(assessment)) return adviseRemedy(problems);
+  return 'keep the follower running. ARCHIVE_GAP needs no further step, and becomes a note a day after the new base.';
 }
 
 function adviseRemedy(findings: Assessment['findings']): string {

@@ -195,7 +195,10 @@ export const LOG_FINDINGS = {
     engines: ['restate'],
     meaning: 'Restate: a partition has stopped on a node.',
     summary: 'A partition has stopped on a node.',
-    remedy: 'Rebuild the partition store of that node, with the option --reset-partitions of `repair`.',
+    remedy:
+      'If the partition is ahead of its log, copy its store, and restore the moment that the finding names. ' +
+      'If there is none, or the cause is different, rebuild the store with the option --reset-partitions of `repair`, ' +
+      'which gives up any work that the log lacks.',
     weighs: 'risk',
   },
   SEGMENTS_WITHHELD: {

@@ -18,7 +18,9 @@ export const SERVER_FINDINGS = {
     doNot: 'Do not declare it lost.',
     next: nextCommand('doctor'),
     many: describeUnexamined,
-    remedy: 'Configure a token or a certificate that the servers accept, with a sufficient role.',
+    remedy:
+      'Configure a token or a certificate that the servers accept, with a sufficient role. ' +
+      'For etcd, check `username` and `passwordFile`.',
     weighs: 'risk',
   },
   UNEXPECTED_REPLY: {
@@ -210,7 +212,9 @@ export const SERVER_FINDINGS = {
     meaning: 'Restate: the copies of the metadata are inconsistent with each other.',
     summary: 'The nodes report contradictory information.',
     doNot: 'Do not change anything yet.',
-    remedy: 'Supply the information that the finding asks for, or stop the node that contradicts the others.',
+    remedy:
+      'If the finding names a directory, correct that `dataDir` in the configuration. ' +
+      'Otherwise supply the information that it asks for, or stop the node that contradicts the others.',
     weighs: 'risk',
   },
   SERVER_STALE: {

@@ -1,7 +1,7 @@
 import type { Assessment } from '../assessment.ts';
 import { groupByCause, reportFinding } from '../causes.ts';
 import { deferToDivergence, findDivergence } from '../divergence.ts';
-import { type Finding, hasProblem, worstFirst } from '../finding.ts';
+import { type Finding, type FindingCode, hasProblem, worstFirst } from '../finding.ts';
 import { backupChecks } from './checks/backups.ts';
 import { copyChecks } from './checks/copies.ts';
 import { logChecks } from './checks/logs.ts';
@@ -30,11 +30,16 @@ export function reportFindings(found: readonly Finding[]): Pick<Assessment, 'fin
   return { findings, causes, next: chooseNext(findings) };
 }
 
+/** If one of these findings has no command, the operator must decide before any lesser finding is resolved. */
+const NEED_DECISION: ReadonlySet<string> = new Set<FindingCode>(['METASTORE_SPLIT', 'PARTITION_BROKEN']);
+
 function chooseNext(findings: Assessment['findings']): Assessment['next'] {
   // No other advice holds while the addresses lead to several clusters.
-  const split = findings.filter(({ code }) => code === 'WRONG_CLUSTER');
-  for (const { severity, code, playbook, next } of [...split, ...findings])
+  const split = findings.filter(({ code }) => code === 'WRONG_CLUSTER' || code === 'METASTORE_SPLIT');
+  for (const { severity, code, playbook, next } of [...split, ...findings]) {
     if (severity !== 'info' && next !== null) return { command: next, playbook, because: code };
+    if (NEED_DECISION.has(code)) return null;
+  }
   return null;
 }
 

@@ -129,3 +129,8 @@ export function findLastTrimmed(
     }),
   );
 }
+
+/** Restate stops a replica that has applied records beyond the tail of its log, and seals that log. */
+export function isAheadOfLog({ broken }: ReplicaStatus): boolean {
+  return broken === 'ahead_of_log';
+}

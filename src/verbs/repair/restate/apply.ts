@@ -24,6 +24,7 @@ import {
 } from '../../../engines/restate/observe/copies.ts';
 import { repairLoglets } from '../../../engines/restate/observe/shortLoglets.ts';
 import { patchRegister, RETRYING } from '../../../engines/restate/registers/patch.ts';
+import { nextByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
@@ -169,6 +170,10 @@ export const restateRepairKind: RestatePlanKind<RestateRepairPlan> = {
       : `${formatReplication(plan.replication)} for every log and partition`;
     return [titleOf(plan, goal), ...endingText(plan, { hasUnresolved: plan.problems.length > 0 })].join('\n');
   },
+  next: (plan, typed) =>
+    plan.decision === 'refuse'
+      ? `resolve this problem, and plan again. ${plan.problems[0]}`
+      : nextByDecision(plan, typed),
   exitCode: ({ decision, problems }) =>
     decision !== 'apply' && problems.length > 0 ? EXIT.attention : EXIT.done,
   refuseUnlessApplicable: ({ decision, problems }) => {

@@ -10,9 +10,11 @@ import {
   withoutNodes,
 } from '../../../core/restate/logs/copies.ts';
 import { canExtend, configuredReplication, copiesIn, mostCopies } from '../../../core/restate/logs/endLog.ts';
+import { isAheadOfLog } from '../../../core/restate/logs/workingCopies.ts';
 import {
   type ClusterNode,
   formatReplication,
+  nodeName,
   type Replication,
   sameReplication,
   toServerId,
@@ -152,11 +154,14 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
     ),
     needs: [],
     given: [],
-    assumptions: readmit.map(
-      ({ name }) =>
-        `The directory of ${name} is the one that it last ran with, and not an older copy. ` +
-        `An older copy lacks records that ${name} acknowledged, and Restate could end a log before them.`,
-    ),
+    assumptions: [
+      ...readmit.map(
+        ({ name }) =>
+          `The directory of ${name} is the one that it last ran with, and not an older copy. ` +
+          `An older copy lacks records that ${name} acknowledged, and Restate could end a log before them.`,
+      ),
+      ...describeWorkGivenUp(observed, changes),
+    ],
     replication,
     changesSettings,
     partitions,
@@ -216,6 +221,21 @@ function listFutureHolders(
     ...readmit.map((node) => ({ ...node, storageState: 'read-write' as const })),
     ...joining,
   ];
+}
+
+function describeWorkGivenUp(
+  { replicas = [], nodes }: CopiesState,
+  { resetPartitions }: NodeChanges,
+): string[] {
+  return replicas
+    .filter(isAheadOfLog)
+    .map(({ partitionId, node }) => ({ partitionId, name: nodeName(nodes, node.id) }))
+    .filter(({ name }) => resetPartitions.some((node) => node.name === name))
+    .map(
+      ({ partitionId, name }) =>
+        `You give up the work that partition ${partitionId} on ${name} has applied beyond the end of its log, ` +
+        'even if it was acknowledged.',
+    );
 }
 
 function describeUnrepairable(loglets: readonly string[], snapshots: CopiesState['snapshots']): string[] {

@@ -150,6 +150,14 @@ describe('the replicas of a partition', () => {
     });
   });
 
+  test('no command is proposed for a replica that has applied more than its log holds', async () => {
+    const override = follower(() => ({ broken: 'ahead_of_log', appliedLsn: 150n }));
+    const { assessment, warnings, finding } = await assess({ override });
+    expect(warnings).toEqual(['PARTITION_BROKEN']);
+    expect(finding('PARTITION_BROKEN')?.message).toContain('may be the only copy of acknowledged work');
+    expect(assessment.next).toBeNull();
+  });
+
   test('a trimmed log without a snapshot repository is named as the cause', async () => {
     const { finding } = await assess({ registers: TRIMMED_TO_50, override: neverStarts });
     expect(finding('PARTITION_UNDER_REPLICATED')?.message).toMatch(

@@ -39,10 +39,14 @@ function plan(
     locations: [1, 2, 3].map((id) => ({ name: `n${id}`, address: `http://n${id}` })),
     ...changes,
   };
-  const { decision, problems, actions, replication } = planCopies(state, { replace: [], ...request });
+  const { decision, problems, actions, replication, assumptions } = planCopies(state, {
+    replace: [],
+    ...request,
+  });
   return {
     decision,
     replication,
+    assumptions,
     problems: problems.join(' '),
     steps: actions.map(({ step }) => step).join(', '),
   };
@@ -176,4 +180,11 @@ describe('readmitting a node that is marked as having lost its data', () => {
     expect(marked({ nodeId: 3 }, 'disabled').problems).toContain('--rejoin n3');
     expect(marked({ nodeId: 3 }, 'read-write').problems).toContain('--restart n3');
   });
+});
+
+test('the reset of a replica that is ahead of its log says that acknowledged work is given up', () => {
+  const replicas = [{ partitionId: 0, node: { id: 1 }, appliedLsn: 40n, broken: 'ahead_of_log' }];
+  const reset = (name: string) => plan(ALL, { resetPartitions: [name] }, { replicas }).assumptions;
+  expect(reset('n1')).toEqual([expect.stringContaining('You give up the work that partition 0 on n1')]);
+  expect(reset('n2')).toEqual([]);
 });

@@ -23,13 +23,9 @@ const FOLLOW = nextCommand('backup', '--follow', '--data');
 const BACK_UP = nextCommand('backup', '--data');
 
 const archiveGap: Check<RestateState> = (state) => {
-  const { archive, logs } = state;
-  const newest = archive?.histories.at(-1);
-  if (archive === undefined || newest === undefined || !isFollowed(archive)) return [];
-  const trimmed = newest.logs.flatMap(({ logId, to }) => {
-    const { trimPoint = 0n } = logs.find((log) => log.logId === logId) ?? {};
-    return trimPoint > to ? [{ logId, from: to, to: trimPoint }] : [];
-  });
+  const { archive } = state;
+  if (archive === undefined || !isFollowed(archive)) return [];
+  const trimmed = listTrimmed(state);
   const reportOpen = (gaps: readonly LogRange[]): Finding =>
     advise(state, { code: 'ARCHIVE_GAP', message: `${describeGaps(gaps)} ${UNTIL_NEW_BASE}` });
   if (trimmed.length > 0) return reportOpen(trimmed);
@@ -47,6 +43,20 @@ const archiveGap: Check<RestateState> = (state) => {
     ...(archive.checkedAt - resumed.from > GAP_CRITICAL_MS && { severity: 'info' }),
   };
 };
+
+/** Lists the records after the end of the archive that the cluster has already trimmed. */
+function listTrimmed({ archive, logs }: Pick<Assessment, 'archive' | 'logs'>): LogRange[] {
+  return (archive?.histories.at(-1)?.logs ?? []).flatMap(({ logId, to }) => {
+    const { trimPoint = 0n } = logs.find((log) => log.logId === logId) ?? {};
+    return trimPoint > to ? [{ logId, from: to, to: trimPoint }] : [];
+  });
+}
+
+/** Whether a reported gap still needs a new base. */
+export function isGapOpen(assessment: Assessment): boolean {
+  const { histories = [], restorable = [] } = assessment.archive ?? {};
+  return listTrimmed(assessment).length > 0 || restorable.at(-1)?.history !== histories.at(-1)?.number;
+}
 
 const logRolledBack: Check<RestateState> = ({ archive }) => {
   const history = archive?.histories.findLast(({ rolledBack }) => rolledBack.length > 0);

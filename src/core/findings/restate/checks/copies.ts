@@ -7,16 +7,18 @@ import { type Chains, formatReplication, nodeName } from '../../../restate/value
 import { inflect, listed, plural } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { PartitionCopies, RestateState } from '../clusterState.ts';
+import { listAhead, reportAhead } from './aheadOfLog.ts';
 import { isDown, LOST_SERVERS } from './nodes.ts';
 
 const REPAIR = nextCommand('repair');
 const REBUILD = nextCommand('rebuild-metastore');
 
-const partitionBroken: Check<RestateState> = ({ partitions, partitionCopies }) =>
-  partitions
+const partitionBroken: Check<RestateState> = (state) =>
+  state.partitions
     .filter(({ broken }) => broken.length > 0)
     .map(({ id, broken }) => {
-      const stalled = partitionCopies.find(({ partitionId }) => partitionId === id)?.stalled;
+      if (listAhead(state, id).length > 0) return reportAhead(state, id);
+      const stalled = state.partitionCopies.find(({ partitionId }) => partitionId === id)?.stalled;
       const name = stalled?.find(({ last }) => last?.broken !== undefined)?.name;
       return {
         code: 'PARTITION_BROKEN',
@@ -73,7 +75,8 @@ function hasStaleEpoch(evidence: SetEvidence, id: number): boolean {
 
 const partitionUnderReplicated: Check<RestateState> = (state) =>
   state.partitionCopies
-    // An unreachable node has a finding of its own.
+    // A replica that is ahead of its log has a finding of its own, and so has an unreachable node.
+    .filter(({ partitionId }) => listAhead(state, partitionId).length === 0)
     .filter(
       ({ wanted, working, unreachable, stalled }) =>
         working + (stalled.length > 0 ? 0 : unreachable) < wanted,
@@ -227,7 +230,7 @@ const snapshotRepositoryNone: Check<RestateState> = ({ snapshotRepository }) =>
 /** Names a cause only if the evidence shows it. */
 function explainShortfall(
   { partitionId, working, stalled, trimmed }: PartitionCopies,
-  { snapshots, snapshotRepository, logServers }: RestateState,
+  { snapshots, snapshotRepository, logServers, rebuilt }: RestateState,
 ): Omit<Finding, 'code'> {
   const down = logServers
     .filter((server) => isDown(server) && server.node?.storage !== 'disabled')
@@ -245,7 +248,11 @@ function explainShortfall(
       message: 'Restate has not placed it on enough nodes. If there are too few workers, start another one.',
       next: REPAIR,
     };
-  const { name, last } = first;
+  const { name, nodeId, last } = first;
+  if (rebuilt.nodes.some(({ id, roles }) => id === nodeId && !roles.includes('worker')))
+    return {
+      message: `${name} runs without the role \`worker\`. Add it to \`roles\`, and restart the node.`,
+    };
   const reset = nextCommand('repair', '--reset-partitions', name);
   if (last?.broken !== undefined)
     return {

@@ -5,6 +5,7 @@ import type { AssessedLog } from '../../assessment.ts';
 import type { Check, Finding } from '../../finding.ts';
 import { NOT_EXAMINED } from '../../margin.ts';
 import type { RestateState } from '../clusterState.ts';
+import { listAhead } from './aheadOfLog.ts';
 import { LOST_SERVERS } from './nodes.ts';
 
 const LOG_STUCK = 'restate-log-stuck';
@@ -38,15 +39,17 @@ const segmentsWithheld: Check<RestateState> = ({ chains }) =>
     : [];
 
 const logStuckSealed: Check<RestateState> = (state) =>
-  stuckLogs(state, 'nothing: sealed').map(({ logId, segments }) => ({
-    code: 'LOG_STUCK_SEALED',
-    playbook: LOG_STUCK,
-    logId,
-    message:
-      `Log ${logId} takes no records: its last loglet ${segments.at(-1)?.logletId ?? ''} ` +
-      'is sealed and has no successor. No records are lost.',
-    next: nextCommand('reconfigure', logId),
-  }));
+  stuckLogs(state, 'nothing: sealed')
+    .filter(({ logId }) => listAhead(state, Number(logId)).length === 0)
+    .map(({ logId, segments }) => ({
+      code: 'LOG_STUCK_SEALED',
+      playbook: LOG_STUCK,
+      logId,
+      message:
+        `Log ${logId} takes no records: its last loglet ${segments.at(-1)?.logletId ?? ''} ` +
+        'is sealed and has no successor. No records are lost.',
+      next: nextCommand('reconfigure', logId),
+    }));
 
 const logNotWritable: Check<RestateState> = (state) =>
   stuckLogs(state, 'nothing: members missing').map(({ logId, segments }): Finding => {
