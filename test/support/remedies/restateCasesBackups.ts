@@ -3,10 +3,18 @@ import { DAY_MS } from '../../../src/core/quantities.ts';
 import { MAX_LAG_MS } from '../../../src/core/restate/restore/archiveReport.ts';
 import { openTestRestores } from '../../../src/repository/checks/documents.ts';
 import { realClock } from '../realClock.ts';
-import { eventually } from '../restate.ts';
-import type { RestateCase } from './restateLab.ts';
+import type { RestateCase, RestateLab } from './restateLab.ts';
 
+const BATCHES = /\/batches\/.*\.records$/;
 const SETS = /\/sets\/.*\.json$/;
+
+/** Makes payments and archives them. Returns the file of their batch. */
+async function archivePayments(lab: RestateLab): Promise<string> {
+  const earlier = await lab.listObjects(BATCHES);
+  await lab.pay();
+  await lab.must('backup --data');
+  return (await lab.listObjects(BATCHES)).find((file) => !earlier.includes(file));
+}
 
 /** Accidents of the repository, and those that need a restore from it. */
 export const BACKUP_CASES: readonly RestateCase[] = [
@@ -44,12 +52,9 @@ export const BACKUP_CASES: readonly RestateCase[] = [
     codes: ['ARCHIVE_DAMAGED'],
     cause: async (lab) => {
       await lab.must('backup --data');
-      await lab.pay();
-      await lab.must('backup --data');
-      const batches = await lab.listObjects(/^restate-records\/.*\.records$/);
-      await lab.pay();
-      await lab.must('backup --data');
-      await rm(batches.at(-1));
+      const batch = await archivePayments(lab);
+      await archivePayments(lab);
+      await rm(batch);
     },
   },
   {
@@ -74,10 +79,7 @@ export const BACKUP_CASES: readonly RestateCase[] = [
     codes: ['ARCHIVE_BEHIND'],
     cause: async (lab) => {
       await lab.follow();
-      await eventually('a base', async () => {
-        const { archive } = JSON.parse((await lab.must('backups list --json')).stdout);
-        return archive?.restorable.length > 0;
-      });
+      await lab.awaitRestorable();
       await lab.killFollower();
       await lab.pay();
       await realClock.sleep(MAX_LAG_MS);
@@ -137,6 +139,14 @@ export const BACKUP_CASES: readonly RestateCase[] = [
       await lab.loseAllDisks();
       const env = { TEST_AT_RECORD_LIKE: '"done","step":"write chains"' };
       await lab.sandbox.cli.run(['restore', '--to', 'latest', '--apply', '--yes'], { killAtRecord: 1, env });
+    },
+  },
+  {
+    accident: 'the batch with the newest records of the archive is deleted',
+    codes: ['ARCHIVE_DAMAGED'],
+    cause: async (lab) => {
+      await lab.must('backup --data');
+      await rm(await archivePayments(lab));
     },
   },
 ];

@@ -1,8 +1,11 @@
-import { readFile, writeFile } from 'node:fs/promises';
-import { expect, onTestFinished } from 'vitest';
+import { spawnSync } from 'node:child_process';
+import { cp, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { expect, onTestFinished, TestRunner } from 'vitest';
 import { parse } from 'yaml';
 import { freePorts } from '../../../src/system/network.ts';
 import { CliSandbox } from '../cli.ts';
+import { eventually } from '../restate.ts';
+import { mountSmallDisk } from '../smallDisk.ts';
 import type { RestateCase, RestateLab } from './restateLab.ts';
 
 const START_BOTH = /^Next: start n2 and n3 with their data/m;
@@ -12,6 +15,32 @@ function setAddress(lab: RestateLab, address = lab.sandbox.address('n1')): Promi
   return lab.configure((config) => {
     config.addresses = [address];
     config.nodes[0].address = address;
+  });
+}
+
+function setDataDir(lab: RestateLab, dataDir: string): Promise<unknown> {
+  return lab.configure(({ nodes }) => Object.assign(nodes[0], { dataDir }));
+}
+
+function locateLogStore(lab: RestateLab): string {
+  return lab.file('data', 'n1', 'n1', 'log-store');
+}
+
+async function restartWithStoreAt(lab: RestateLab, port: number): Promise<void> {
+  await lab.must('sandbox kill n3');
+  await lab.configureNode('n3', (settings) =>
+    settings.replace(/^addresses = .*/m, `addresses = ["http://127.0.0.1:${port}/"]`),
+  );
+  await lab.must('sandbox start n3');
+}
+
+async function replaceLostNode(lab: RestateLab): Promise<void> {
+  await lab.sandbox.replace('n3');
+  await eventually('a new node that stores records', async () => {
+    const { logServers } = await lab.east.ask('assess');
+    return logServers.some(
+      ({ id, state, node }) => id === 'n4' && state === 'ok' && node.storage === 'read-write',
+    );
   });
 }
 
@@ -50,7 +79,10 @@ export const NODE_CASES: readonly RestateCase[] = [
     nodes: 3,
     cause: async (lab) => {
       await lab.must('sandbox kill n2 n3');
-      expect((await lab.must('rebuild-metastore')).stdout).toMatch(START_BOTH);
+      for (const command of ['rebuild-metastore', 'rebuild-metastore --without-silent'])
+        expect((await lab.must(command)).stdout).toMatch(
+          /^Last resort.* --apply.*\s+Next: start n2 and n3 with their data, and assess again\.$/m,
+        );
     },
     tasks: [[START_BOTH, (lab) => lab.start('n2 n3')]],
   },
@@ -127,5 +159,108 @@ export const NODE_CASES: readonly RestateCase[] = [
       await lab.run(['sandbox', 'start', 'n3']);
       await lab.awaitProblem('STORAGE_DATA_LOSS');
     },
+  },
+  {
+    accident: 'a node is destroyed in a cluster that keeps a copy on every node',
+    codes: ['LOG_NOT_WRITABLE'],
+    nodes: 3,
+    cause: async (lab) => {
+      await lab.must('repair --replication {node:3} --apply');
+      await lab.pay();
+      await lab.must('sandbox wipe n3');
+    },
+    tasks: [
+      [
+        /Start more nodes/,
+        async (lab) => {
+          await replaceLostNode(lab);
+          await lab.must('repair --replace n3 --apply');
+          await lab.sandbox.settled();
+          await lab.pay();
+        },
+      ],
+    ],
+  },
+  {
+    accident: 'a lost node was removed without a replacement',
+    codes: ['SEGMENT_UNDER_REPLICATED'],
+    nodes: 3,
+    cause: async (lab) => {
+      await lab.must('repair --replication {node:3} --apply');
+      await lab.pay();
+      await lab.must('sandbox wipe n3');
+      await lab.awaitProblem('LOG_NOT_WRITABLE');
+      await lab.must('reconfigure 0 --replication {node:2} --apply');
+      await lab.must('repair --remove n3 --apply');
+    },
+    tasks: [[/Start more nodes/, replaceLostNode]],
+  },
+  {
+    accident: 'the replication is raised above the number of nodes',
+    codes: ['LOG_STUCK_SEALED'],
+    cause: async (lab) => {
+      await lab.sandbox.cluster.setReplication({ log: { node: 2 } });
+      await lab.must('sandbox kill n1');
+      await lab.must('sandbox start n1');
+      await lab.awaitProblem('LOG_STUCK_SEALED');
+    },
+  },
+  {
+    accident: 'a node restarts with a wrong address of the metadata store',
+    codes: ['SERVER_WAITING'],
+    nodes: 3,
+    hasMetadataNode: true,
+    cause: async (lab) => {
+      const [port] = await freePorts(1);
+      await restartWithStoreAt(lab, port);
+      await lab.awaitProblem('SERVER_WAITING');
+    },
+    tasks: [
+      [
+        /List a working member/,
+        async (lab) => {
+          await restartWithStoreAt(lab, lab.sandbox.state.metaStore.members[0].port);
+          await lab.awaitServing();
+        },
+      ],
+    ],
+  },
+  {
+    accident: 'the configuration has the data directory of another cluster',
+    codes: ['REGISTERS_DIFFER'],
+    cause: async (lab) => {
+      const other = await CliSandbox.up('--driver', 'restate', '--servers', '1', '--logs', '1');
+      onTestFinished(() => other.down());
+      await setDataDir(lab, other.file('data', 'n1'));
+    },
+    tasks: [[/`dataDir`/, (lab) => setDataDir(lab, lab.file('data', 'n1'))]],
+  },
+  {
+    accident: 'the disk of a log-store fills up',
+    codes: ['STORAGE_FAILED'],
+    cause: async (lab) => {
+      const disk = locateLogStore(lab);
+      await lab.must('sandbox kill n1');
+      await rename(disk, lab.file('log-store'));
+      await mkdir(disk);
+      if (!mountSmallDisk(disk, '32m')) TestRunner.getCurrentTest().context.skip();
+      onTestFinished(() => void spawnSync('umount', ['--lazy', disk]));
+      await cp(lab.file('log-store'), disk, { recursive: true });
+      await lab.start('n1');
+      await expect(writeFile(`${disk}/core`, Buffer.alloc(32 << 20))).rejects.toThrow('ENOSPC');
+      lab.sandbox.startLoad({ isPaced: false });
+      await lab.awaitProblem('STORAGE_FAILED');
+      await lab.sandbox.stopLoad();
+    },
+    tasks: [
+      [
+        /^Next: free or repair the disk of n1/,
+        async (lab) => {
+          await rm(`${locateLogStore(lab)}/core`);
+          await lab.must('repair --restart n1 --apply');
+          await lab.awaitServing();
+        },
+      ],
+    ],
   },
 ];

@@ -2,6 +2,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { onTestFinished, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
+import { openRepositoryAt } from '../../../src/engines/common/openRepository.ts';
 import type { Allowance } from '../../../src/lab/sandbox/restate/bank/judge.ts';
 import { nodeConfigPath } from '../../../src/lab/sandbox/restate/members.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
@@ -12,13 +13,16 @@ import { realClock } from '../realClock.ts';
 import { upWithSnapshots } from '../restate/newNodes.ts';
 import { Site, upTwoSites } from '../restate/twoSites.ts';
 import { eventually, isDone, RestateSandbox } from '../restate.ts';
+import { buildShortened } from '../soak/shortenedBuild.ts';
 import { followNext, type RemedyCase, type RemedyLab } from './followNext.ts';
 
 export interface RestateCase extends RemedyCase<RestateLab> {
   /** By default, there is one node with the built-in store. */
   readonly nodes?: number;
   /** With `etcd`, that is the metadata store. With `s3`, the nodes keep partition snapshots in a bucket. */
-  readonly programs?: readonly ('etcd' | 's3')[];
+  readonly programs?: readonly ('etcd' | 'etcdctl' | 's3')[];
+  /** Runs the built-in store on a node of its own. */
+  readonly hasMetadataNode?: boolean;
   /** Adds a standby that has caught up, and gives the operator its configuration. It needs `s3`. */
   readonly hasStandby?: boolean;
 }
@@ -36,6 +40,7 @@ export class RestateLab implements RemedyLab {
   /** The loss that the accident makes unavoidable. */
   allowance: Allowance = {};
   #follower: RunningCli | undefined;
+  #bin: string | undefined;
 
   constructor(sandbox: RestateSandbox, west?: Site) {
     this.sandbox = sandbox;
@@ -63,12 +68,25 @@ export class RestateLab implements RemedyLab {
     return `${this.sandbox.cli.dir}.repo`;
   }
 
-  /** A follower keeps running in the background, and files that a command writes go to the sandbox. */
+  /**
+   * A follower keeps running in the background, and files that a command writes go to the sandbox. After `init`,
+   * the operator uses the new configuration.
+   */
   run(args: readonly string[]): Promise<CliResult> {
     if (args.includes('--follow')) return this.follow(args);
     const { cli } = this.sandbox;
     const placed = args.map((arg, index) => (args[index - 1] === '--out' ? resolve(cli.dir, arg) : arg));
-    return cli.run(args[0] === 'sandbox' ? args : this.#withConfig(placed));
+    const complete = args[0] === 'sandbox' ? args : this.#withConfig(placed);
+    if (args[0] === 'init') this.config = placed[args.indexOf('--out') + 1];
+    return cli.run(complete, this.#bin ? { bin: this.#bin } : {});
+  }
+
+  /** Some findings end only with time. Later commands use a build in which that time is zero. */
+  async skipWaitingPeriods(): Promise<void> {
+    this.#bin = await buildShortened({
+      'core/findings/restate/checks/backups.ts': { GAP_CRITICAL_MS: 0 },
+      'engines/assess/restate/clusterLost.ts': { ACTIVE_MINUTES: 0 },
+    });
   }
 
   #withConfig(args: readonly string[]): readonly string[] {
@@ -90,11 +108,26 @@ export class RestateLab implements RemedyLab {
   async follow(args: readonly string[] = ['backup', '--follow', '--data']): Promise<CliResult> {
     await this.killFollower();
     this.#follower = startCli(this.#withConfig(args), { env: { XDG_STATE_HOME: this.file('home') } });
+    const startedAt = Date.now();
     const hasCaughtUp = async () =>
-      (await this.listProblems()).every((code) => !/^(BACKUP_|ARCHIVE_|RESTORE_TOO_SLOW)/.test(code));
+      (await this.listProblems()).every(
+        (code) => !/^(BACKUP_|ARCHIVE_(?!GAP)|RESTORE_TOO_SLOW)/.test(code),
+      ) &&
+      (!args.includes('--data') || (await this.#isRestorable(startedAt)));
     const running = { code: 0, signal: null, stdout: '', stderr: '' };
     await pollUntil(realClock, CATCHING_UP, hasCaughtUp);
     return await Promise.race([this.#follower.ended, running]);
+  }
+
+  /** Waits until the present moment can be restored. */
+  awaitRestorable(): Promise<void> {
+    const now = Date.now();
+    return eventually('a restorable moment', () => this.#isRestorable(now));
+  }
+
+  async #isRestorable(moment: number): Promise<boolean> {
+    const { archive } = JSON.parse((await this.run(['backups', 'list', '--json'])).stdout);
+    return archive?.restorable.at(-1)?.until >= moment;
   }
 
   async killFollower(): Promise<void> {
@@ -135,6 +168,31 @@ export class RestateLab implements RemedyLab {
     await this.must('backup --data');
     await this.must(`sandbox wipe ${this.sandbox.names.join(' ')}`);
     this.allowance = { restorePoint: { at, until: Date.now() } };
+  }
+
+  /** Gives the only node an empty volume, and runs the restore that a finding on the screen names. */
+  async restoreNamedMoment(screen: string): Promise<void> {
+    const [command] = /restore --to [\w:.-]+/.exec(screen.replaceAll(/\s+/g, ' '));
+    await this.killFollower();
+    await this.must('sandbox wipe n1');
+    await this.must(`${command} --apply`);
+  }
+
+  /** Trims the records that log 0 has so far, as Restate does after a snapshot. */
+  async trimLog(): Promise<void> {
+    const { sandbox } = this;
+    await this.must('reconfigure 0 --apply');
+    const { base } = (await sandbox.chains()).logs.get(0).at(-1);
+    await sandbox.cluster.answers(0);
+    await this.pay();
+    await sandbox.cluster.snapshotPartition(0);
+    await sandbox.trim(0, base);
+  }
+
+  async deleteSnapshots(): Promise<void> {
+    const { partitionSnapshots } = parse(await readFile(this.config, 'utf8'));
+    const bucket = await openRepositoryAt(partitionSnapshots, false);
+    for await (const key of bucket.list('')) await bucket.delete(key);
   }
 
   /** Edits the configuration of vlog-dr. The result undoes the edit. */
@@ -185,6 +243,7 @@ async function startSites({
   nodes = 1,
   programs = [],
   hasStandby,
+  hasMetadataNode,
 }: RestateCase): Promise<{ sandbox: RestateSandbox; west?: Site }> {
   if (hasStandby) {
     const sites = await upTwoSites(nodes);
@@ -194,9 +253,19 @@ async function startSites({
   }
   onTestFinished(() => void vi.unstubAllEnvs());
   const metaStore = programs.includes('etcd') ? 'etcd' : 'builtin';
+  const flags = hasMetadataNode ? ['--metadata-nodes', '1'] : [];
   const sandbox = programs.includes('s3')
     ? await upWithSnapshots({ inBucket: false, metaStore, nodes })
-    : await RestateSandbox.up(metaStore, '--servers', String(nodes), '--logs', '1', '--repo', 'file:///REPO');
+    : await RestateSandbox.up(
+        metaStore,
+        '--servers',
+        String(nodes),
+        '--logs',
+        '1',
+        '--repo',
+        'file:///REPO',
+        ...flags,
+      );
   onTestFinished(() => sandbox.down());
   return { sandbox };
 }

@@ -6,8 +6,10 @@ import { installedPackages, writeBundles } from '../../../.build/bundle.js';
 
 const ROOT = new URL('../../..', import.meta.url).pathname;
 
+type Constants = Readonly<Record<string, Readonly<Record<string, number>>>>;
+
 /** The intervals and cache sizes that no flag sets, by source file, with their values in the soak test. */
-const SHORTENED: Readonly<Record<string, Readonly<Record<string, number>>>> = {
+const SHORTENED: Constants = {
   'core/codec/chain.ts': { SEGMENTS_REMEMBERED: 8 },
   'core/codec/descriptor.ts': { NEIGHBOURS: 8 },
   'core/codec/remembered.ts': { REMEMBERED: 8, USES_BEFORE_COMPILING: 1 },
@@ -25,30 +27,30 @@ const SHORTENED: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   'repository/signed/signedRepository.ts': { PLACES: 256 },
 };
 
-/** Builds vlog-dr with those values, and returns its launcher. The build ends with the test. */
-export async function buildShortened(): Promise<string> {
+/** Builds vlog-dr with other values for some constants, and returns its launcher. The build ends with the test. */
+export async function buildShortened(constants = SHORTENED): Promise<string> {
   // Inside the checkout, the bundle finds the libraries.
   await mkdir(join(ROOT, '.cache'), { recursive: true });
   const dir = await mkdtemp(join(ROOT, '.cache', 'soak-'));
   onTestFinished(() => rm(dir, { recursive: true }));
   for (const part of ['bin', 'dist', 'playbooks', 'package.json'])
     await cp(join(ROOT, part), join(dir, part), { recursive: true });
-  const options = { ...installedPackages.options, plugins: [shortening] };
+  const options = { ...installedPackages.options, plugins: [shortening(constants)] };
   await writeBundles(join(dir, 'dist/bundle'), { options });
   return join(dir, 'bin/vlog-dr.js');
 }
 
-const shortening: Plugin = {
+const shortening = (constants: Constants): Plugin => ({
   name: 'shortening',
   setup: ({ onLoad }) =>
     onLoad({ filter: /\.ts$/ }, async ({ path }) => ({
-      contents: shorten(path, await readFile(path, 'utf8')),
+      contents: shorten(constants, path, await readFile(path, 'utf8')),
       loader: 'ts',
     })),
-};
+});
 
-function shorten(path: string, source: string): string {
-  return Object.entries(SHORTENED[relative(join(ROOT, 'src'), path)] ?? {}).reduce((text, [name, value]) => {
+function shorten(constants: Constants, path: string, source: string): string {
+  return Object.entries(constants[relative(join(ROOT, 'src'), path)] ?? {}).reduce((text, [name, value]) => {
     const definition = new RegExp(`(?<=const ${name} = ).*(?=;)`);
     if (!definition.test(text)) throw new Error(`${path} no longer defines ${name}`);
     return text.replace(definition, String(value));

@@ -1,0 +1,70 @@
+import { cp, rename, rm } from 'node:fs/promises';
+import type { RestateCase, RestateLab } from './restateLab.ts';
+
+/** Returns the node that has a replica of partition 0 without leading it. */
+async function findFollower({ sandbox }: RestateLab): Promise<string> {
+  await sandbox.settled();
+  const { leader, currentReplicaSet } = (await sandbox.cluster.partitions()).find(
+    ({ partitionId }) => partitionId === 0,
+  );
+  const nodes = [...(await sandbox.idsByName())];
+  return nodes.find(([, id]) => id !== leader.id && currentReplicaSet.includes(id))[0];
+}
+
+/** Accidents of the partitions, and of their snapshots. */
+export const PARTITION_CASES: readonly RestateCase[] = [
+  {
+    accident: 'a replica loses its partition store after an expiry rule has deleted the snapshots',
+    codes: ['PARTITION_UNDER_REPLICATED', 'PARTITION_SNAPSHOT_MISSING'],
+    nodes: 3,
+    programs: ['s3'],
+    cause: async (lab) => {
+      await lab.trimLog();
+      await lab.deleteSnapshots();
+      const name = await findFollower(lab);
+      await lab.must(`sandbox kill ${name}`);
+      await rm(lab.file('data', name, name, 'db'), { recursive: true });
+      await lab.must(`sandbox start ${name}`);
+      await lab.awaitProblem('PARTITION_UNDER_REPLICATED');
+    },
+  },
+  {
+    accident: 'the only node restarts without its worker role',
+    codes: ['PARTITION_UNUSABLE'],
+    cause: async (lab) => {
+      await lab.must('sandbox kill n1');
+      await lab.configureNode('n1', (settings) => settings.replace('"worker",', ''));
+      await lab.must('sandbox start n1');
+      await lab.awaitProblem('PARTITION_UNUSABLE');
+    },
+    tasks: [
+      [
+        /Start the partition's nodes/,
+        async (lab) => {
+          await lab.must('sandbox kill n1');
+          await lab.configureNode('n1', (settings) => settings.replace('roles = [', 'roles = ["worker",'));
+          await lab.start('n1');
+        },
+      ],
+    ],
+  },
+  {
+    accident: 'the log-store is put back from an older copy than the partition store',
+    codes: ['PARTITION_BROKEN'],
+    cause: async (lab) => {
+      const directory = lab.file('data', 'n1', 'n1');
+      await lab.sandbox.stop('n1');
+      await cp(directory, lab.file('image'), { recursive: true });
+      await lab.start('n1');
+      await lab.must('backup --data');
+      await lab.sandbox.stop('n1');
+      await rm(lab.file('image', 'db'), { recursive: true });
+      await rename(`${directory}/db`, lab.file('image', 'db'));
+      await rm(directory, { recursive: true });
+      await rename(lab.file('image'), directory);
+      await lab.must('sandbox start n1');
+      await lab.awaitProblem('PARTITION_BROKEN');
+    },
+    tasks: [[/restore the moment that the finding names/, (lab, screen) => lab.restoreNamedMoment(screen)]],
+  },
+];
