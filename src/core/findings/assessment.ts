@@ -233,8 +233,6 @@ export const assessmentSchema = z.object({
   archive: archiveReportSchema
     .extend({
       checkedAt: z.number(),
-      /** When the older objects were last listed, if the assessment relied on the catalogue for them. */
-      olderCheckedAt: z.number().exactOptional(),
       lagSeconds: z.number(),
     })
     .exactOptional(),

@@ -49,10 +49,7 @@ export const archiveReportSchema = z.object({
   restorable: z.array(z.object({ history: z.number(), from: z.number(), until: z.number() })),
   /** When the objects of these ranges were listed. */
   checkedAt: z.number().exactOptional(),
-  /**
-   * Present if the objects that only older moments need were not listed again: when the follower listed
-   * them, by its own clock.
-   */
+  /** When the older objects were last listed, if the report relies on a saved summary of them. */
   olderCheckedAt: z.number().exactOptional(),
   problems: z.array(archiveProblemSchema),
 });

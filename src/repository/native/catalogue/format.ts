@@ -40,6 +40,8 @@ const catalogueSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('catalogue'),
   key: z.string(),
+  /** The repository's URL. A copy of the repository may lack objects that the original has. */
+  repository: z.string(),
   /** When the listing began that the catalogue summarises. */
   listedAt: timeSchema,
   periods: z.array(periodPageSchema),

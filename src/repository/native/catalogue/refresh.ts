@@ -35,7 +35,12 @@ export async function refreshCatalogue(
   const survey = await surveyData(location, limits, signal);
   const known = rereadsIndexes ? [] : (previous?.catalogue?.periods ?? []);
   const periods = await surveyPeriods(location, known, limits, signal);
-  const catalogue = { listedAt: Math.floor(now), loglets: survey.loglets, periods };
+  const catalogue = {
+    repository: location.repository.url,
+    listedAt: Math.floor(now),
+    loglets: survey.loglets,
+    periods,
+  };
   const wasEmpty =
     previous === undefined || (previous.catalogue !== undefined && isEmpty(previous.catalogue));
   if (!wasEmpty || !isEmpty(catalogue)) await writeCatalogue(location, catalogue, previous);

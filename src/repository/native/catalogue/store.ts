@@ -17,7 +17,7 @@ import {
 
 export interface StoredCatalogue {
   readonly key: string;
-  /** Absent if it is unreadable. An older one is no substitute, because it may be known to be wrong. */
+  /** Absent if it is unreadable or was copied here. An older one is no substitute, because it may be known to be wrong. */
   readonly catalogue: Catalogue | undefined;
 }
 
@@ -34,7 +34,10 @@ export async function readCatalogue(
       () => readObject(repository, key, (bytes) => decodeCatalogue(key, bytes)),
       'denied',
     );
-    return { key, catalogue: found?.ok ? found.value : undefined };
+    return {
+      key,
+      catalogue: found?.ok && found.value.repository === repository.url ? found.value : undefined,
+    };
   }
   return undefined;
 }

@@ -4,10 +4,11 @@ import { ContentReader } from '../../../../src/engines/common/follow/checks/cont
 import { Archiver } from '../../../../src/engines/native/archive/archiver.ts';
 import { DataCheck } from '../../../../src/repository/checks/dataCheck.ts';
 import { KnownDamage, reportDamage } from '../../../../src/repository/checks/knownDamage.ts';
-import { readCatalogue } from '../../../../src/repository/native/catalogue/store.ts';
+import { readCatalogue, withCatalogue } from '../../../../src/repository/native/catalogue/store.ts';
 import { logletOfKey, objectOfKey } from '../../../../src/repository/native/data/format.ts';
 import { reportArchive } from '../../../../src/repository/native/moments/check.ts';
 import { listHeldSpans, listLoglet } from '../../../../src/repository/native/moments/stored.ts';
+import { withMethods } from '../../../../src/system/ports.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { SMALL_PAGES, startAgedSite } from '../../../support/agedSite.ts';
 import { CLUSTER_ID, payloads } from '../../../support/cluster.ts';
@@ -108,6 +109,13 @@ test.each([
   await pass(aged);
   expect(await aged.site.codes()).toContain('ARCHIVE_DAMAGED');
   await aged.expectTrueReport();
+});
+
+test('a copy of the repository is not judged by the catalogue of the original', async () => {
+  const aged = await startCatalogued();
+  await aged.remove([aged.objects[50]]);
+  const repository = withCatalogue(withMethods(aged.repository, { url: 'memory:copy' }), aged.clock);
+  expect((await reportArchive({ repository, clusterId: CLUSTER_ID })).archive.problems).toHaveLength(1);
 });
 
 test('a restore does not believe the catalogue', async () => {
