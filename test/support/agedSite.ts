@@ -5,7 +5,8 @@ import { GRACE_MS } from '../../src/engines/native/backup/pruneData.ts';
 import { preparePointBackup } from '../../src/engines/native/backup/repairData.ts';
 import { CATALOGUE_LIMITS, refreshCatalogue } from '../../src/repository/native/catalogue/refresh.ts';
 import { withCatalogue } from '../../src/repository/native/catalogue/store.ts';
-import { applyPeriodPrune, planMomentsPrune } from '../../src/repository/native/moments/prune.ts';
+import { applyPeriodPrune } from '../../src/repository/native/moments/prune.ts';
+import { planAllMomentsPrune } from '../../src/repository/native/moments/retention.ts';
 import { toArray } from '../../src/system/concurrency.ts';
 import { agedText, ageNativeArchive, runUpkeep } from './agedArchive.ts';
 import { connectTo, MeteredRepository, PagedStore } from './restate/aged/bucket.ts';
@@ -28,7 +29,7 @@ export async function startAgedSite(periods: number, { limits = SMALL_PAGES, wra
   const openView = () => archive.withRepository(withCatalogue(repository, clock));
   const planPrune = async (keepMs = Infinity) => {
     const view = openView();
-    const moments = await toArray(planMomentsPrune(view, { now: clock.now(), keepMs }));
+    const moments = await toArray(planAllMomentsPrune(view, { now: clock.now(), keepMs }));
     const retention = { keep: 1, moments, storedBefore: clock.now() - GRACE_MS };
     return { moments, plan: await planPruneBackups(site.open().cluster, retention, view) };
   };

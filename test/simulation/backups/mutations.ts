@@ -36,8 +36,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'backup: a gap counts as missing for ever',
-    'const missing = gaps.flatMap((span) => without(span, work.gaps));',
-    'const missing = gaps;',
+    'const missing = gaps.flatMap((span) => without(span, [...work.gaps, ...pages]));',
+    'const missing = gaps.flatMap((span) => without(span, pages));',
   ),
   mutation('backup: a restored chain forgets its gaps', 'const lost = log.gaps;', 'const lost = undefined;'),
   mutation(

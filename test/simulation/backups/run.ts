@@ -14,8 +14,11 @@ import { Site } from './site.ts';
 import { runSites } from './sites/run.ts';
 import { BackupWorld } from './world.ts';
 
-/** `backups` follows one cluster at a time. In `sites`, several clusters share the repository. */
-export const BACKUP_PROFILES = ['backups', 'sites'];
+/**
+ * `backups` follows one cluster at a time. In `sites`, several clusters share the repository. `aged` catalogues
+ * and merges the archive in every seed, which `backups` does in every tenth.
+ */
+export const BACKUP_PROFILES = ['backups', 'sites', 'aged'];
 const EVENT_LIMIT = 200_000;
 
 interface BackupRun extends RunReport {
@@ -29,7 +32,8 @@ export async function runBackupSeed(
   { told = false, profile = 'backups' } = {},
 ): Promise<BackupRun> {
   const hasSeveralSites = profile === 'sites';
-  const world = new BackupWorld(seed, told, { hasSeveralSites });
+  const isAged = profile === 'aged' || (profile === 'backups' && seed % 10 === 8);
+  const world = new BackupWorld(seed, told, { hasSeveralSites, isAged });
   const { scheduler, outcomes, violations, story } = world;
   try {
     await scheduler.drive(() => (hasSeveralSites ? runSites : live)(world), EVENT_LIMIT);

@@ -45,7 +45,7 @@ export class BackupWorld {
   readonly #seed: number;
   #processes = 0;
 
-  constructor(seed: number, told: boolean, { hasSeveralSites = false } = {}) {
+  constructor(seed: number, told: boolean, { hasSeveralSites = false, isAged = false } = {}) {
     this.#seed = seed;
     this.scheduler = new Scheduler(new Rng(seed, 'order'));
     this.story = new Story(this.scheduler, told);
@@ -64,14 +64,14 @@ export class BackupWorld {
     this.servers = this.rng.between(3, 5);
     this.durability = { kind: this.rng.pick(['all', 'majority'] as const) };
     this.objectBytes = this.rng.pick([30, 80, 1_000]);
-    this.hasTroubledLog = !hasSeveralSites && [0, 27].includes(seed % 30);
+    this.hasTroubledLog = !hasSeveralSites && !isAged && [0, 27].includes(seed % 30);
     if (this.hasTroubledLog) {
       // The troubled log needs servers of its own.
       this.logIds = ['log1', 'log2', 'log3'].map(logId);
       this.servers = 4;
       this.durability = { kind: 'all' };
     }
-    this.isAged = !hasSeveralSites && seed % 10 === 8;
+    this.isAged = isAged;
     if (this.isAged) {
       this.periodMs = 300;
       this.keepMs = this.rng.pick([300, 6_000, 600_000]);

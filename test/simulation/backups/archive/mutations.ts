@@ -1,6 +1,8 @@
 import type { Mutation } from '../../mutation.ts';
 import { mutation } from '../mutations.ts';
 
+const aged: typeof mutation = (...args) => ({ ...mutation(...args), profiles: ['aged'] });
+
 /** Bugs that each break one rule of the continuous archive. */
 export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
   mutation(
@@ -98,14 +100,14 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
     'await readPausedLog(this.#watch, log, collected);',
     '',
   ),
-  mutation(
+  aged(
     'aged: merged objects are deleted without a read of their replacement',
     'await archive.filterHeldBy(superseded, superseded.by, superseded.objects)',
     'superseded.objects',
   ),
-  mutation('aged: the catalogue hides that a prune has deleted objects', '!starts.has(from)', 'false'),
-  mutation('aged: the catalogue hides that periods have expired', '!hasEarlier || !hasLater', 'false'),
-  mutation(
+  aged('aged: the catalogue hides that a prune has deleted objects', '!starts.has(from)', 'false'),
+  aged('aged: the catalogue hides that periods have expired', '!hasEarlier || !hasLater', 'false'),
+  aged(
     'aged: a merge repeats the entries of overlapping objects',
     'entry.position >= next && entry.position < to',
     'true',
