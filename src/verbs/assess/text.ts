@@ -184,17 +184,17 @@ function ifAllIsLost({ restorePoint, archive }: Assessment): string {
  * is gone.
  */
 function withoutCommand({ logServers, cluster, findings }: Assessment): string {
-  const silent = logServers.find(({ state }) => state === 'unreachable');
+  const down = logServers.find(({ state }) => state === 'unreachable');
   const worst = findings.find(({ severity }) => severity !== 'info');
   if (cluster.engine === 'native' && worst?.code === 'ARCHIVE_DAMAGED')
     return (
       'start the follower with --data if it is not running, and let it upload the entries again. If the ' +
       'LogServers no longer have them, put the object back from an earlier version or a replica of the bucket.'
     );
-  if (silent === undefined) return adviseRemedy(findings);
+  if (down === undefined) return adviseRemedy(findings);
   const playbook = findings.find((one) => one.playbook !== null)?.playbook ?? null;
   const leads = playbook === null ? '' : ` (playbook ${playbook})`;
-  const ifLost = cluster.engine === 'native' ? ` ${adviseIfLost(silent.id, findings)}` : '';
+  const ifLost = cluster.engine === 'native' ? ` ${adviseIfLost(down.id, findings)}` : '';
   return `bring back the servers named above, and assess again${leads}.${ifLost}`;
 }
 
