@@ -86,6 +86,7 @@ jobs:
           - native
           - restate-1
           - restate-2
+          - remedies
           - hosts
           - site-1
           - site-2

@@ -278,7 +278,7 @@ async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promi
     if (!isPortError(error)) throw error;
     throw refusal('E_UNREACHABLE', {
       message: `${server.serverId} is unreachable, and might already hold log ${logId}.`,
-      hint: 'Start the server, or exclude it by name if it cannot hold any data of this log.',
+      hint: 'Start the server. If it is permanently lost, retire it, and remove it from the configuration.',
       cause: error,
     });
   }

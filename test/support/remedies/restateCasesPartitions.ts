@@ -11,6 +11,12 @@ async function findFollower({ sandbox }: RestateLab): Promise<string> {
   return nodes.find(([, id]) => id !== leader.id && currentReplicaSet.includes(id))[0];
 }
 
+function editSnapshotUrl(lab: RestateLab, from: string, to: string): Promise<unknown> {
+  return lab.configure(({ partitionSnapshots }) => {
+    partitionSnapshots.url = partitionSnapshots.url.replace(from, to);
+  });
+}
+
 /** Accidents of the partitions, and of their snapshots. */
 export const PARTITION_CASES: readonly RestateCase[] = [
   {
@@ -27,6 +33,16 @@ export const PARTITION_CASES: readonly RestateCase[] = [
       await lab.must(`sandbox start ${name}`);
       await lab.awaitProblem('PARTITION_UNDER_REPLICATED');
     },
+  },
+  {
+    accident: 'the configuration names a wrong bucket for the snapshots of a trimmed log',
+    codes: ['PARTITION_SNAPSHOTS_UNCHECKED'],
+    programs: ['s3'],
+    cause: async (lab) => {
+      await lab.trimLog();
+      await editSnapshotUrl(lab, 's3://', 's3://wrong-');
+    },
+    tasks: [[/`partitionSnapshots`/, (lab) => editSnapshotUrl(lab, 's3://wrong-', 's3://')]],
   },
   {
     accident: 'the only node restarts without its worker role',
