@@ -14,7 +14,7 @@ import {
   PERIODS_PER_DAY,
   runUpkeep,
 } from '../test/support/agedArchive.ts';
-import { connectTo, MeteredRepository } from '../test/support/restate/aged/bucket.ts';
+import { connectTo, MeteredRepository } from '../test/support/meteredBucket.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, LOG } from './harness/cluster.ts';
 import { CountingS3, type Counts } from './harness/countingS3.ts';

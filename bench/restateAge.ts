@@ -2,7 +2,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { compileTemporarily } from '../.build/compile.js';
-import { connectTo, PagedStore } from '../test/support/restate/aged/bucket.ts';
+import { connectTo, PagedStore } from '../test/support/meteredBucket.ts';
 import { ageArchive } from '../test/support/restate/aged/generate.ts';
 import { WORK } from '../test/support/restate/aged/work.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { PagedStore } from '../../test/support/restate/aged/bucket.ts';
+import { PagedStore } from '../../test/support/meteredBucket.ts';
 import type { Setting } from './benchmark.ts';
 
 export interface Counts {

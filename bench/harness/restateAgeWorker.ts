@@ -1,4 +1,4 @@
-import type { Cost, Method, Transport } from '../../test/support/restate/aged/bucket.ts';
+import type { Cost, Method, Transport } from '../../test/support/meteredBucket.ts';
 import { SteadySite } from '../../test/support/restate/aged/site.ts';
 import { WORK } from '../../test/support/restate/aged/work.ts';
 import { readPeakMegabytes } from './processUsage.ts';

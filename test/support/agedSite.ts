@@ -9,7 +9,7 @@ import { applyPeriodPrune } from '../../src/repository/native/moments/prune.ts';
 import { planAllMomentsPrune } from '../../src/repository/native/moments/retention.ts';
 import { toArray } from '../../src/system/concurrency.ts';
 import { agedText, ageNativeArchive, runUpkeep } from './agedArchive.ts';
-import { connectTo, MeteredRepository, PagedStore } from './restate/aged/bucket.ts';
+import { connectTo, MeteredRepository, PagedStore } from './meteredBucket.ts';
 import { RestoredSite } from './restoredSite.ts';
 import { VirtualClock } from './virtualClock.ts';
 

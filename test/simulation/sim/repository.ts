@@ -1,4 +1,4 @@
-import { isInRange } from '../../../src/repository/keyRange.ts';
+import type { KeyRange } from '../../../src/repository/keyRange.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { failure, type Network } from './network.ts';
@@ -26,7 +26,7 @@ export class SimRepository {
   /** Damages the newest object under a prefix. */
   async damage(prefix: string, rot: Rot): Promise<string | undefined> {
     const keys: string[] = [];
-    for await (const key of this.objects.list(prefix)) if (key.includes('/logs/')) keys.push(key);
+    for await (const key of this.objects.list(prefix, range)) if (key.includes('/logs/')) keys.push(key);
     const key = keys.at(-1);
     const bytes = key === undefined ? undefined : await this.objects.get(key);
     if (key === undefined || bytes === undefined) return undefined;
@@ -74,8 +74,7 @@ export class SimRepository {
       putIfAbsent: (key, bytes) => call(`putIfAbsent ${key}`, () => this.#putIfAbsent(key, bytes)),
       put: (key, bytes) => call(`put ${key}`, () => objects.put(key, bytes)),
       get: (key) => call(`get ${key}`, () => this.#get(key)),
-      list: (prefix, range) =>
-        listed(() => call(`list ${prefix}`, () => this.#keys(prefix).filter((key) => isInRange(key, range)))),
+      list: (prefix, range) => listed(() => call(`list ${prefix}`, () => this.#keys(prefix, range))),
       delete: (key) => call(`delete ${key}`, () => objects.delete(key)),
       probe: () => call('probe', () => this.#probe()),
       close: async () => {},
@@ -93,9 +92,9 @@ export class SimRepository {
     return 'created';
   }
 
-  async #keys(prefix: string): Promise<string[]> {
+  async #keys(prefix: string, range?: KeyRange): Promise<string[]> {
     const keys: string[] = [];
-    for await (const key of this.objects.list(prefix)) if (!this.#hidden.has(key)) keys.push(key);
+    for await (const key of this.objects.list(prefix, range)) if (!this.#hidden.has(key)) keys.push(key);
     return keys;
   }
 

@@ -6,7 +6,7 @@ import { ArchiveCheck, findUsableBase } from '../../../src/repository/restate/re
 import { listChunksFrom } from '../../../src/repository/restate/records/chunkListing.ts';
 import { OutlineCache } from '../../../src/repository/restate/records/outlines.ts';
 import { saveListing } from '../../../src/repository/restate/records/savedListing.ts';
-import { type Cost, connectTo, PagedStore } from '../../support/restate/aged/bucket.ts';
+import { type Cost, connectTo, PagedStore } from '../../support/meteredBucket.ts';
 import { ageArchive } from '../../support/restate/aged/generate.ts';
 import { SteadySite } from '../../support/restate/aged/site.ts';
 import { WORK } from '../../support/restate/aged/work.ts';

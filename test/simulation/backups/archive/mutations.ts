@@ -48,8 +48,8 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'archive: a period gets its index before its entries are stored',
-    'await storeRuns(archive, period.runs);',
-    'storeRuns(archive, period.runs).catch(() => {});',
+    'await storeRuns(archive, period.runs, bookmarks);',
+    'storeRuns(archive, period.runs, bookmarks).catch(() => {});',
   ),
   mutation(
     'archive: the batches of a killed follower are discarded',

@@ -3,9 +3,9 @@ import { takeBase } from '../../../../src/engines/restate/backup/base.ts';
 import { requireBackups } from '../../../../src/engines/restate/connection.ts';
 import { RecordArchive } from '../../../../src/repository/restate/records/recordArchive.ts';
 import { encodeRun } from '../../../../src/repository/restate/records/runs.ts';
+import { connectTo, type PagedStore } from '../../meteredBucket.ts';
 import { emptyHistory } from '../../restateRecords.ts';
 import { FINGERPRINT } from '../evidence.ts';
-import { connectTo, type PagedStore } from './bucket.ts';
 import { BEGAN_AT, listRecords, type SiteState, SteadySite } from './site.ts';
 
 const COMPACT_EVERY_MS = 5 * 60_000;

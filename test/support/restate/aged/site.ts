@@ -10,9 +10,9 @@ import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { MachineClock, TrueTime } from '../../../model/time.ts';
 import { Rng, ulidAt } from '../../../simulation/sim/rng.ts';
+import { MeteredRepository, type Transport } from '../../meteredBucket.ts';
 import { copy, FINGERPRINT, REPLICATION, segment } from '../evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../standingCluster.ts';
-import { MeteredRepository, type Transport } from './bucket.ts';
 
 export const BEGAN_AT = 1_700_000_000_000;
 const RECORD_EVERY_MS = 60_000;

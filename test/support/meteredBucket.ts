@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
-import { choosePageSize, isBeyond, type KeyRange } from '../../../../src/repository/keyRange.ts';
-import type { Repository, RepositoryGuarantees } from '../../../../src/repository/repository.ts';
-import type { Clock } from '../../../../src/system/ports.ts';
+import { choosePageSize, isBeyond, type KeyRange } from '../../src/repository/keyRange.ts';
+import type { Repository, RepositoryGuarantees } from '../../src/repository/repository.ts';
+import type { Clock } from '../../src/system/ports.ts';
 
 /** An object store in memory. Each call stands for one request. */
 export class PagedStore {
