@@ -35,6 +35,7 @@ export async function runAgedRound(history: History): Promise<void> {
   for (let step = rng.between(10, 16); step > 0; step -= 1) {
     await appendToAll(history);
     if (rng.chance(0.3)) running.push(runActivity(history, rng.pick(ACTIVITIES), rng.next() * 300));
+    if (rng.chance(0.2)) await world.attempt(storeOverlap(history));
     if (rng.chance(0.25)) rng.pick(followers).armFault(WRITES);
     if (rng.chance(0.1) && (await readCatalogue(site.open().archive))) site.bucket.spoilOne(/catalogue/);
     await world.sleep(400);
@@ -55,6 +56,18 @@ export async function runAgedRound(history: History): Promise<void> {
   await checkLag(history, followers);
   await restoreMoment(history, site.bucket.copy(), { to: 'latest', promisedAt });
   for (const claim of rng.some(history.points, 1)) await restoreCluster(world, site.bucket.copy(), claim);
+}
+
+/** Two writers that race may divide the same entries into different objects. */
+async function storeOverlap({ world, site }: History): Promise<void> {
+  const { archive } = site.open();
+  const logId = world.rng.pick(world.logIds);
+  for (const [logletId, { objects }] of await listStored(archive, logId)) {
+    const [first, second] = objects.slice(-2);
+    if (second === undefined || first.to !== second.from) continue;
+    const entries = await Promise.all([first, second].map((one) => archive.readObject(logId, logletId, one)));
+    await archive.putObject(logId, logletId, entries.flat().slice(1));
+  }
 }
 
 async function checkCatalogue({ world, site }: History): Promise<void> {

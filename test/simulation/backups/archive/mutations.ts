@@ -64,8 +64,8 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
   mutation('archive: a wrong clock dates the moments', 'candidates.find(agrees) ?? stored', 'own'),
   mutation(
     'archive: a prune ignores the moments',
-    'smallest(momentsFrom, points?.from ?? NEVER)',
-    'points?.from ?? NEVER',
+    'smallest(momentsFrom?.(logId) ?? NEVER, ofPoints?.from ?? NEVER)',
+    'ofPoints?.from ?? NEVER',
   ),
   mutation(
     'archive: moments expire with their batches',
