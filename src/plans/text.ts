@@ -155,3 +155,7 @@ export function withTarget(text: string, target: string): string {
   const [title, ...rest] = text.split('\n');
   return [title, `Target MetaStore: ${target}`, ...rest].join('\n');
 }
+
+/** The way without loss if servers answer, but with a new disk or an older copy of their data. */
+export const RETURN_TO_DISKS =
+  'if the disks with the missing entries still exist, start their servers with them, and plan again.';

@@ -7,17 +7,21 @@ import type { AssessedServer, Assessment } from './assessment.ts';
 
 const NO_ACCESS = 'no access';
 
-export function nameMetaStoreHealth({ health, isUnusable }: Assessment['metaStore']): string {
-  return isUnusable ? NO_ACCESS : health;
+export function nameMetaStoreHealth({ metaStore: { health, isUnusable }, findings }: Assessment): string {
+  if (isUnusable) return NO_ACCESS;
+  const mayBeIntact = findings.some(
+    ({ code }) => code === 'METASTORE_UNREACHABLE' || code === 'METASTORE_SPLIT',
+  );
+  return health === 'lost' && mayBeIntact ? 'unavailable' : health;
 }
 
 export function nameMemberState(
   { state, obstacle }: Assessment['metaStore']['members'][number],
-  { isUnusable, members }: Assessment['metaStore'],
+  { isUnusable, kind }: Assessment['metaStore'],
 ): 'reachable' | 'unreachable' | typeof NO_ACCESS {
   if (state === 'ok') return 'reachable';
   // Only etcd and ZooKeeper give a reason for each member.
-  const isRefused = isUnusable && members.every((member) => member.obstacle === undefined);
+  const isRefused = isUnusable && kind !== 'etcd' && kind !== 'zookeeper';
   return obstacle !== undefined || isRefused ? NO_ACCESS : state;
 }
 

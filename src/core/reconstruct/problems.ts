@@ -333,7 +333,7 @@ function sealProblems({ tip, last }: EndOfChain): LogProblem[] {
       kind: 'not sealable',
       weighs: 'unproven',
       message:
-        `Segment ${tip.index} cannot be sealed, because unreachable servers may hold the only ` +
+        `Segment ${tip.index} cannot be sealed, because unavailable disks may hold the only ` +
         `copies of acknowledged entries. The entries below ${last.tailAcceptingLoss} on the ` +
         'reachable servers are kept. Nothing is known about later positions.',
       wouldSettle: last.wouldSettle,

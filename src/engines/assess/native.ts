@@ -93,6 +93,9 @@ export async function assessNative(
   ];
   findings.push(...(reads?.report(findings) ?? []));
   findings.push(...findArchiveProblems(archived, findings));
+  // An outdated chain does not say which of the backed-up entries belong to the log.
+  const stale = findings.filter(({ code }) => code === 'METASTORE_STALE').flatMap(({ logId }) => logId ?? []);
+  for (const logId of stale) data.delete(logId);
   const report = buildReport({
     cluster: { id: cluster.clusterId, name: cluster.name },
     takenAt,
@@ -110,7 +113,9 @@ export async function assessNative(
   const isUnexamined =
     state.logs.some(({ register }) => register === undefined) && archived?.newest === undefined;
   const ifAllLost =
-    isUnread || isUnexamined ? undefined : estimateTotalLoss(newest ? { newest } : archived, report.logs);
+    isUnread || isUnexamined || stale.length > 0
+      ? undefined
+      : estimateTotalLoss(newest ? { newest } : archived, report.logs);
   return { ...report, ...point, ...tested, ...omitUndefined({ archive: archived?.report, ifAllLost }) };
 }
 

@@ -204,7 +204,7 @@ function memoryText({ metaStore, logServers }: Assessment, isVerbose: boolean): 
   );
 }
 
-function partitionsText({ partitions = [] }: Assessment): string[] {
+function partitionsText({ partitions = [], metaStore }: Assessment): string[] {
   if (partitions.length === 0) return [];
   const idsWhere = (isSo: (one: (typeof partitions)[number]) => boolean) =>
     partitions.filter(isSo).map(({ id }) => `${id}`);
@@ -217,6 +217,7 @@ function partitionsText({ partitions = [] }: Assessment): string[] {
   const well = partitions.length - leaderless.length - stuck.length - unknown.length;
   const sentences = listOf(
     `${well} of ${partitions.length} ${isAsked ? 'answer calls' : 'have a leader'}`,
+    !isAsked && metaStore.health === 'lost' && 'this may be out of date',
     leaderless.length > 0 && `no leader for ${partitionsIn(leaderless)}`,
     short.length > 0 && `too few working replicas of ${partitionsIn(short)}`,
     stuck.length > 0 && `no answer from ${partitionsIn(stuck)}`,

@@ -42,7 +42,8 @@ export function logText(log: AssessedLog, assessment: Assessment, hasPicture: bo
     ...(hasPicture ? pictureText(logPicture(log, assessment)) : []),
     ...segmentsText(log, assessment),
     ...marginText(log),
-    ...lossText(log, assessment.cluster.engine),
+    // For Restate, only `verify` checks that every record exists.
+    ...lossText(log, assessment.cluster.engine === 'native' && !isRolledBack),
     data !== null &&
       `  Entries in the repository: ${held}; ${data.whole} of ${plural(segments.length, 'segment')} complete.`,
     ...rebuildText(log),
@@ -151,7 +152,7 @@ function marginText({ segments, unsealableAfterLossOf }: AssessedLog): string[] 
   return folded(`The last segment becomes unsealable if ${causes.join(', or if ')}.`, '  ');
 }
 
-function lossText({ loss }: AssessedLog, engine: Assessment['cluster']['engine']): string[] {
+function lossText({ loss }: AssessedLog, isExhaustive: boolean): string[] {
   const silent = loss.possiblyLost.filter((one) => one.to !== undefined);
   const beyond = loss.possiblyLost.filter((one) => one.to === undefined);
   const lines = listOf(
@@ -161,8 +162,7 @@ function lossText({ loss }: AssessedLog, engine: Assessment['cluster']['engine']
     loss.unknownOutcomeResolved.length > 0 &&
       `  Kept, although possibly never acknowledged: ${intervals(loss.unknownOutcomeResolved)}`,
   );
-  // For Restate, do not claim that nothing is lost: only `verify` checks that every record exists.
-  return lines.length > 0 || engine === 'restate' ? lines : ['  Nothing is lost.'];
+  return lines.length > 0 || !isExhaustive ? lines : ['  Nothing is lost.'];
 }
 
 function rebuildText({ ifMetaStoreLost, chainFrom }: AssessedLog): string[] {

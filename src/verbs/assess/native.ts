@@ -104,11 +104,14 @@ function nextStep(cluster: Cluster, state: ClusterState, findings: readonly Find
     const command = severityOf(finding) === 'info' ? null : commandFor(finding);
     return command === null ? [] : [{ finding, command }];
   });
+  // The repository may have the entries, so their loss is not accepted until it has been examined.
+  const mayAcceptLoss = findings.every(({ code }) => code !== 'REPOSITORY_UNREACHABLE');
   for (const [verb, helps, flag] of ORDER) {
     const tried = new Set<string>();
     for (const proposal of proposals) {
       const { finding, command } = proposal;
       if (command.verb !== verb || (flag !== undefined && !command.args.includes(flag))) continue;
+      if (!mayAcceptLoss && command.args.includes('--accept-loss')) continue;
       if (tried.has(command.args.join())) continue;
       tried.add(command.args.join());
       if (helps(cluster, state, proposal))

@@ -168,6 +168,8 @@ export function nextAfterAssess(assessment: Assessment): string {
   const playbook =
     next.playbook === null || next.command.verb === 'playbook run' ? '' : ` (playbook ${next.playbook})`;
   const command = `\`${next.command}\`${playbook}`;
+  if (next.command.args.includes('--accept-loss'))
+    return `if an old disk has the lost entries, start its server with it. To give them up instead: ${command}`;
   const remedy = isDiagnostic(next.command) ? findRemedy(next.because) : undefined;
   if (remedy !== undefined) return `\`${next.command}\` shows the details. ${remedy}${playbook}`;
   // Making more copies of the surviving data helps, but does not fix a problem that needs the unreachable

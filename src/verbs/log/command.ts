@@ -186,10 +186,10 @@ export const logExportCommand: Command<App, 'log export'> = async (app, [name = 
   const { cluster } = await app.connect();
   const stopped = await Promise.all(options.texts('fromDataDir').map(app.openDataDir));
   const written: ExportSummary = { entries: 0, missing: [] };
-  const { held, lines } =
+  const { held, lines, advice } =
     loglet === undefined
       ? await openLaterEntries(cluster, logId, written)
-      : await openExport(cluster, { logId, logletId: loglet, stopped }, written);
+      : { ...(await openExport(cluster, { logId, logletId: loglet, stopped }, written)), advice: undefined };
   const file = options.text('out');
   if (file === undefined) for await (const line of lines) await app.out.bytes(line);
   else await app.writeNewText(file, lines);
@@ -214,7 +214,7 @@ export const logExportCommand: Command<App, 'log export'> = async (app, [name = 
     next !== undefined && `To append them at the end of the log: \`${next}\``,
   ).join('\n');
   if (file === undefined) app.reporter.note(message);
-  else app.out.result({ logId: name, ...held, ...written, file, next }, () => message);
+  else app.out.result({ logId: name, ...held, ...written, file, next }, () => message, advice);
   return exit;
 };
 

@@ -106,6 +106,8 @@ function sizeText(bytes: number): string {
 
 export function nextAfterVerify({ verdict, problems }: Verification): Advice {
   if (verdict === 'unreachable') return nextCommand('assess');
+  // Only `assess` checks whether the repository has the lost entries.
+  if (problems.some(({ next }) => next?.args.includes('--accept-loss'))) return nextCommand('assess');
   const first = [...groupFindings(problems), ...problems].find((problem) => problem.next !== null);
   return first?.next ?? (verdict === 'ok' ? 'nothing to do.' : nextCommand('assess'));
 }

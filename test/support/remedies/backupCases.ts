@@ -59,6 +59,17 @@ export const BACKUP_CASES: readonly NativeCase[] = [
     },
   },
   {
+    accident: 'all disks are lost after a backup that is later than the restore point',
+    codes: ['CLUSTER_LOST', 'ENTRIES_ONLY_IN_REPOSITORY'],
+    cluster: ['--logs', '2'],
+    cause: async (lab) => {
+      await lab.must('restore-point create');
+      for (const log of ['1', '2']) await lab.append(5, log);
+      await lab.must('backup --data');
+      await loseEverything(lab);
+    },
+  },
+  {
     accident: 'all disks are lost after a backup of the entries',
     codes: ['ENTRIES_ONLY_IN_REPOSITORY'],
     cause: async (lab) => {

@@ -89,6 +89,8 @@ export async function followNext<Lab extends RemedyLab>(lab: Lab, remedy: Remedy
     );
     for (const consent of command.match(CONSENT) ?? [])
       if (!remedy.consents?.test(consent)) fail(`The line carries ${consent}.`);
+    if (/--accept-loss/.test(line) && !line.includes('To give them up instead'))
+      fail('The line accepts a loss without naming another way.');
     const args = shellWords(command).slice(1);
     commands.push(command);
     const output = await type([...args, '--yes', ...(await listAnswerFlags(lab, args, remedy))]);

@@ -142,6 +142,17 @@ export const BACKUP_CASES: readonly RestateCase[] = [
     },
   },
   {
+    accident: 'all disks are lost while the repository is not mounted',
+    codes: ['REPOSITORY_UNREACHABLE', 'CLUSTER_LOST'],
+    cause: async (lab) => {
+      await lab.loseAllDisks();
+      await lab.must('sandbox start n1');
+      await rename(lab.repository, `${lab.repository}.old`);
+      await lab.awaitProblem('METASTORE_LOST');
+    },
+    tasks: [[/doctor.*mount/, (lab) => rename(`${lab.repository}.old`, lab.repository)]],
+  },
+  {
     accident: 'the batch with the newest records of the archive is deleted',
     codes: ['ARCHIVE_DAMAGED'],
     cause: async (lab) => {

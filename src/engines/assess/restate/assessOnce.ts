@@ -97,6 +97,10 @@ export async function assessOnce(
   const findings = [...revised, ...(reads?.report(revised) ?? [])];
   const isUnusable =
     store.state !== 'serves' && isStoreHidden({ ...state, storeAccessFailure: store.accessFailure });
+  // If the nodes know no log, only the repository can show whether to rebuild or to restore.
+  const unread = findings.filter(({ code }) => code === 'REPOSITORY_UNREACHABLE');
+  const awaitsRepository =
+    unread.length > 0 && logs.length === 0 && findings.some(({ code }) => code === 'METASTORE_LOST');
   const assessment: Assessment = {
     cluster: {
       id: rebuilt.identity?.fingerprint.toString() ?? 'unknown',
@@ -115,6 +119,7 @@ export async function assessOnce(
     backup,
     snapshotRepository,
     ...reportFindings(findings),
+    ...(awaitsRepository && { next: reportFindings(unread).next }),
     ...(isFull(state.metaStore) && { next: null }),
     verdict: judgeCluster(state.logServers, findings),
   };

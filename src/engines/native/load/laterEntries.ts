@@ -1,5 +1,6 @@
 import { positionsIn, within, without } from '../../../core/archive.ts';
 import { findSegment } from '../../../core/chain.ts';
+import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { ascending, largest } from '../../../core/compare.ts';
 import { usageError } from '../../../core/errors.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
@@ -7,7 +8,7 @@ import type { Holding } from '../../../core/reconstruct/holdings.ts';
 import { describeRestoreAs } from '../../../core/restorePoint.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
-import { readOrigin } from '../../../repository/native/origins.ts';
+import { type Origin, readOrigin } from '../../../repository/native/origins.ts';
 import { documentRefs, findLastSnapshot } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { Cluster } from '../cluster.ts';
@@ -52,12 +53,37 @@ export async function countLaterEntries(
   return counts.filter(({ entries }) => entries > 0);
 }
 
+export function exportLaterCommand(logId: string): NextCommand {
+  return nextCommand('log export', logId, '--out', `later-${logId}.jsonl`);
+}
+
+/** The exports of later entries lead from one log to the next, in the order of their names, and then to `verify`. */
+async function adviseAfterExport(
+  source: LogArchive,
+  { logs }: Origin,
+  exported: LogId,
+): Promise<NextCommand> {
+  const ends = new Map(logs.map(({ logId, end }) => [logId, end]));
+  const later = (await source.loglets()).filter(
+    ({ logId, to }) => logId > exported && to > (ends.get(logId) ?? 0n),
+  );
+  for (const logId of new Set(later.map((loglet) => loglet.logId).sort())) {
+    const entries = await listEntriesAfter(
+      await viewWithBatches(source, logId),
+      logId,
+      ends.get(logId) ?? 0n,
+    );
+    if (entries.length > 0) return exportLaterCommand(logId);
+  }
+  return nextCommand('verify');
+}
+
 /** Opens, for `log export`, the entries that the lost cluster had backed up after the restored cut. */
 export async function openLaterEntries(
   { archive, clusterId }: Cluster,
   logId: LogId,
   written: ExportSummary,
-): Promise<{ held: Holding; lines: AsyncGenerator<string> }> {
+): Promise<{ held: Holding; lines: AsyncGenerator<string>; advice: NextCommand }> {
   const origin = archive && (await readOrigin(archive.repository, clusterId));
   if (archive === undefined || origin === undefined)
     throw usageError(
@@ -76,5 +102,6 @@ export async function openLaterEntries(
   async function* readLines(): AsyncGenerator<string> {
     for (const range of ranges) yield* displacedLines(source, range, written);
   }
-  return { held: toHolding({ ...first, ...whole }), lines: readLines() };
+  const advice = await adviseAfterExport(source, origin, logId);
+  return { held: toHolding({ ...first, ...whole }), lines: readLines(), advice };
 }

@@ -43,7 +43,8 @@ function zoneBoxes({ logServers }: Assessment): Markup[] {
   });
 }
 
-function metaStoreBox({ metaStore }: Assessment): Markup {
+function metaStoreBox(assessment: Assessment): Markup {
+  const { metaStore } = assessment;
   const { kind, health, members } = metaStore;
   const tone = ({ ok: 'good', degraded: 'warn', lost: 'bad' } as const)[health];
   // A member of a lost MetaStore may be running with no data, so it must not look healthy.
@@ -51,7 +52,7 @@ function metaStoreBox({ metaStore }: Assessment): Markup {
   const chips = members.map((member) =>
     chip(member.state === 'ok' ? running : 'bad', member.id, nameMemberState(member, metaStore)),
   );
-  return box(tone, `MetaStore (${kind}): ${nameMetaStoreHealth(metaStore)}`, chips);
+  return box(tone, `MetaStore (${kind}): ${nameMetaStoreHealth(assessment)}`, chips);
 }
 
 function backupBox({ backup: { lastVersion, behind, ageSeconds }, restorePoint }: Assessment): Markup {

@@ -7,8 +7,9 @@ import {
   nameServerState,
 } from '../../../core/findings/stateNames.ts';
 import { versionsText } from '../../../core/restate/text.ts';
-import { durationText, inflect, intervals, momentText, names } from '../../../core/text.ts';
+import { capital, durationText, inflect, intervals, momentText, names } from '../../../core/text.ts';
 import { logPicture, takingText } from '../logText.ts';
+import { nextAfterAssess } from '../text.ts';
 import { chainFigure, overviewFigure } from './figures.ts';
 import { html, inline, Markup, type Tone } from './markup.ts';
 import { STYLE } from './style.ts';
@@ -49,7 +50,7 @@ export function assessmentPage(assessment: Assessment): string {
 ${[
   overviewFigure(assessment),
   section('What is wrong', findingsTable(causes.filter((one) => one.severity !== 'info'))),
-  section('What to do next', nextSteps(assessment)),
+  section('What to do next', nextStep(assessment)),
   section(
     'The cluster',
     partsTable(assessment),
@@ -87,13 +88,9 @@ function findingsTable(causes: Assessment['causes']): Markup {
   );
 }
 
-function nextSteps({ causes, verdict }: Assessment): Markup {
-  if (verdict === 'ok') return html`<p>Nothing to do.</p>\n`;
-  const commands = causes.flatMap(({ next, severity }) =>
-    next === null || severity === 'info' ? [] : [`\`${next}\``],
-  );
-  const steps = commands.length === 0 ? ['Bring back the servers named above, and assess again.'] : commands;
-  return html`<ol>${[...new Set(steps)].map(item)}</ol>\n`;
+/** Each step depends on the result of the previous one, so the page gives only the first. */
+function nextStep(assessment: Assessment): Markup {
+  return html`<p>${inline(capital(nextAfterAssess(assessment)))}</p>\n`;
 }
 
 const HEALTH = { ok: 'good', degraded: 'warn', lost: 'bad' } as const;
@@ -114,7 +111,7 @@ function partsTable(assessment: Assessment): Markup {
     [
       [
         'MetaStore',
-        pill(HEALTH[health], nameMetaStoreHealth(metaStore)),
+        pill(HEALTH[health], nameMetaStoreHealth(assessment)),
         about.filter((one) => one !== '').join('; '),
       ],
       [

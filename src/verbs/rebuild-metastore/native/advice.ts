@@ -1,7 +1,9 @@
 import type { Typed } from '../../../cli/app.ts';
 import { sameCommand } from '../../../cli/typed.ts';
 import { consentArgs } from '../../../core/commandLine.ts';
+import { hasConsent } from '../../../core/consent.ts';
 import { type Advice, anyOfText, listed, logsText } from '../../../core/text.ts';
+import { RETURN_TO_DISKS } from '../../../plans/text.ts';
 import type { RebuildPlan } from './schema.ts';
 
 export function nextForRebuild({ logs, consent, servers }: RebuildPlan, typed: Typed): Advice | undefined {
@@ -41,7 +43,7 @@ export function nextForRebuild({ logs, consent, servers }: RebuildPlan, typed: T
   return isAnyDown ? accept : `resolve the problems above, or accept the listed risks: \`${accept}\``;
 }
 
-/** Returns `undefined` unless the plan needs a consent that the return of unreachable servers could spare. */
+/** Returns `undefined` unless the plan needs a consent that the return of servers or disks could spare. */
 export function adviseBringingBack({ logs, servers }: RebuildPlan, { command }: Typed): string | undefined {
   const silent = servers.filter(({ state }) => state === 'silent').map(({ id }) => id);
   const refused = logs.filter(({ decision }) => decision === 'refuse');
@@ -49,7 +51,9 @@ export function adviseBringingBack({ logs, servers }: RebuildPlan, { command }: 
     ({ verdict, tooLarge }) => verdict === 'contradiction' || tooLarge !== undefined,
   );
   const waiting = refused.find(({ needs }) => needs.length > 0);
-  if (silent.length === 0 || waiting === undefined || hasOtherObstacle) return undefined;
+  if (waiting === undefined || hasOtherObstacle) return undefined;
+  if (silent.length === 0)
+    return refused.some(({ needs }) => hasConsent(needs, 'accept-loss')) ? RETURN_TO_DISKS : undefined;
   const wanted = waiting.wouldSettle.length > 0 ? anyOfText(waiting.wouldSettle) : listed(silent);
   return `bring back ${wanted} (with the original disks), and plan again: \`${command}\``;
 }

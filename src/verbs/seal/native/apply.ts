@@ -14,6 +14,7 @@ import {
 import { exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { applier, type Procedure, planner } from '../../../plans/steps.ts';
+import { RETURN_TO_DISKS } from '../../../plans/text.ts';
 import { isResumed } from '../../../runs/journal.ts';
 import { stepResult } from '../../../runs/step.ts';
 import type { Applying } from '../../planTarget.ts';
@@ -81,7 +82,9 @@ export const sealKind: LogVerb<SealPlan, SealStep> = {
   wayWithoutLoss: ({ members, wouldSettle, needs, given }, { command }) => {
     const silent = members.filter(({ state }) => state === 'silent').map(({ id }) => id);
     const able = wouldSettle.filter((servers) => servers.every((id) => silent.includes(id)));
-    if (able.length === 0 || missingFlags({ needs, given }).length === 0) return undefined;
+    const missing = missingFlags({ needs, given });
+    if (missing.length === 0) return undefined;
+    if (able.length === 0) return hasConsent(missing, 'accept-loss') ? RETURN_TO_DISKS : undefined;
     return `bring back ${anyOfText(able)} (with the original disks), and plan again: \`${command}\``;
   },
   exitCode: (plan) =>

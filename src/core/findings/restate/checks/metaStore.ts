@@ -25,6 +25,8 @@ const metaStoreLost: Check<RestateState> = (state) => {
       next: REBUILD,
     };
   if (isStoreSilent(state)) return [];
+  const mayReturn = metaStore.kind === 'restate' && logServers.some(isDown);
+  const unless = mayReturn ? ', unless enough of its members return with their data' : '';
   const from =
     remembering.length === 0
       ? 'No reachable node has its registers in memory. They can be rebuilt from the log-servers and a backup.'
@@ -34,7 +36,7 @@ const metaStoreLost: Check<RestateState> = (state) => {
     code: 'METASTORE_LOST',
     ...playbookFor(metaStore.kind, remembering.length > 0),
     message:
-      'The metadata store is lost. Logs that still take records continue to do so, but a reconfiguration ' +
+      `The metadata store is lost${unless}. Logs that still take records continue to do so, but a reconfiguration ` +
       'would seal them and then fail. Nodes that are waiting for the store take no records. Never run ' +
       `\`restatectl provision\`, because it creates a new cluster that overwrites your logs. ${from}`,
     next: REBUILD,

@@ -14,6 +14,7 @@ import { ClusterHistories } from '../../../../engines/native/load/clusterHistori
 import { findExactCut, type OpenCut, openCut } from '../../../../engines/native/load/cuts.ts';
 import { dropLeftovers } from '../../../../engines/native/load/earlierRestore.ts';
 import { admitStores, observeEmptyServers } from '../../../../engines/native/load/emptyServers.ts';
+import { exportLaterCommand } from '../../../../engines/native/load/laterEntries.ts';
 import { proveMayRestore } from '../../../../engines/native/load/placeRestored.ts';
 import { withoutPositions } from '../../../../engines/native/load/pointDamage.ts';
 import type { PlannedRestore, Restoring } from '../../../../engines/native/load/recordRestore.ts';
@@ -236,6 +237,7 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
     const losses = [...incompleteText(plan), ...lossText(plan)];
     // Another run may have made the restore a copy since this plan was made.
     const { replaces } = (await readRestoreState(target)) ?? plan;
+    const [unsaved] = (plan.later ?? []).map(({ logId }) => logId).sort();
     return {
       results: { restored },
       text: listOf(
@@ -248,7 +250,8 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
         newClusterId &&
           `The cluster's id is now ${newClusterId}. Clients need the changed configuration, and a restart.`,
       ).join('\n'),
-      next: nextCommand('verify'),
+      next:
+        unsaved === undefined || replaces.length === 0 ? nextCommand('verify') : exportLaterCommand(unsaved),
       exit: losses.length === 0 ? EXIT.done : EXIT.attention,
     };
   },

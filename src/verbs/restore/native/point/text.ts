@@ -13,6 +13,7 @@ import {
   ranges,
   truncateLines,
 } from '../../../../core/text.ts';
+import { exportLaterCommand } from '../../../../engines/native/load/laterEntries.ts';
 import type { PlanAction } from '../../../../plans/plan.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import { timingText } from '../timing.ts';
@@ -82,7 +83,7 @@ export function laterText({ later = [] }: RestorePointPlan): string | undefined 
   const [first, ...others] = later;
   if (first === undefined) return undefined;
   const count = later.reduce((sum, { entries }) => sum + entries, 0);
-  const command = `\`vlog-dr log export ${first.logId} --out later-${first.logId}.jsonl\``;
+  const command = `\`${exportLaterCommand(first.logId)}\``;
   return (
     `The repository holds ${plural(count, 'later entry')} of ${logsText(later.map(({ logId }) => logId))}. ` +
     `Once the cluster is restored, save them with ${command}${others.length > 0 ? ', and likewise for each other log' : ''}.`

@@ -1,0 +1,46 @@
+import { expect, test } from 'vitest';
+import { PortError } from '../../../src/core/errors.ts';
+import { verify } from '../../../src/engines/native/verify/verify.ts';
+import { withMethods } from '../../../src/system/ports.ts';
+import { assess } from '../../../src/verbs/assess/native.ts';
+import { nextAfterVerify } from '../../../src/verbs/verify/text.ts';
+import { runCommand } from '../../support/followAdvice.ts';
+import { logEndingIn } from '../../support/logletKinds.ts';
+import { admit, wipe } from '../../support/repairs.ts';
+
+/** Only the repository has the entries of an ended segment. */
+async function loseBackedUpSegment() {
+  const world = await logEndingIn('native');
+  await world.client().reconfigure({ servers: ['s1', 's2'] });
+  await world.append('a', 'b');
+  await world.client().reconfigure({ servers: ['s3', 's4'] });
+  await world.backUp();
+  for (const id of ['s1', 's2']) {
+    wipe(world.cluster, id);
+    await admit(world.ops, id);
+  }
+  return world;
+}
+
+test('verify leaves the advice on a loss to assess, which knows the backups', async () => {
+  const { ops } = await loseBackedUpSegment();
+  expect(String(nextAfterVerify(await verify(ops)))).toBe('vlog-dr assess');
+  const { findings } = await assess(ops);
+  expect(String(findings.find(({ code }) => code === 'SEGMENT_LOST').next)).toBe('vlog-dr restore 1');
+});
+
+test('a loss is not accepted while the backed-up entries cannot be listed', async () => {
+  const { ops, archive } = await loseBackedUpSegment();
+  const denying = withMethods(archive.repository, {
+    async *list(prefix, range) {
+      if (prefix.includes('/data/'))
+        throw new PortError('denied', { subject: 'list', message: 'AccessDenied' });
+      yield* archive.repository.list(prefix, range);
+    },
+  });
+  const blind = { ...ops, archive: archive.withRepository(denying) };
+  for (let { next } = await assess(blind); next.command.verb !== 'doctor'; { next } = await assess(blind)) {
+    expect(next.command.args).not.toContain('--accept-loss');
+    await runCommand(blind, next.command);
+  }
+});
