@@ -46,9 +46,11 @@ export async function startAgedSite(periods: number, { limits = SMALL_PAGES, wra
     upkeep: (view = repository) => runUpkeep(archive.withRepository(view), clock, { limits }),
     listKeys: async (part: string) =>
       (await toArray(repository.list(''))).filter((key) => key.includes(part)),
-    async createPoint(name?: string) {
+    async createPoint(name?: string, occasion = 'requested') {
       const deps = site.open();
-      return (await createNativePoint({ ...deps, ...(await preparePointBackup(deps.cluster)) }, name)).point;
+      return (
+        await createNativePoint({ ...deps, ...(await preparePointBackup(deps.cluster, occasion)) }, name)
+      ).point;
     },
     async prune(keepMs?: number) {
       const { moments, plan } = await planPrune(keepMs);

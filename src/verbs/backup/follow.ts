@@ -48,7 +48,7 @@ export async function follow(
       if (event.event === 'alarm' || event.event === 'cleared')
         webhook({ ...event, code: event.finding ?? event.kind });
     },
-    makePoint: (current) => createPoint(app, current),
+    makePoint: (current) => createPoint(app, current, { occasion: 'scheduled' }),
     runTest: (signal) => app.runSelf(testArgs, signal),
     serveMetrics: (status) =>
       openMetrics(app, options, {

@@ -36,7 +36,7 @@ import { pointCreatedText, pointShownText, pointsVerifiedText } from './results.
 /** `restore-point create`: records a consistent moment across all logs. */
 export const restorePointCreateCommand: Command<App, 'restore-point create'> = async (app, _, options) => {
   const name = nameIn(options);
-  const created = await createPoint(app, await app.connectAny({ create: true }), name);
+  const created = await createPoint(app, await app.connectAny({ create: true }), { name });
   const next = nextCommand('restore-point verify', created.name ?? created.id);
   app.out.result(created, () => pointCreatedText(created), next);
   return EXIT.done;

@@ -7,7 +7,7 @@ import type { AnyConnection } from '../../engines/clusters/connection.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { extendLocks } from '../../engines/clusters/locks.ts';
 import { createNativePoint } from '../../engines/native/backup/createPoint.ts';
-import { preparePointBackup } from '../../engines/native/backup/repairData.ts';
+import { type PointOccasion, preparePointBackup } from '../../engines/native/backup/repairData.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
 import { createRestatePoint } from '../../engines/restate/backup/createPoint.ts';
@@ -21,7 +21,14 @@ import type { App } from '../app.ts';
 import type { PointCreated } from './results.ts';
 
 /** Creates a restore point of a native or a Restate cluster. */
-export async function createPoint(app: App, connection: AnyConnection, name?: string): Promise<PointCreated> {
+export async function createPoint(
+  app: App,
+  connection: AnyConnection,
+  {
+    name,
+    occasion = 'requested',
+  }: { readonly name?: string | undefined; readonly occasion?: PointOccasion } = {},
+): Promise<PointCreated> {
   const points = openPoints(connection);
   if (connection.engine === 'restate') await assertNotReplaced(connection);
   const taken = name && (await points.list(clusterIdIn(connection.config))).find((ref) => ref.name === name);
@@ -35,7 +42,7 @@ export async function createPoint(app: App, connection: AnyConnection, name?: st
   const { point, warnings, ...created } =
     connection.engine === 'restate'
       ? await createOfRestate(app, connection, name)
-      : await createOfNative(app, connection, name);
+      : await createOfNative(app, connection, occasion, name);
   const { id, at, pauseMs } = point;
   return {
     id,
@@ -49,8 +56,13 @@ export async function createPoint(app: App, connection: AnyConnection, name?: st
   };
 }
 
-async function createOfNative(app: Cli, connection: Connection, name?: string): Promise<CreatedPoint> {
-  const data = await orInterrupted(app, preparePointBackup(requireRepository(connection)));
+async function createOfNative(
+  app: Cli,
+  connection: Connection,
+  occasion: PointOccasion,
+  name?: string,
+): Promise<CreatedPoint> {
+  const data = await orInterrupted(app, preparePointBackup(requireRepository(connection), occasion));
   const deps = { ...data, points: openPoints(connection), writtenBy: `vlog-dr ${app.version}` };
   return await orInterrupted(app, createNativePoint(deps, name));
 }

@@ -48,7 +48,7 @@ export async function backUp(cluster: BackedUpCluster): Promise<boolean> {
 
 export async function createPoint(cluster: BackedUpCluster): Promise<{ id: string; at: number }> {
   const points = new RestorePoints(cluster.archive.repository);
-  const data = await preparePointBackup(cluster);
+  const data = await preparePointBackup(cluster, 'scheduled');
   return (await createNativePoint({ ...data, points, writtenBy: 'a simulation' })).point;
 }
 

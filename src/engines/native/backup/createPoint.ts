@@ -6,6 +6,8 @@ import type { LogId } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import { describeLogGaps } from '../../../core/restorePoint.ts';
 import { logsText } from '../../../core/text.ts';
+import { renewCatalogue } from '../../../repository/native/catalogue/refresh.ts';
+import { findListedAt, withoutCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import type { CreatedPoint, NewPoint, RestorePoints } from '../../../repository/restorePoints.ts';
@@ -146,7 +148,13 @@ async function saveLogs(deps: DataBackup, moment: readonly LogAtMoment[]): Promi
     if (log !== undefined) logs.push(log);
     else if ((await requireRegister(deps.cluster, logId)).trimPoint > chain.trimPoint)
       return overtakenByTrim(logId);
-    else throw notHeld(logId, copied.find((one) => one.logId === logId)?.problem?.message);
+    else {
+      const { problem } = copied.find((one) => one.logId === logId) ?? {};
+      // If the backup missed nothing, the catalogue hid a loss from it.
+      if (problem === undefined && (await findListedAt(deps.archive)) !== undefined)
+        await renewCatalogue(deps.cluster, withoutCatalogue(deps.archive), false);
+      throw notHeld(logId, problem?.message);
+    }
   }
   return logs;
 }

@@ -1,12 +1,14 @@
 import { coverageOf, type DataObject } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import { type Chain, findSegment, type Segment } from '../../../core/chain.ts';
+import { ignorePortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { HOUR_MS } from '../../../core/quantities.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { type BrokenManifest, DataCheck } from '../../../repository/checks/dataCheck.ts';
 import { hideObjects, KnownDamage } from '../../../repository/checks/knownDamage.ts';
-import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
+import { renewCatalogue } from '../../../repository/native/catalogue/refresh.ts';
+import { findListedAt, withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { encodeDataObject } from '../../../repository/native/data/dataObject.ts';
 import { dataOfKey, dataPrefix } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
@@ -39,13 +41,23 @@ export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataB
   return { cluster, archive: archive.withRepository(hideObjects(intact, hidden)) };
 }
 
-/** Like `prepareDataBackup`, but relies on a catalogue that a follower has renewed within the last hour. */
-export function preparePointBackup(cluster: BackedUpCluster): Promise<DataBackup> {
+export type PointOccasion = 'requested' | 'scheduled';
+
+/**
+ * Like `prepareDataBackup`, but uses the catalogue. An operator may trim a log on the strength of a requested point,
+ * so that point renews the catalogue first. A follower's scheduled point accepts one that is up to an hour old.
+ */
+export async function preparePointBackup(
+  cluster: BackedUpCluster,
+  occasion: PointOccasion,
+): Promise<DataBackup> {
   const { archive, clock } = cluster;
-  return prepareDataBackup({
-    ...cluster,
-    archive: archive.withRepository(withCatalogue(archive.repository, clock, HOUR_MS)),
-  });
+  const openView = (): LogArchive =>
+    archive.withRepository(withCatalogue(archive.repository, clock, HOUR_MS));
+  const isUsable =
+    occasion === 'scheduled' ||
+    ((await findListedAt(openView())) !== undefined && (await renewCatalogue(cluster, archive, false)));
+  return await prepareDataBackup(isUsable ? { ...cluster, archive: openView() } : cluster);
 }
 
 /**
@@ -84,9 +96,15 @@ export async function replaceDamaged(
     const named = dataOfKey(key);
     if (named?.kind !== 'object') continue;
     const chain = chains.find(({ logId }) => key.startsWith(dataPrefix(deps.archive.clusterId, logId)));
-    const segment = chain && findSegment(chain, named.logletId);
-    if (chain !== undefined && segment !== undefined)
-      await replaceObject(deps, chain.logId, segment, named.object);
+    if (chain === undefined) continue;
+    const { logId } = chain;
+    const { logletId, object } = named;
+    const segment = findSegment(chain, logletId);
+    if (segment !== undefined && (await replaceObject(deps, logId, segment, object))) continue;
+    // The objects that were merged into this one may still exist.
+    const recover = () => deps.archive.recoverObject(logId, logletId, object);
+    const entries = await ignorePortError(recover, 'corrupt', 'notFound');
+    if (entries !== undefined) await deps.archive.putObject(logId, logletId, entries);
   }
 }
 

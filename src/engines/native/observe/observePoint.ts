@@ -220,7 +220,8 @@ export async function verifyLog(
         if (!isPortError(error, 'corrupt', 'notFound')) throw error;
         if (error.failure === 'corrupt')
           damage.set(objectKey(archive.clusterId, log.logId, logletId, object), error.detail);
-        damaged.push(`Positions ${object.from} to ${object.to} of log ${log.logId}: ${error.message}.`);
+        if (await archive.isRecoverable(log.logId, logletId, object)) bytes += object.sizeBytes;
+        else damaged.push(`Positions ${object.from} to ${object.to} of log ${log.logId}: ${error.message}.`);
       }
     }
   }

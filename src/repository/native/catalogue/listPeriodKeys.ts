@@ -1,7 +1,7 @@
 import { toArray } from '../../../system/concurrency.ts';
 import { isInRange, type UnlistedKeys } from '../../keyRange.ts';
 import type { ArchiveLocation } from '../location.ts';
-import { type LogletSpan, periodsPrefix } from '../moments/format.ts';
+import { type LogletSpan, parseSummary, periodsPrefix } from '../moments/format.ts';
 import type { PeriodPage } from './format.ts';
 import { listAround, type SkippedRange } from './listAround.ts';
 
@@ -29,19 +29,28 @@ export async function listPeriodKeys(
   const { periods: all = [] } = (await repository.catalogue?.(clusterId)) ?? {};
   const hidden = repository.hiddenKeys?.() ?? [];
   const chosen = all.filter((page) => maySkip(page) && !hidden.some((key) => isInRange(key, toRange(page))));
-  // The oldest periods are deleted first. While one remains before the pages, the deletions have not reached them.
   for (const pages of [chosen, chosen.slice(1)]) {
     const [first] = pages;
     if (first === undefined) break;
     const ranges = pages.map(toRange);
     const keys = await listAround(repository, prefix, joinAdjacent(ranges));
-    const hasEarlier = keys.some((key) => key < toRange(first).after);
+    const hasEarlier = isBeyondDeletions(pages, keys);
     const hasLater = keys.some((key) => key > toRange(pages.at(-1) ?? first).before);
     if (!hasEarlier || !hasLater) continue;
     const needs = all.slice(all.indexOf(first)).flatMap((page) => page.needs);
     return { keys, skipped: { times: pages.flatMap(({ times }) => times), needs, keys: ranges } };
   }
   return { keys: await toArray(repository.list(prefix)), skipped: { times: [], needs: [], keys: [] } };
+}
+
+/**
+ * Periods are deleted in the order of their ends, which differs from that of their keys if two followers run. A prune
+ * may spare one expired period, so it takes two older ones to show that the deletions have not reached the pages.
+ */
+function isBeyondDeletions(pages: readonly PeriodPage[], keys: readonly string[]): boolean {
+  const startsAt = pages.flatMap(({ times }) => times).reduce((at, { from }) => Math.min(at, from), Infinity);
+  const ends = keys.flatMap((key) => parseSummary(key)?.lastAt ?? []);
+  return ends.filter((lastAt) => lastAt > 0 && lastAt < startsAt).length >= 2;
 }
 
 function joinAdjacent(ranges: readonly SkippedRange[]): SkippedRange[] {

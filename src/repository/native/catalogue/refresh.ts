@@ -47,15 +47,16 @@ export async function refreshCatalogue(
   return survey;
 }
 
-/** Like `refreshCatalogue`, for a command that must also work with an account that may only read. */
+/** Like `refreshCatalogue`, for a command that must also work with an account that may only read. Returns false if it fails. */
 export async function renewCatalogue(
   { clock, reporter }: { readonly clock: Clock; readonly reporter: Reporter },
   location: ArchiveLocation,
   rereadsIndexes: boolean,
-): Promise<void> {
+): Promise<boolean> {
   const result = await attempt(() => refreshCatalogue(location, { now: clock.now(), rereadsIndexes }));
   if (isPortError(result))
     reporter.note(
       `The catalogue was not renewed, so \`assess\` may not know this result yet: ${result.message}`,
     );
+  return !isPortError(result);
 }

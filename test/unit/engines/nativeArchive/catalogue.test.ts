@@ -2,12 +2,15 @@ import { expect, test } from 'vitest';
 import { DAY_MS, HOUR_MS } from '../../../../src/core/quantities.ts';
 import { ContentReader } from '../../../../src/engines/common/follow/checks/contentReader.ts';
 import { Archiver } from '../../../../src/engines/native/archive/archiver.ts';
+import { prepareDataBackup } from '../../../../src/engines/native/backup/repairData.ts';
+import { verifyLog } from '../../../../src/engines/native/observe/observePoint.ts';
 import { DataCheck } from '../../../../src/repository/checks/dataCheck.ts';
 import { KnownDamage, reportDamage } from '../../../../src/repository/checks/knownDamage.ts';
 import { readCatalogue, withCatalogue } from '../../../../src/repository/native/catalogue/store.ts';
 import { logletOfKey, objectOfKey } from '../../../../src/repository/native/data/format.ts';
 import { reportArchive } from '../../../../src/repository/native/moments/check.ts';
 import { listHeldSpans, listLoglet } from '../../../../src/repository/native/moments/stored.ts';
+import { lockNewestBackup } from '../../../../src/repository/native/snapshots/locks.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { SMALL_PAGES, startAgedSite } from '../../../support/agedSite.ts';
@@ -35,7 +38,7 @@ async function measure(periods: number) {
     assess: async () => expect(await site.codes()).toEqual([]),
     list: async () => expect((await reportArchive(openView())).archive.restorable).toHaveLength(1),
     prune: () => aged.planPrune(),
-    point: () => aged.createPoint(),
+    point: () => aged.createPoint(undefined, 'scheduled'),
     assessOfLoss: async () => {
       site.lose();
       expect(await site.codes()).toContain('CLUSTER_LOST');
@@ -116,6 +119,64 @@ test('a copy of the repository is not judged by the catalogue of the original', 
   await aged.remove([aged.objects[50]]);
   const repository = withCatalogue(withMethods(aged.repository, { url: 'memory:copy' }), aged.clock);
   expect((await reportArchive({ repository, clusterId: CLUSTER_ID })).archive.problems).toHaveLength(1);
+});
+
+test('a period that outlasts later ones does not vouch for them', async () => {
+  const aged = await startCatalogued();
+  await aged.remove(aged.indexes.slice(1, 30));
+  await aged.expectTrueReport();
+});
+
+test.each([0, 1])(
+  'a requested point replaces an object that was lost within a page, after %i points',
+  async (earlier) => {
+    const aged = await startCatalogued();
+    if (earlier) await aged.createPoint();
+    await aged.remove([aged.objects[50]]);
+    const { id } = await aged.createPoint();
+    aged.site.lose();
+    expect(await aged.site.restore(id)).toBe(aged.text);
+  },
+);
+
+test('a loss that a scheduled point notices is reported, and the next point repairs it', async () => {
+  const aged = await startCatalogued();
+  await aged.remove([aged.objects[50]]);
+  await expect(aged.createPoint(undefined, 'scheduled')).rejects.toThrow('not in the repository');
+  expect(await aged.site.codes()).toContain('ARCHIVE_DAMAGED');
+  await aged.createPoint(undefined, 'scheduled');
+  expect(await aged.site.codes()).toEqual([]);
+});
+
+test('the originals stand in for a damaged merged object of trimmed entries, and a backup repairs it', async () => {
+  const aged = await startCatalogued();
+  await aged.upkeep();
+  const [merged] = (await aged.listKeys('.entries')).filter((key) => !aged.objects.includes(key));
+  const { logs } = await aged.createPoint();
+  await aged.site.log().reconfigure();
+  await aged.site.log().trim(100n);
+  await aged.repository.put(merged, Buffer.from('rotten'));
+  const damage = new Map();
+  expect((await verifyLog(aged.openView(), logs[0], damage)).problems).toEqual([]);
+  expect([...damage.keys()]).toEqual([merged]);
+  const { cluster } = aged.site.open();
+  await reportDamage(cluster, aged.archive, damage);
+  await prepareDataBackup(cluster);
+  const { logId, logletId } = logletOfKey(merged);
+  expect(await aged.archive.isIntact(logId, logletId, objectOfKey(merged))).toBe(true);
+});
+
+test('a follower that is stopped does not finish locking an old archive', async () => {
+  const aged = await startCatalogued();
+  const stop = new AbortController();
+  const locked = [];
+  const extend = async (keys) => {
+    locked.push(...keys.filter((key) => key.endsWith('.entries')));
+    if (locked.length > 0) stop.abort();
+  };
+  const repository = withMethods(aged.repository, { locks: { extend } });
+  await expect(lockNewestBackup({ repository, clusterId: CLUSTER_ID }, stop.signal)).rejects.toThrow();
+  expect(locked.length).toBeLessThan(aged.objects.length);
 });
 
 test('a restore does not believe the catalogue', async () => {
