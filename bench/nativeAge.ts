@@ -7,6 +7,7 @@ import { refreshCatalogue } from '../src/repository/native/catalogue/refresh.ts'
 import { LogArchive } from '../src/repository/native/data/logArchive.ts';
 import { systemClock } from '../src/system/machine.ts';
 import type { Clock } from '../src/system/ports.ts';
+import { withMethods } from '../src/system/ports.ts';
 import {
   agedEntry,
   ageNativeArchive,
@@ -38,10 +39,10 @@ export const nativeAge: Benchmark = {
   name: 'native-age',
   async run(setting) {
     const sizes = setting.quick ? QUICK : FULL;
-    const newLag = await measureLag(setting, { ...sizes, objects: 0 });
-    const oldLag = await measureLag(setting, sizes);
     const young = await measureWork(setting, sizes.logs, sizes.youngDays);
     const old = await measureWork(setting, sizes.logs, sizes.oldDays);
+    const newLag = await measureLag(setting, { ...sizes, objects: 0 });
+    const oldLag = await measureLag(setting, sizes);
     const lines = [...old.usages].flatMap(([work, usage]) => {
       const toLine = (what: string, unit: string, field: keyof Usage, goal?: typeof GOAL.growth): Line =>
         compare(
@@ -78,9 +79,10 @@ async function startSite(setting: Setting, name: string, logs: number, clock: Cl
   setting.say(name);
   const s3 = await CountingS3.start(setting);
   const cluster = await BenchCluster.up(setting, name, '--servers', '3', '--logs', String(logs), ...s3.flags);
-  const { clusterId } = cluster.connection.cluster;
+  const { clusterId, repository } = cluster.connection.cluster.archive;
   const archive = new LogArchive({
-    repository: new MeteredRepository(connectTo(s3.store), clock),
+    // A catalogue is valid only under the URL for which it was written.
+    repository: withMethods(new MeteredRepository(connectTo(s3.store), clock), { url: repository.url }),
     clusterId,
     compression: false,
   });
