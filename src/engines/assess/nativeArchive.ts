@@ -5,8 +5,13 @@ import type { ArchiveState } from '../../core/findings/native/archive.ts';
 import { secondsSince } from '../../core/quantities.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { findListedAt } from '../../repository/native/catalogue/store.ts';
-import { checkMoments, checkNewestMoment, joinRanges } from '../../repository/native/moments/check.ts';
-import { summarizeNewestIncomplete } from '../../repository/native/moments/incomplete.ts';
+import {
+  addProblems,
+  checkMoments,
+  checkNewestIncomplete,
+  checkNewestMoment,
+  joinRanges,
+} from '../../repository/native/moments/check.ts';
 import { rankMoment } from '../../repository/native/moments/moment.ts';
 import { findArchivedMoment, newestFirst } from '../../repository/native/moments/moments.ts';
 import {
@@ -32,8 +37,14 @@ export async function observeArchive(
   );
   if (isFailure(found)) return undefined;
   const [complete, ofPoint] = found;
-  const newer = await summarizeNewestIncomplete(archive, complete.newest?.at ?? 0).catch(asFailure);
-  const state = isFailure(newer) ? complete : { ...complete, newer };
+  const later = await checkNewestIncomplete(archive, complete.newest?.at ?? 0).catch(asFailure);
+  const state = isFailure(later)
+    ? complete
+    : {
+        ...complete,
+        newer: later.newer,
+        ...(complete.report && { report: addProblems(complete.report, later.problems) }),
+      };
   return ofPoint !== undefined && ofPoint.entries > (state.newest?.entries ?? -1n)
     ? { ...state, newest: ofPoint }
     : state;

@@ -24,7 +24,7 @@ import { restatePoint } from '../../engines/restate/moments/points.ts';
 import { verifyPointData } from '../../engines/restate/moments/select.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { reportDamage } from '../../repository/checks/knownDamage.ts';
-import { summarizeNewestIncomplete } from '../../repository/native/moments/incomplete.ts';
+import { checkNewestIncomplete } from '../../repository/native/moments/check.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 import { pickPoint, type RestorePoints, unknownPoint } from '../../repository/restorePoints.ts';
 import { isFingerprint } from '../../repository/retentionPolicy.ts';
@@ -97,7 +97,7 @@ export const restorePointListCommand: Command<App> = async (app) => {
   const { url: repository } = held.repository;
   const archives = await mapLimit(await listArchiveWindows(held.repository), async (window) => {
     const location = { repository: held.repository, clusterId: clusterId(window.cluster) };
-    const found = await summarizeNewestIncomplete(location, window.to);
+    const { newer: found } = await checkNewestIncomplete(location, window.to);
     return { ...window, newer: found && { at: found.at, incomplete: found.incomplete } };
   });
   const described = await describeSeveral(held, [...points, ...archives]);

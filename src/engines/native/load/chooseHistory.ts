@@ -2,7 +2,8 @@ import { DrError } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import type { ClusterLineage, ClusterProgress } from '../../../core/lineage.ts';
 import { listOf } from '../../../core/text.ts';
-import { summarizeNewestIncomplete } from '../../../repository/native/moments/incomplete.ts';
+import { viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
+import { listPeriods } from '../../../repository/native/moments/periods.ts';
 import { isFingerprint } from '../../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { ClusterHistories, DescribedCluster } from './clusterHistories.ts';
@@ -66,7 +67,11 @@ async function listRecordedChoices(
   // A follower that began during the trouble of a log has recorded only incomplete moments.
   for (const clusterId of [destination.clusterId, destination.formerId]) {
     if (clusterId === undefined || stored.has(clusterId)) continue;
-    if (await summarizeNewestIncomplete({ repository: points.repository, clusterId }, 0))
+    if (
+      (await listPeriods(viewIncomplete({ repository: points.repository, clusterId }))).some(
+        ({ lastAt }) => lastAt > 0,
+      )
+    )
       stored.add(clusterId);
   }
   const filterCurrent = async (clusters: readonly ClusterId[]): Promise<ClusterId[]> =>

@@ -141,19 +141,26 @@ async function findInHistory(
   wanted: string,
 ): Promise<{ readonly cut: StoredCut | undefined; readonly newer: IncompleteCut | undefined }> {
   let newer: IncompleteCut | undefined;
+  const damage: string[] = [];
+  const withDamage = (cut: StoredCut | undefined): StoredCut | undefined =>
+    cut && { ...cut, damage: [...(cut.damage ?? []), ...damage] };
   const at = wanted === 'latest' ? Infinity : parseTime(wanted);
   const clusters = new Set([newest]);
   for (const cluster of clusters) {
     const cut =
       at === undefined ? await findNamed(points, cluster, wanted) : await findNewestCut(points, cluster, at);
-    if (at !== undefined) newer ??= await findIncompleteCut(points, cluster, cut, at);
+    if (at !== undefined && newer === undefined) {
+      const found = await findIncompleteCut(points, cluster, cut, at);
+      newer = found.cut;
+      damage.push(...found.damage);
+    }
     const restore = lineage.findRestore(cluster);
-    if (cut !== undefined || restore === undefined) return { cut, newer };
+    if (cut !== undefined || restore === undefined) return { cut: withDamage(cut), newer };
     // Until its first moment, a cluster is known to hold only what it was restored with.
     const wasInUse =
       at !== undefined && restore.isFinished && at >= Math.max(restore.restoredAt, restore.point.at);
     if (wasInUse || wanted === restore.point.id)
-      return { cut: await findExactCut(points, restore.source, restore.point), newer };
+      return { cut: withDamage(await findExactCut(points, restore.source, restore.point)), newer };
     clusters.add(restore.replaces[0]?.clusterId ?? restore.source);
   }
   return { cut: undefined, newer };

@@ -12,7 +12,7 @@ import {
 } from '../../../core/moment.ts';
 import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
 import { joinRanges } from '../../../repository/native/moments/check.ts';
-import { toIncompleteKey, viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
+import { findIncompleteMoment, viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
 import {
   type ArchivedMoment,
   findArchivedMoment,
@@ -98,21 +98,21 @@ export async function findIncompleteCut(
   clusterId: ClusterId,
   complete: StoredCut | undefined,
   at = Infinity,
-): Promise<IncompleteCut | undefined> {
-  const { moment, damage } = await findArchivedMoment(viewIncomplete({ repository, clusterId }), { at });
-  if (moment?.incomplete === undefined || moment.at <= (complete?.moment?.at ?? 0)) return undefined;
+): Promise<{ readonly cut?: IncompleteCut; readonly damage: readonly string[] }> {
+  const { moment, ...found } = await findIncompleteMoment(
+    { repository, clusterId },
+    complete?.moment?.at ?? 0,
+    at,
+  );
+  const damage = found.damage.map(({ key }) => key);
+  if (moment?.incomplete === undefined) return { damage };
   const cut = toCut(clusterId, moment);
   const others = new Map(complete?.logs.map((log) => [log.logId, log]));
   const isAhead = cut.logs.some((log) => {
     const other = others.get(log.logId);
     return other === undefined || compareLogs(log, other) > 0;
   });
-  if (!isAhead) return undefined;
-  return {
-    ...cut,
-    incomplete: moment.incomplete,
-    damage: damage.map(({ key }) => toIncompleteKey(clusterId, key)),
-  };
+  return { damage, ...(isAhead && { cut: { ...cut, incomplete: moment.incomplete, damage } }) };
 }
 
 /** Prefers a point with logs, because followers of earlier releases kept creating empty ones after a total loss. */

@@ -1,6 +1,7 @@
 import { type Span, union, without } from '../../../core/archive.ts';
 import { grouped, omitUndefined } from '../../../core/compare.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
+import type { IncompleteMoment } from '../../../core/incompleteMoment.ts';
 import { type ArchiveReport, MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { hideObjects, withoutKnownDamage } from '../../checks/knownDamage.ts';
@@ -8,11 +9,13 @@ import { type ObjectProblem, toMissing } from '../../checks/problem.ts';
 import { findListedAt, withoutCatalogue } from '../catalogue/store.ts';
 import { objectsPrefix } from '../data/format.ts';
 import { batchesPrefix, type LogletSpan, parseSummary, periodsPrefix } from './format.ts';
+import { findIncompleteMoment } from './incomplete.ts';
 import {
   compareRanks,
   type LogLayout,
   listNeededSpans,
   type MomentChange,
+  type MomentLog,
   type Rank,
   rankMoment,
   replayMoments,
@@ -100,7 +103,48 @@ export async function checkNewestMoment(
   const read = await readBatch(location.repository, key);
   if (!read.ok) return [{ key, state: 'damaged', problem: read.problem }];
   const batched = await listBatchedSpans(location, periods.filter(isWhole));
-  const logs = [...(replayMoments(read.value.moments)?.logs.values() ?? [])];
+  return await findMissingEntries(
+    location,
+    [...(replayMoments(read.value.moments)?.logs.values() ?? [])],
+    batched,
+  );
+}
+
+interface CheckedIncomplete {
+  /** Absent unless it can be restored. `entries` is the sum of the logs' ends. */
+  readonly newer?: IncompleteMoment & { readonly entries: bigint };
+  readonly problems: readonly ObjectProblem[];
+}
+
+/** Checks the newest incomplete moment after the given time. */
+export async function checkNewestIncomplete(
+  location: ArchiveLocation,
+  after: number,
+): Promise<CheckedIncomplete> {
+  const { moment, damage } = await findIncompleteMoment(location, after);
+  const problems = damage.map((one): ObjectProblem => ({ ...one, state: 'damaged' }));
+  if (moment?.incomplete === undefined) return { problems };
+  const { at, incomplete, logs } = moment;
+  const whole = [...logs.values()].filter(({ layout }) => !incomplete.includes(layout.logId));
+  const missing = await findMissingEntries(location, whole, await listBatchedSpans(location));
+  return missing.length === 0
+    ? { problems, newer: { at, incomplete, entries: rankMoment(moment)[2] } }
+    : { problems: [...problems, ...missing.map(({ key, problem }) => toMissing(key, problem))] };
+}
+
+export function addProblems<Report extends { readonly problems: readonly ObjectProblem[] }>(
+  report: Report,
+  problems: readonly ObjectProblem[],
+): Report {
+  const added = problems.filter(({ key }) => report.problems.every((known) => known.key !== key));
+  return { ...report, problems: [...report.problems, ...added] };
+}
+
+async function findMissingEntries(
+  location: ArchiveLocation,
+  logs: readonly MomentLog[],
+  batched: readonly LogletSpan[],
+): Promise<MomentProblem[]> {
   const findProblems = async (view: ArchiveLocation): Promise<MomentProblem[]> => {
     const held = new HeldEntries(location, batched, await listStored(view));
     return logs.flatMap(({ layout, end }) => {
@@ -256,5 +300,14 @@ export async function reportArchive(
   const repository = hideObjects(await withoutKnownDamage(location.repository, clusterId), new Set(damaged));
   const archive = await checkMoments(location, { repository, clusterId });
   if (archive === undefined) return {};
-  return { archive: { ...archive, ...omitUndefined({ checkedAt: await findListedAt(location) }) } };
+  const { problems } = await checkNewestIncomplete(
+    { repository, clusterId },
+    archive.restorable.at(-1)?.until ?? 0,
+  );
+  return {
+    archive: {
+      ...addProblems(archive, problems),
+      ...omitUndefined({ checkedAt: await findListedAt(location) }),
+    },
+  };
 }

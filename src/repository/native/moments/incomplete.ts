@@ -1,11 +1,10 @@
 import type { ClusterId } from '../../../core/ids.ts';
-import type { IncompleteMoment } from '../../../core/incompleteMoment.ts';
 import { withMethods } from '../../../system/ports.ts';
 import type { Repository } from '../../repository.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import { periodsPrefix } from './format.ts';
-import { newestFirst } from './moments.ts';
-import { type ArchiveLocation, listPeriods, readBatch } from './periods.ts';
+import { type FoundMoment, findArchivedMoment } from './moments.ts';
+import { type ArchiveLocation, listPeriods } from './periods.ts';
 
 /**
  * Incomplete moments have periods of their own, which hold no entries. They are stored under a separate prefix, so
@@ -45,16 +44,19 @@ export function viewIncomplete({ repository, clusterId }: ArchiveLocation): LogA
   return new LogArchive({ repository: view, clusterId });
 }
 
-/** Reads at most one object, and does not check the moment's entries. `entries` is the sum of the logs' ends. */
-export async function summarizeNewestIncomplete(
+/** Finds the newest readable incomplete moment after `after` and up to `at`, and the damage that may hide a later one. */
+export async function findIncompleteMoment(
   location: ArchiveLocation,
   after: number,
-): Promise<(IncompleteMoment & { readonly entries: bigint }) | undefined> {
+  at = Infinity,
+): Promise<FoundMoment> {
   const view = viewIncomplete(location);
-  const [period] = newestFirst(await listPeriods(view));
-  const key = period?.sources.at(-1);
-  if (period === undefined || key === undefined || period.lastAt <= after) return undefined;
-  const read = await readBatch(view.repository, key);
-  const incomplete = read.ok ? read.value.moments.at(-1)?.incomplete : undefined;
-  return incomplete && { at: period.lastAt, incomplete, entries: period.rank[2] };
+  const periods = await listPeriods(view);
+  if (!periods.some(({ firstAt, lastAt }) => lastAt > after && firstAt <= at))
+    return { moment: undefined, damage: [] };
+  const { moment, damage } = await findArchivedMoment(view, { at });
+  return {
+    moment: moment !== undefined && moment.at > after ? moment : undefined,
+    damage: damage.map((one) => ({ ...one, key: toIncompleteKey(location.clusterId, one.key) })),
+  };
 }

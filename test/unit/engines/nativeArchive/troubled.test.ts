@@ -8,7 +8,7 @@ import { Alarms } from '../../../../src/engines/common/follow/alarms.ts';
 import { Archiver } from '../../../../src/engines/native/archive/archiver.ts';
 import { EntryFollower } from '../../../../src/engines/native/archive/entryFollower.ts';
 import type { LogServer } from '../../../../src/log/logServer.ts';
-import { checkMoments } from '../../../../src/repository/native/moments/check.ts';
+import { checkMoments, reportArchive } from '../../../../src/repository/native/moments/check.ts';
 import { incompletePrefix, viewIncomplete } from '../../../../src/repository/native/moments/incomplete.ts';
 import { listMoments } from '../../../../src/repository/native/moments/moments.ts';
 import { applyPeriodPrune } from '../../../../src/repository/native/moments/prune.ts';
@@ -144,6 +144,24 @@ test('assess states both costs of a total loss, and lists only complete moments 
   });
   for (const listed of [report.archive, await checkMoments(archive)])
     expect(listed).toMatchObject({ problems: [], restorable: [{ until: completeAt }] });
+});
+
+test.each([
+  ['its first batch', /incomplete\/batches/, 0, /archive is damaged at \S+incomplete/],
+  ['its newest entries', /(?<!incomplete)\/batches/, -1, /in the repository/],
+])('an incomplete moment that has lost %s is reported, and not promised', async (_, kind, index, warning) => {
+  const { site, archiver, archive } = await withDeadLog();
+  await site.log().append(payloads('d'));
+  await runUntilMoment(archiver);
+  expect((await reportArchive(archive)).archive.problems).toEqual([]);
+  const keys = (await toArray(archive.repository.list(''))).filter((key) => kind.test(key));
+  await archive.repository.delete(keys.at(index));
+  expect((await reportArchive(archive)).archive.problems).toHaveLength(1);
+  const report = await assess(site.open().cluster);
+  expect(report.ifAllLost.newer).toBeUndefined();
+  expect(report.archive.problems).toHaveLength(1);
+  site.lose();
+  expect(show(await site.plan('latest', accepting(SCRATCH)))).toMatch(warning);
 });
 
 test('the past of a healthy log includes the time in which another log was incomplete', async () => {
