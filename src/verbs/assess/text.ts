@@ -5,7 +5,7 @@ import { findRemedy, isDiagnostic } from '../../core/findings/remedies.ts';
 import { isGapOpen } from '../../core/findings/restate/checks/backups.ts';
 import { adviseOnSilentNodes, withTaskFirst } from '../../core/findings/restate/silentNodes.ts';
 import { describeService } from '../../core/findings/service.ts';
-import { capital, folded, listOf, logsText } from '../../core/text.ts';
+import { capital, folded, listed, listOf, logsText } from '../../core/text.ts';
 import { MOST_IN_FULL, SEVERITY_WORD } from '../../plans/text.ts';
 import { clusterText } from './clusterText.ts';
 import { logText } from './logText.ts';
@@ -170,6 +170,9 @@ export function nextAfterAssess(assessment: Assessment): string {
   const command = `\`${next.command}\`${playbook}`;
   if (next.command.args.includes('--accept-loss'))
     return `if an old disk has the lost entries, start its server with it. To give them up instead: ${command}`;
+  const silent = assessment.logServers.filter(({ state }) => state === 'unreachable').map(({ id }) => id);
+  if (next.because === 'CLUSTER_LOST' && cluster.engine === 'native' && silent.length > 0)
+    return `bring back ${listed(silent)} (with the original disks), and assess again. If those disks are lost too: ${command}`;
   const remedy = isDiagnostic(next.command) ? findRemedy(next.because) : undefined;
   if (remedy !== undefined) return `\`${next.command}\` shows the details. ${remedy}${playbook}`;
   // Making more copies of the surviving data helps, but does not fix a problem that needs the unreachable

@@ -61,7 +61,7 @@ function groupFindings(problems: readonly VerifyProblem[]): ProblemLine[] {
 
 const HEADLINE: Readonly<Record<Verification['verdict'], string>> = {
   ok: 'OK, everything that was read is intact',
-  risk: 'ATTENTION, nothing is lost, but action is needed',
+  risk: 'ATTENTION, no loss was found, but action is needed',
   loss: 'LOST, entries are missing or their copies conflict',
   unreachable: 'UNKNOWN, no server is reachable; nothing was read',
 };

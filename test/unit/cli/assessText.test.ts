@@ -170,7 +170,7 @@ it('reports how much verify read, the damage it found and the repair plan', asyn
   cluster.server(member.serverId).disk.damage(segment.logletId, 1n);
   const verified = await verify(ops);
   expect(withNext(verifyText(verified), nextAfterVerify(verified))).toMatchInlineSnapshot(`
-    "test: ATTENTION, nothing is lost, but action is needed
+    "test: ATTENTION, no loss was found, but action is needed
     Read 11 entries (11 B) of 6 copies: 4 positions of 2 segments in 1 log.
     Compared: 6 descriptors, 0 snapshots.
       WARN DAMAGED: s1 holds damaged entries of segment 0 of log 1: position 1. They

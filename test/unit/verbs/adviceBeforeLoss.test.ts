@@ -3,10 +3,12 @@ import { PortError } from '../../../src/core/errors.ts';
 import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
+import { nextAfterAssess } from '../../../src/verbs/assess/text.ts';
 import { nextAfterVerify } from '../../../src/verbs/verify/text.ts';
 import { runCommand } from '../../support/followAdvice.ts';
 import { logEndingIn } from '../../support/logletKinds.ts';
 import { admit, wipe } from '../../support/repairs.ts';
+import { RestoredSite } from '../../support/restoredSite.ts';
 
 /** Only the repository has the entries of an ended segment. */
 async function loseBackedUpSegment() {
@@ -43,4 +45,14 @@ test('a loss is not accepted while the backed-up entries cannot be listed', asyn
     expect(next.command.args).not.toContain('--accept-loss');
     await runCommand(blind, next.command);
   }
+});
+
+test('a server that may hold every entry is asked for before the restore of the cluster', async () => {
+  const site = await RestoredSite.start(3);
+  await site.archive('a');
+  site.lose(['s1', 's2']);
+  site.world.servers.get('s3').kill();
+  expect(nextAfterAssess(await assess(site.open().cluster))).toMatch(
+    /^bring back s3.*lost too: `vlog-dr restore/,
+  );
 });

@@ -1,3 +1,4 @@
+import { nextCommand } from '../../../core/commandLine.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { Assessment } from '../../../core/findings/assessment.ts';
 import { isFull } from '../../../core/findings/metaStore.ts';
@@ -119,7 +120,9 @@ export async function assessOnce(
     backup,
     snapshotRepository,
     ...reportFindings(findings),
-    ...(awaitsRepository && { next: reportFindings(unread).next }),
+    ...(awaitsRepository && {
+      next: reportFindings(unread.map((one) => ({ ...one, next: nextCommand('doctor') }))).next,
+    }),
     ...(isFull(state.metaStore) && { next: null }),
     verdict: judgeCluster(state.logServers, findings),
   };

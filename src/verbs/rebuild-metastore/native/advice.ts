@@ -40,6 +40,11 @@ export function nextForRebuild({ logs, consent, servers }: RebuildPlan, typed: T
   if (needs.length === 0)
     return isAnyDown ? 'bring back the servers listed above' : 'resolve the problems above';
   const accept = sameCommand(typed, ...needs, '--apply');
+  if (
+    !isAnyDown &&
+    refused.some((log) => hasConsent(log.needs, 'accept-loss') && log.restorableTo !== undefined)
+  )
+    return `if an old disk has entries that were not backed up, start its server with it. To give them up instead: \`${accept}\``;
   return isAnyDown ? accept : `resolve the problems above, or accept the listed risks: \`${accept}\``;
 }
 
@@ -52,8 +57,11 @@ export function adviseBringingBack({ logs, servers }: RebuildPlan, { command }: 
   );
   const waiting = refused.find(({ needs }) => needs.length > 0);
   if (waiting === undefined || hasOtherObstacle) return undefined;
-  if (silent.length === 0)
-    return refused.some(({ needs }) => hasConsent(needs, 'accept-loss')) ? RETURN_TO_DISKS : undefined;
+  // Entries in the repository can be restored only after the rebuild.
+  const needsDisks = refused.some(
+    ({ needs, restorableTo }) => hasConsent(needs, 'accept-loss') && restorableTo === undefined,
+  );
+  if (silent.length === 0) return needsDisks ? RETURN_TO_DISKS : undefined;
   const wanted = waiting.wouldSettle.length > 0 ? anyOfText(waiting.wouldSettle) : listed(silent);
   return `bring back ${wanted} (with the original disks), and plan again: \`${command}\``;
 }
