@@ -12,14 +12,9 @@ import type { AnyConnection } from './connection.ts';
  * Extends the locks of all objects that the cluster's newest backup needs. Without Object Lock, it does
  * nothing.
  */
-export async function extendLocks(
-  connection: AnyConnection,
-  scope: LockScope = {},
-  signal?: AbortSignal,
-): Promise<void> {
+export async function extendLocks(connection: AnyConnection, scope: LockScope = {}): Promise<void> {
   if (connection.config.repository?.retention === undefined) return;
-  if (connection.engine === 'native')
-    return await lockNewestBackup(requireRepository(connection).archive, signal);
+  if (connection.engine === 'native') return await lockNewestBackup(requireRepository(connection).archive);
   const { cluster, backups, expected } = requireBackups(connection);
   const fingerprint = expected.fingerprint ?? (await takeSet(cluster, expected)).owner.fingerprint;
   await lockNewestMoment(backups, fingerprint, scope);

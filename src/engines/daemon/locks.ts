@@ -23,7 +23,7 @@ export function followLocks(
   return runTask(clock, signal, {
     round: async () => {
       const startedAt = clock.now();
-      await extendLocks(connection, { coverMs: LOCK_LEAD_MS, skipsBatches: true }, signal);
+      await extendLocks(connection, { coverMs: LOCK_LEAD_MS, skipsBatches: true });
       alarms.clear(null, 'lockFailing');
       return Math.max(RETRY_MS, RENEW_EVERY_MS - Math.abs(clock.now() - startedAt));
     },

@@ -23,20 +23,14 @@ import { findDocument, findLastSnapshot, refsByLog, type SnapshotStore } from '.
  * Extends the locks of everything that a recovery from the newest backup of a native cluster reads, however
  * long ago it was written. Without Object Lock, it makes no request.
  */
-export async function lockNewestBackup(store: SnapshotStore, signal?: AbortSignal): Promise<void> {
+export async function lockNewestBackup(store: SnapshotStore): Promise<void> {
   const { repository, clusterId } = store;
   const { locks } = repository;
   if (locks === undefined) return;
   await locks.extend(await listClusterKeys(repository, clusterId));
   const pool = new TaskPool(LOGS_AT_A_TIME);
   for await (const [, refs] of refsByLog(store))
-    await pool.begin(async () => {
-      const keys = await listLogKeys(store, refs);
-      for (let start = 0; start < keys.length; start += KEYS_AT_A_TIME) {
-        signal?.throwIfAborted();
-        await locks.extend(keys.slice(start, start + KEYS_AT_A_TIME));
-      }
-    });
+    await pool.begin(async () => locks.extend(await listLogKeys(store, refs)));
   await pool.end();
 }
 
@@ -62,7 +56,6 @@ export async function lockPointData(
 }
 
 const LOGS_AT_A_TIME = 4;
-const KEYS_AT_A_TIME = 64;
 
 async function listClusterKeys(repository: Repository, clusterId: ClusterId): Promise<string[]> {
   return [

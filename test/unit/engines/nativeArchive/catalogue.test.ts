@@ -10,7 +10,6 @@ import { readCatalogue, withCatalogue } from '../../../../src/repository/native/
 import { logletOfKey, objectOfKey } from '../../../../src/repository/native/data/format.ts';
 import { reportArchive } from '../../../../src/repository/native/moments/check.ts';
 import { listHeldSpans, listLoglet } from '../../../../src/repository/native/moments/stored.ts';
-import { lockNewestBackup } from '../../../../src/repository/native/snapshots/locks.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { SMALL_PAGES, startAgedSite } from '../../../support/agedSite.ts';
@@ -164,19 +163,6 @@ test('the originals stand in for a damaged merged object of trimmed entries, and
   await prepareDataBackup(cluster);
   const { logId, logletId } = logletOfKey(merged);
   expect(await aged.archive.isIntact(logId, logletId, objectOfKey(merged))).toBe(true);
-});
-
-test('a follower that is stopped does not finish locking an old archive', async () => {
-  const aged = await startCatalogued();
-  const stop = new AbortController();
-  const locked = [];
-  const extend = async (keys) => {
-    locked.push(...keys.filter((key) => key.endsWith('.entries')));
-    if (locked.length > 0) stop.abort();
-  };
-  const repository = withMethods(aged.repository, { locks: { extend } });
-  await expect(lockNewestBackup({ repository, clusterId: CLUSTER_ID }, stop.signal)).rejects.toThrow();
-  expect(locked.length).toBeLessThan(aged.objects.length);
 });
 
 test('a restore does not believe the catalogue', async () => {
