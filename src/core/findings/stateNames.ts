@@ -17,11 +17,11 @@ export function nameMetaStoreHealth({ metaStore: { health, isUnusable }, finding
 
 export function nameMemberState(
   { state, obstacle }: Assessment['metaStore']['members'][number],
-  { isUnusable, kind }: Assessment['metaStore'],
+  { isUnusable, members }: Assessment['metaStore'],
 ): 'reachable' | 'unreachable' | typeof NO_ACCESS {
   if (state === 'ok') return 'reachable';
-  // Only etcd and ZooKeeper give a reason for each member.
-  const isRefused = isUnusable && kind !== 'etcd' && kind !== 'zookeeper';
+  // If no member is known to answer, the refusal may have come from any of them.
+  const isRefused = isUnusable && members.every((one) => one.state !== 'ok' && one.obstacle === undefined);
   return obstacle !== undefined || isRefused ? NO_ACCESS : state;
 }
 

@@ -5,7 +5,7 @@ import { type LogletSpan, parseSummary, periodsPrefix } from '../moments/format.
 import type { PeriodPage } from './format.ts';
 import { listAround, type SkippedRange } from './listAround.ts';
 
-/** What the catalogue says about the periods that were not listed. None of them is open, or has the newest moment. */
+/** The catalogue's summary of the periods that were not listed. None of them is open, or has the newest moment. */
 export interface SkippedPeriods {
   readonly times: PeriodPage['times'];
   /** At least the entries that their moments need. */

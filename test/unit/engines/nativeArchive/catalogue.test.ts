@@ -147,7 +147,7 @@ test('a loss that a scheduled point notices is reported, and the next point repa
   expect(await aged.site.codes()).toEqual([]);
 });
 
-test('the originals stand in for a damaged merged object of trimmed entries, and a backup repairs it', async () => {
+test('the originals substitute for a damaged merged object of trimmed entries, and a backup repairs it', async () => {
   const aged = await startCatalogued();
   await aged.upkeep();
   const [merged] = (await aged.listKeys('.entries')).filter((key) => !aged.objects.includes(key));
