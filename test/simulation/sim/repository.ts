@@ -26,7 +26,7 @@ export class SimRepository {
   /** Damages the newest object under a prefix. */
   async damage(prefix: string, rot: Rot): Promise<string | undefined> {
     const keys: string[] = [];
-    for await (const key of this.objects.list(prefix, range)) if (key.includes('/logs/')) keys.push(key);
+    for await (const key of this.objects.list(prefix)) if (key.includes('/logs/')) keys.push(key);
     const key = keys.at(-1);
     const bytes = key === undefined ? undefined : await this.objects.get(key);
     if (key === undefined || bytes === undefined) return undefined;

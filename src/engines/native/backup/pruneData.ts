@@ -27,7 +27,7 @@ export const GRACE_MS: number = HOUR_MS;
 export const NEVER: Position = 1n << 63n;
 const REQUESTS_AT_A_TIME = 8;
 
-/** What the retained chains, points and moments need of one log. */
+/** The parts of one log that the retained chains, points and moments need. */
 export interface DataNeeds {
   readonly logId: LogId;
   /** None of them needs an entry below this position. */
