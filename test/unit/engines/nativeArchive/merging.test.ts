@@ -88,7 +88,7 @@ test('an object with other entries at the same positions replaces nothing', asyn
 test('the objects that a restore point lists are kept until the point is gone', async () => {
   const aged = await start();
   await aged.catalogue();
-  await aged.createPoint();
+  await aged.createPoint(undefined, 'scheduled');
   await aged.mergeAndDelete();
   expect(await aged.count()).toBe(41);
   await aged.repository.delete((await aged.listKeys('restore-points/'))[0]);
@@ -140,3 +140,15 @@ test.each(['before', 'after'])(
     expect(await archive.loglets()).toMatchObject([{ to: 30n }]);
   },
 );
+
+test('a requested point, which renews the catalogue, can be restored after a merge', async () => {
+  const aged = await start();
+  await aged.catalogue();
+  const { id, logs } = await aged.createPoint();
+  const [{ manifest }] = logs[0].segments;
+  // This archive is too small for a renewed catalogue, so the point's backup has already merged it.
+  expect((await aged.archive.manifest(manifest.key, manifest.digest)).objects).toHaveLength(1);
+  await aged.mergeAndDelete();
+  aged.site.lose();
+  expect(await aged.site.restore(id)).toBe(aged.text);
+});
