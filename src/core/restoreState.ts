@@ -1,6 +1,8 @@
 import { z } from 'zod';
 import type { Frozen } from './codec/common.ts';
-import { clusterIdSchema, serverIdSchema } from './codec/common.ts';
+import { clusterIdSchema, logIdSchema, serverIdSchema } from './codec/common.ts';
+import { type NextCommand, nextCommand } from './commandLine.ts';
+import type { ClusterId, LogId } from './ids.ts';
 import { progressSchema } from './lineage.ts';
 import { formatTime } from './moment.ts';
 import { momentText } from './text.ts';
@@ -22,6 +24,8 @@ export const restoreStateSchema = z.object({
   replaces: z.array(progressSchema),
   /** The servers that may hold entries of this restore. */
   servers: z.array(serverIdSchema),
+  /** The logs whose backed-up entries after the moment have not been exported yet. */
+  unexported: z.array(logIdSchema).exactOptional(),
   startedAt: z.number(),
   /** No log exists during `copying`, so only then can the restore be abandoned. */
   stage: z.enum(['copying', 'opening', 'finished']),
@@ -34,4 +38,9 @@ export function isUnfinished(state: RestoreState | undefined): boolean {
 
 export function describeRestoring({ point, startedAt }: RestoreState): string {
   return `The cluster is being restored to ${formatTime(point.at)}, by a run that began at ${momentText(startedAt)}.`;
+}
+
+/** The file is named after the restored cluster, so that the export after another restore does not collide with it. */
+export function exportLaterCommand(clusterId: ClusterId, logId: LogId): NextCommand {
+  return nextCommand('log export', logId, '--out', `later-${logId}-${clusterId.slice(0, 8)}.jsonl`);
 }

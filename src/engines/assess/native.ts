@@ -14,6 +14,8 @@ import {
 } from '../../core/findings/native/checks/clusterLost.ts';
 import {
   reportRecreation,
+  reportUnexported,
+  withReturnedServers,
   withRunningRestore,
   withUnopenedLogs,
 } from '../../core/findings/native/checks/restores.ts';
@@ -31,6 +33,7 @@ import { sumEnds } from '../../repository/native/succession.ts';
 import type { Cluster } from '../native/cluster.ts';
 import { describeLostNamesakes } from '../native/load/namesakes.ts';
 import { judge } from '../native/observe/clusterState.ts';
+import { observeReturnedServers } from '../native/observe/returnedServers.ts';
 import { lastTestRestore, newestPoint } from './backups.ts';
 import { WatchedReads } from './failedReads.ts';
 import { observeArchive } from './nativeArchive.ts';
@@ -84,10 +87,13 @@ export async function assessNative(
     ignorePortError(() => assessReplacement(cluster, state, !isRoutine)),
     isInUse && !isRoutine ? ignorePortError(() => describeLostNamesakes(cluster)) : [],
   ]);
+  const hasForeign = isInUse && found.some(({ code }) => code === 'WRONG_CLUSTER');
+  const returned = hasForeign ? await observeReturnedServers(cluster) : undefined;
   const findings = [
     ...(restore.some(({ code }) => code === 'CLUSTER_LOST') ? [] : replaced),
     ...restore,
-    ...dropLogFindings(found, restore),
+    ...withReturnedServers(state, dropLogFindings(found, restore), returned),
+    ...reportUnexported(restoreAfter, takenAt),
     ...reportRecreation(namesakes),
     ...findUnrestorable({ ...point, ...tested }),
   ];

@@ -12,6 +12,17 @@ type Status = 'OK' | 'WARN' | 'DOWN' | 'LOST';
 
 const ROLLBACKS: ReadonlySet<string> = new Set(['TAIL_WENT_BACK', 'BACKUP_DIFFERS', 'POSITIONS_REUSED']);
 
+/** With these findings, acknowledged entries may exist that the cluster's own servers know nothing of. */
+const DOUBTS: ReadonlySet<string> = new Set([
+  'REPOSITORY_UNREACHABLE',
+  'LATER_ENTRIES_NOT_EXPORTED',
+  'WRONG_CLUSTER',
+]);
+
+export function isRepositoryUnread({ findings }: Assessment): boolean {
+  return findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE');
+}
+
 function isMetaStoreUnread({ metaStore, findings }: Assessment): boolean {
   return metaStore.health === 'lost' && findings.every(({ code }) => code !== 'METASTORE_LOST');
 }
@@ -28,9 +39,13 @@ export function logText(log: AssessedLog, assessment: Assessment, hasPicture: bo
   const isRolledBack = assessment.findings.some(
     ({ code, logId }) => logId === log.logId && ROLLBACKS.has(code),
   );
+  const isInDoubt = assessment.findings.some(({ code }) => DOUBTS.has(code));
   const { data, segments, trimPoint } = log;
   const held = data && data.upTo > trimPoint ? `${trimPoint} to ${data.upTo}` : 'no contiguous range';
-  const flaw = isRolledBack ? 'has lost entries' : segments.at(-1)?.shortCopies && 'has a short copy';
+  const flaw =
+    isRolledBack || log.loss.lost.length > 0
+      ? 'has lost entries'
+      : segments.at(-1)?.shortCopies && 'has a short copy';
   const taking = flaw === undefined ? 'OK, takes appends' : `takes appends, but ${flaw}`;
   return listOf(
     '',
@@ -43,7 +58,7 @@ export function logText(log: AssessedLog, assessment: Assessment, hasPicture: bo
     ...segmentsText(log, assessment),
     ...marginText(log),
     // For Restate, only `verify` checks that every record exists.
-    ...lossText(log, assessment.cluster.engine === 'native' && !isRolledBack),
+    ...lossText(log, assessment.cluster.engine === 'native' && !isRolledBack && !isInDoubt),
     data !== null &&
       `  Entries in the repository: ${held}; ${data.whole} of ${plural(segments.length, 'segment')} complete.`,
     ...rebuildText(log),

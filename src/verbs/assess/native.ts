@@ -51,6 +51,7 @@ type Helps = (cluster: Cluster, state: ClusterState, proposal: Proposal) => bool
 const ORDER: readonly (readonly [verb: string, helps: Helps, flag?: string])[] = [
   ['force-new-cluster', always],
   ['restore-point list', always],
+  ['log export', blocksAll],
   ['doctor', blocksAll],
   ['restore', (_, __, { finding }) => RESTORE_ALL.has(finding.code)],
   [

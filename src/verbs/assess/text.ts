@@ -8,7 +8,7 @@ import { describeService } from '../../core/findings/service.ts';
 import { capital, folded, listed, listOf, logsText } from '../../core/text.ts';
 import { MOST_IN_FULL, SEVERITY_WORD } from '../../plans/text.ts';
 import { clusterText } from './clusterText.ts';
-import { logText } from './logText.ts';
+import { isRepositoryUnread, logText } from './logText.ts';
 import { adviseOnRestateRestore, isRestateRestoring } from './unfinishedRun.ts';
 
 /**
@@ -120,6 +120,8 @@ function logsSummary({ logs }: Assessment): string[] {
 /** The next step comes from the most severe finding that a command can fix. */
 export function nextAfterAssess(assessment: Assessment): string {
   const { next, verdict, cluster, findings } = assessment;
+  const exportLater = findings.find(({ code }) => code === 'LATER_ENTRIES_NOT_EXPORTED')?.next;
+  if (verdict === 'ok' && exportLater) return `\`${exportLater}\``;
   if (verdict === 'ok')
     return findings.some(({ code }) => code === 'ARCHIVE_MISSING')
       ? 'unless this cluster is only a copy, start `vlog-dr backup --follow --data`.'
@@ -173,6 +175,9 @@ export function nextAfterAssess(assessment: Assessment): string {
   const silent = assessment.logServers.filter(({ state }) => state === 'unreachable').map(({ id }) => id);
   if (next.because === 'CLUSTER_LOST' && cluster.engine === 'native' && silent.length > 0)
     return `bring back ${listed(silent)} (with the original disks), and assess again. If those disks are lost too: ${command}`;
+  // Only the backups can show that the servers were put back from older copies, and a new loglet would reuse positions.
+  if (next.because === 'SEQUENCER_GONE' && cluster.engine === 'native' && isRepositoryUnread(assessment))
+    return `make the repository readable, and assess again. If the servers have kept their disks, you need not wait: ${command}`;
   const remedy = isDiagnostic(next.command) ? findRemedy(next.because) : undefined;
   if (remedy !== undefined) return `\`${next.command}\` shows the details. ${remedy}${playbook}`;
   // Making more copies of the surviving data helps, but does not fix a problem that needs the unreachable

@@ -36,15 +36,23 @@ export const doctorCommand: Command<App> = async (app) => {
     ...(await checkLastRehearsal(config, app.clock.now())),
   ];
   const ok = checks.every(({ state }) => state === 'ok');
-  app.out.result({ ok, checks }, () => {
-    const words = { ok: 'ok', warning: 'WARN', failed: 'FAILED' } as const;
-    const lines = checks.flatMap(({ check, state, detail }) =>
-      folded(`${check}: ${detail}`, `${words[state].padEnd(6)}  `),
-    );
-    return [...lines, ok ? 'Ready.' : 'Some checks did not pass; see above.', ...listPrevented(checks)].join(
-      '\n',
-    );
-  });
+  const failure = checks.find(({ state }) => state === 'failed');
+  const next = failure && `correct the first failure (${failure.check}), and run \`vlog-dr assess\`.`;
+  app.out.result(
+    { ok, checks },
+    () => {
+      const words = { ok: 'ok', warning: 'WARN', failed: 'FAILED' } as const;
+      const lines = checks.flatMap(({ check, state, detail }) =>
+        folded(`${check}: ${detail}`, `${words[state].padEnd(6)}  `),
+      );
+      return [
+        ...lines,
+        ok ? 'Ready.' : 'Some checks did not pass; see above.',
+        ...listPrevented(checks),
+      ].join('\n');
+    },
+    next,
+  );
   return toExitCode(checks);
 };
 

@@ -24,7 +24,7 @@ import {
 } from '../../engines/native/client/appendLines.ts';
 import { newLogIn } from '../../engines/native/cluster.ts';
 import { openLog } from '../../engines/native/connection.ts';
-import { openLaterEntries } from '../../engines/native/load/laterEntries.ts';
+import { openLaterEntries, recordLaterExport } from '../../engines/native/load/laterEntries.ts';
 import { type ExportSummary, openExport } from '../../engines/native/observe/heldEntries.ts';
 import { assertOneCluster } from '../../engines/native/observe/liveness.ts';
 import { currentRegister } from '../../engines/native/registers/currentRegister.ts';
@@ -193,6 +193,7 @@ export const logExportCommand: Command<App, 'log export'> = async (app, [name = 
   const file = options.text('out');
   if (file === undefined) for await (const line of lines) await app.out.bytes(line);
   else await app.writeNewText(file, lines);
+  if (file !== undefined && loglet === undefined) await recordLaterExport(cluster, logId);
   if (file !== undefined && loglet !== undefined)
     await cluster.exports
       ?.add(loglet, file)

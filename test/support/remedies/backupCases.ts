@@ -1,5 +1,5 @@
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
-import { onTestFinished } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { CliSandbox } from '../cli.ts';
 import type { NativeCase, NativeLab } from './nativeLab.ts';
 
@@ -68,6 +68,44 @@ export const BACKUP_CASES: readonly NativeCase[] = [
       await lab.must('backup --data');
       await loseEverything(lab);
     },
+  },
+  {
+    accident: 'a server that was only switched off returns after the restore',
+    codes: ['WRONG_CLUSTER'],
+    cause: async (lab) => {
+      await lab.must('restore-point create');
+      await lab.append();
+      await lab.must('sandbox kill s3');
+      await lab.replaceDisks('s1 s2');
+      await lab.must('sandbox lose-metastore');
+      expect((await lab.must('restore --to latest')).stdout).toMatch(/^Next: bring back s3 /m);
+      await lab.must('restore --to latest --apply');
+      await lab.must('sandbox start s3');
+    },
+    tasks: [[/start it on an empty directory/, (lab) => lab.replaceDisks('s3')]],
+  },
+  {
+    accident: 'the terminal is closed after a restore that left later entries',
+    codes: [],
+    cluster: ['--logs', '2'],
+    cause: async (lab) => {
+      await lab.must('restore-point create');
+      for (const log of ['1', '2']) await lab.append(5, log);
+      await lab.must('backup --data');
+      await loseEverything(lab);
+      await lab.must('restore --to latest --apply');
+    },
+  },
+  {
+    accident: 'all servers are put back from older copies while the repository is not mounted',
+    codes: ['REPOSITORY_UNREACHABLE', 'TAIL_WENT_BACK'],
+    cause: async (lab) => {
+      await rollBack(lab);
+      await unmount(lab);
+      expect((await lab.must('assess --verbose')).stdout).not.toContain('Nothing is lost');
+    },
+    tasks: [[/make the repository readable/, mount]],
+    consents: /accept-loss/,
   },
   {
     accident: 'all disks are lost after a backup of the entries',

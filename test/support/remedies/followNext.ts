@@ -67,7 +67,7 @@ export async function followNext<Lab extends RemedyLab>(lab: Lab, remedy: Remedy
       const open = findings.filter(({ severity }) => severity !== 'info');
       for (const { code } of open) seen.add(code);
       screen = await type(['assess']);
-      if (screens.at(-1).endsWith('[exit 0]')) break;
+      if (screens.at(-1).endsWith('[exit 0]') && !findNextLine(screen).includes('log export')) break;
       const state = `${open.map(({ message }) => message)} ${findNextLine(screen)}`;
       if (state === previous) fail('The same advice was given again, although it made no progress.');
       previous = state;

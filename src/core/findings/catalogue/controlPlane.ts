@@ -103,7 +103,7 @@ export const CONTROL_PLANE_FINDINGS = {
     engines: ['native', 'restate'],
     meaning: "The servers have lost the cluster's data, and the repository shows that it existed.",
     summary:
-      'The MetaStore and the disks of all servers were lost. The repository holds a consistent backup of all logs.',
+      'The MetaStore and all reachable servers are empty. The repository holds a consistent backup of all logs.',
     doNot: 'Do not create the logs again, and do not discard any old disk.',
     onRestate: {
       summary: 'The nodes have lost the data of the cluster.',
@@ -119,7 +119,7 @@ export const CONTROL_PLANE_FINDINGS = {
     engines: ['native'],
     meaning:
       'All disks were lost, and either no restore point or archived moment covers some backed-up entries, or new logs were created since.',
-    summary: 'The disks of all servers were lost. The repository holds backed-up entries.',
+    summary: 'No reachable server holds the logs. The repository holds backed-up entries.',
     doNot: 'Do not create the logs again, and do not discard any old disk.',
     playbook: 'restore-in-place',
   },

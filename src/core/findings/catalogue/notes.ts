@@ -8,6 +8,13 @@ export const NOTES = {
     meaning: 'The nodes are a warm standby, so they have no leaders and no deployments.',
     summary: 'These nodes are a standby.',
   },
+  LATER_ENTRIES_NOT_EXPORTED: {
+    severity: 'info',
+    engines: ['native'],
+    meaning:
+      'The cluster was restored within the last week, and the backed-up entries after the restored moment have not been exported.',
+    summary: 'The repository holds entries that the restore has left out.',
+  },
   SERVICES_NONE: {
     severity: 'info',
     engines: ['restate'],

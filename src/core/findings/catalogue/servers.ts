@@ -276,7 +276,9 @@ export const SERVER_FINDINGS = {
     },
     next: nextCommand('doctor'),
     many: ({ servers }) => `Servers of another cluster answer at the addresses of ${servers}.`,
-    remedy: 'Correct or remove that address in the configuration, or stop the server of the other cluster.',
+    remedy:
+      'Correct or remove that address in the configuration, or stop the server of the other cluster. ' +
+      'If a restore has replaced that cluster, move the data of the server aside, and start it on an empty directory.',
   },
   COPIES_UNRECORDED: {
     severity: 'critical',

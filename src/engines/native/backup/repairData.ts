@@ -147,5 +147,8 @@ async function replaceObject(
   const bytes = encodeDataObject({ clusterId, logId, logletId, from }, entries);
   if (sha256(bytes) !== object.sha256) return false;
   await archive.putEncoded({ clusterId, logId, logletId, from, to, bytes });
+  cluster.reporter.note(
+    `Positions ${from} to ${to} of log ${logId} were damaged or missing in the repository, and were uploaded again.`,
+  );
   return true;
 }

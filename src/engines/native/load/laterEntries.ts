@@ -2,10 +2,12 @@ import { positionsIn, within, without } from '../../../core/archive.ts';
 import { findSegment } from '../../../core/chain.ts';
 import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { ascending, largest } from '../../../core/compare.ts';
-import { usageError } from '../../../core/errors.ts';
+import { attempt, isPortError, usageError } from '../../../core/errors.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import type { Holding } from '../../../core/reconstruct/holdings.ts';
 import { describeRestoreAs } from '../../../core/restorePoint.ts';
+import { exportLaterCommand } from '../../../core/restoreState.ts';
+import { readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
 import { type Origin, readOrigin } from '../../../repository/native/origins.ts';
@@ -53,14 +55,24 @@ export async function countLaterEntries(
   return counts.filter(({ entries }) => entries > 0);
 }
 
-export function exportLaterCommand(logId: string): NextCommand {
-  return nextCommand('log export', logId, '--out', `later-${logId}.jsonl`);
+/** Ends the reminder of `assess`, on every machine. The export itself must also work with read-only access. */
+export async function recordLaterExport(cluster: Cluster, logId: LogId): Promise<void> {
+  const failure = await attempt(async () => {
+    const state = await readRestoreState(cluster);
+    if (!state?.unexported?.includes(logId)) return;
+    await updateRestoreState(cluster, (current = state) => ({
+      ...current,
+      unexported: (current.unexported ?? []).filter((one) => one !== logId),
+    }));
+  });
+  if (isPortError(failure))
+    cluster.reporter.warn(`\`assess\` will not know of this export: ${failure.message}`);
 }
 
 /** The exports of later entries lead from one log to the next, in the order of their names, and then to `verify`. */
 async function adviseAfterExport(
   source: LogArchive,
-  { logs }: Origin,
+  { clusterId, logs }: Origin,
   exported: LogId,
 ): Promise<NextCommand> {
   const ends = new Map(logs.map(({ logId, end }) => [logId, end]));
@@ -73,17 +85,18 @@ async function adviseAfterExport(
       logId,
       ends.get(logId) ?? 0n,
     );
-    if (entries.length > 0) return exportLaterCommand(logId);
+    if (entries.length > 0) return exportLaterCommand(clusterId, logId);
   }
   return nextCommand('verify');
 }
 
 /** Opens, for `log export`, the entries that the lost cluster had backed up after the restored cut. */
 export async function openLaterEntries(
-  { archive, clusterId }: Cluster,
+  cluster: Cluster,
   logId: LogId,
   written: ExportSummary,
 ): Promise<{ held: Holding; lines: AsyncGenerator<string>; advice: NextCommand }> {
+  const { archive, clusterId } = cluster;
   const origin = archive && (await readOrigin(archive.repository, clusterId));
   if (archive === undefined || origin === undefined)
     throw usageError(
@@ -93,10 +106,13 @@ export async function openLaterEntries(
   const end = origin.logs.find((log) => log.logId === logId)?.end;
   const ranges = await listEntriesAfter(source, logId, end ?? 0n);
   const [first] = ranges;
-  if (first === undefined)
+  if (first === undefined) {
+    // They may have been pruned since the restore.
+    await recordLaterExport(cluster, logId);
     throw usageError(
       `The repository has no entries of log ${logId} after the restored moment. To export a loglet, pass --loglet. ${describeRestoreAs(logId)}`,
     );
+  }
   const whole = { from: end ?? first.from, to: ranges.map(({ to }) => to).reduce(largest) };
   written.missing.push(...without(whole, ranges));
   async function* readLines(): AsyncGenerator<string> {

@@ -13,6 +13,7 @@ import { viewWithBatches } from '../../../repository/native/moments/batchedEntri
 import type { Cluster } from '../cluster.ts';
 import { displacedLines, findDisplaced, toHolding } from './displacedEntries.ts';
 import { observe } from './observe.ts';
+import { observeReturnedServers } from './returnedServers.ts';
 
 /** Servers that answer, or data directories of stopped ones. */
 type Readers = ReadonlyMap<ServerId, Pick<LogServer, 'read'>>;
@@ -130,6 +131,11 @@ export async function openExport(
 export async function findHeld(cluster: Cluster, request: HeldRequest): Promise<HoldingSource> {
   const found = await lookUpHeld(cluster, request);
   if (found !== undefined) return found;
+  const returned = request.stopped.length === 0 ? await observeReturnedServers(cluster) : undefined;
+  const held = returned?.later.find(
+    ({ logId, logletId }) => logId === request.logId && logletId === request.logletId,
+  );
+  if (held !== undefined) return { held, readers: cluster.logServers };
   const where = request.stopped.length === 0 ? 'No reachable server' : 'None of these directories';
   throw new DrError('E_USAGE', {
     message: `${where} holds entries of loglet ${request.logletId} of log ${request.logId}.`,

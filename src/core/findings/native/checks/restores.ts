@@ -1,15 +1,17 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { grouped } from '../../../compare.ts';
 import { listLoglets } from '../../../evidence.ts';
-import type { ClusterId } from '../../../ids.ts';
+import type { ClusterId, LogId, ServerId } from '../../../ids.ts';
 import { serverId } from '../../../ids.ts';
 import type { Restore } from '../../../lineage.ts';
 import type { LogletState } from '../../../logletState.ts';
 import { formatTime } from '../../../moment.ts';
+import { DAY_MS } from '../../../quantities.ts';
+import { exportCommand, type Holding } from '../../../reconstruct/holdings.ts';
 import { isRestoredAs } from '../../../restorePoint.ts';
 import type { RestoreState } from '../../../restoreState.ts';
-import { describeRestoring } from '../../../restoreState.ts';
-import { momentText } from '../../../text.ts';
+import { describeRestoring, exportLaterCommand } from '../../../restoreState.ts';
+import { intervals, listed, logsText, momentText } from '../../../text.ts';
 import type { Finding, FindingCode } from '../../finding.ts';
 import { worstFirst } from '../../finding.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
@@ -114,4 +116,50 @@ export function reportRecreation(
       'If you have started over on purpose, run `vlog-dr backup --as-production`.',
     next: null,
   }));
+}
+
+/** It is only a note, and it expires, because an operator who has undone a mistake does not want the later entries. */
+export function reportUnexported(restore: RestoreState | undefined, now: number): Finding[] {
+  if (restore?.stage !== 'finished' || restore.replaces.length === 0) return [];
+  const { clusterId, unexported = [], startedAt, point } = restore;
+  if (unexported.length === 0 || now > startedAt + 7 * DAY_MS) return [];
+  return [
+    {
+      code: 'LATER_ENTRIES_NOT_EXPORTED',
+      message:
+        `The lost cluster had backed up entries of ${logsText(unexported)} after the restored moment, ` +
+        `${formatTime(point.at)}. This cluster lacks them, and they expire with the backups of the lost one.`,
+      steps: unexported.map((logId) => exportLaterCommand(clusterId, logId)),
+    },
+  ];
+}
+
+/** The servers of the lost cluster that have returned after its restore. */
+export interface ReturnedServers {
+  readonly serverIds: readonly ServerId[];
+  /** Their entries after the restored moment. */
+  readonly later: readonly (Holding & { readonly logId: LogId })[];
+}
+
+/** The entries of a returned server are exported before the operator is told to remove it. */
+export function withReturnedServers(
+  { exported }: ClusterState,
+  findings: readonly Finding[],
+  returned: ReturnedServers | undefined,
+): Finding[] {
+  return findings.map((finding) => {
+    const server = returned?.serverIds.find((id) => finding.serverIds?.includes(id));
+    if (finding.code !== 'WRONG_CLUSTER' || returned === undefined || server === undefined) return finding;
+    const unsaved = returned.later.filter(
+      ({ logletId, servers }) => servers.includes(server) && !exported?.has(logletId),
+    );
+    const problem = `${server} still belongs to the cluster from which this one was restored. No plan is applied until it is stopped or emptied.`;
+    if (unsaved.length === 0) return { ...finding, message: problem };
+    const spans = unsaved.map((held) => `${intervals([held])} of log ${held.logId}`);
+    return {
+      ...finding,
+      message: `${problem} First export its entries after the restored moment: ${listed(spans)}.`,
+      steps: unsaved.map(({ logId, logletId }) => exportCommand(logId, logletId)),
+    };
+  });
 }

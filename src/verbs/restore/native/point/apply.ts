@@ -7,6 +7,7 @@ import type { ClusterProgress } from '../../../../core/lineage.ts';
 import { encodeLogStep } from '../../../../core/logSteps.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { isRestoredFrom } from '../../../../core/restorePoint.ts';
+import { exportLaterCommand } from '../../../../core/restoreState.ts';
 import { listed, listOf, logsText, plural } from '../../../../core/text.ts';
 import { type Cluster, requireArchive } from '../../../../engines/native/cluster.ts';
 import { listChoices, listReplaced } from '../../../../engines/native/load/chooseHistory.ts';
@@ -14,7 +15,6 @@ import { ClusterHistories } from '../../../../engines/native/load/clusterHistori
 import { findExactCut, type OpenCut, openCut } from '../../../../engines/native/load/cuts.ts';
 import { dropLeftovers } from '../../../../engines/native/load/earlierRestore.ts';
 import { admitStores, observeEmptyServers } from '../../../../engines/native/load/emptyServers.ts';
-import { exportLaterCommand } from '../../../../engines/native/load/laterEntries.ts';
 import { proveMayRestore } from '../../../../engines/native/load/placeRestored.ts';
 import { withoutPositions } from '../../../../engines/native/load/pointDamage.ts';
 import type { PlannedRestore, Restoring } from '../../../../engines/native/load/recordRestore.ts';
@@ -48,6 +48,7 @@ import {
   lossText,
   restorePointText,
   roleText,
+  unheardText,
 } from './text.ts';
 
 interface PointApply extends Applying<RestorePointPlan> {
@@ -69,6 +70,7 @@ function toRestoring({ cluster, target = cluster, plan, point }: PointApply): Re
     requested: plan.requested ?? point.id,
     replaces: plan.replaces ?? [],
     servers: plan.servers,
+    unexported: (plan.later ?? []).map(({ logId }) => logId).sort(),
   };
   return { cluster: target, planned, logs: point.logs };
 }
@@ -217,13 +219,16 @@ export const applyRestorePoint = applier(restoreSteps);
 export const restorePointKind: NativePlanKind<RestorePointPlan> = {
   recap: (plan) => [
     `Loss: every log returns to its state of ${formatTime(plan.point.at)}, and loses its later entries.`,
-    ...listOf(timingText(plan), roleText(plan)),
+    ...listOf(timingText(plan), roleText(plan), unheardText(plan)),
     ...incompleteText(plan),
     ...lossText(plan),
     ...leftBehindText(plan),
   ],
   steps: restoreSteps,
   text: restorePointText,
+  wayWithoutLoss: ({ unheard }) =>
+    unheard &&
+    `bring back ${listed(unheard)} (with the original disks), and run \`${nextCommand('assess')}\`.`,
   exitCode: ({ decision, needs }) => (decision === 'refuse' || needs.length > 0 ? EXIT.attention : EXIT.done),
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
   apply: async (saved, { cluster, journal, connectAs, adoptClusterId }) => {
@@ -246,12 +251,14 @@ export const restorePointKind: NativePlanKind<RestorePointPlan> = {
         timingText(plan),
         ...losses,
         replaces.length === 0 && roleText({ ...plan, replaces }),
-        laterText(plan),
+        laterText(plan, true),
         newClusterId &&
           `The cluster's id is now ${newClusterId}. Clients need the changed configuration, and a restart.`,
       ).join('\n'),
       next:
-        unsaved === undefined || replaces.length === 0 ? nextCommand('verify') : exportLaterCommand(unsaved),
+        unsaved === undefined || replaces.length === 0
+          ? nextCommand('verify')
+          : exportLaterCommand(target.clusterId, unsaved),
       exit: losses.length === 0 ? EXIT.done : EXIT.attention,
     };
   },

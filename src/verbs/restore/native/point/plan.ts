@@ -100,6 +100,8 @@ export const restorePointPlanSchema = z.strictObject({
   later: z.array(z.strictObject({ logId: logIdSchema, entries: z.number().int().min(1) })).exactOptional(),
   /** The reachable servers of the new cluster, on which the logs can be placed. */
   servers: z.array(serverIdSchema),
+  /** The servers of the lost cluster that could not be examined. */
+  unheard: z.array(serverIdSchema).exactOptional(),
   logs: z.array(plannedLogSchema),
   /** Logs of the lost cluster that were created after the point. */
   createdLater: z.array(logIdSchema),
@@ -205,6 +207,7 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
       admit: joining.map(({ serverId, storeId }) => ({ server: serverId, storeId })),
     }),
     ...(later && { later }),
+    ...(isLost && unreachable.length > 0 && { unheard: unreachable }),
     servers,
     logs,
     createdLater: observed.knownLogs.filter(

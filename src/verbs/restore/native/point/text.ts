@@ -3,6 +3,7 @@ import { describeIncomplete } from '../../../../core/incompleteMoment.ts';
 import { decodeLogStep } from '../../../../core/logSteps.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { describeLogGaps } from '../../../../core/restorePoint.ts';
+import { exportLaterCommand } from '../../../../core/restoreState.ts';
 import {
   inflect,
   listed,
@@ -13,7 +14,6 @@ import {
   ranges,
   truncateLines,
 } from '../../../../core/text.ts';
-import { exportLaterCommand } from '../../../../engines/native/load/laterEntries.ts';
 import type { PlanAction } from '../../../../plans/plan.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import { timingText } from '../timing.ts';
@@ -52,7 +52,8 @@ export function restorePointText(plan: RestorePointPlan, { table }: Output): str
     'GONE: every entry at or after the end of its log. It is unknown how many never reached the repository.',
     createdLater.length > 0 && `GONE: logs created after the point: ${createdLater.join(', ')}`,
     ...incompleteText(plan),
-    laterText(plan),
+    unheardText(plan),
+    laterText(plan, plan.decision === 'nothing to do'),
     newerText(plan),
     ...truncateLines(describeLogGaps(logs)),
     ...leftBehindText(plan),
@@ -79,15 +80,22 @@ export function cutTitle(point: PlannedPoint): string {
 }
 
 /** Says how many backed-up entries follow the restored moment, and how to get them. */
-export function laterText({ later = [] }: RestorePointPlan): string | undefined {
+export function laterText(
+  { later = [], cluster, newClusterId = cluster.id }: RestorePointPlan,
+  isRestored: boolean,
+): string | undefined {
   const [first, ...others] = later;
   if (first === undefined) return undefined;
   const count = later.reduce((sum, { entries }) => sum + entries, 0);
-  const command = `\`${exportLaterCommand(first.logId)}\``;
+  const command = `\`${exportLaterCommand(newClusterId, first.logId)}\``;
   return (
     `The repository holds ${plural(count, 'later entry')} of ${logsText(later.map(({ logId }) => logId))}. ` +
-    `Once the cluster is restored, save them with ${command}${others.length > 0 ? ', and likewise for each other log' : ''}.`
+    `${isRestored ? 'Save' : 'Once the cluster is restored, save'} them with ${command}${others.length > 0 ? ', and likewise for each other log' : ''}.`
   );
+}
+
+export function unheardText({ unheard }: RestorePointPlan): string | undefined {
+  return unheard && `WARN: ${listed(unheard)} did not answer, and may still hold later entries.`;
 }
 
 function newerText({ newer, decision }: RestorePointPlan): string | undefined {
