@@ -63,6 +63,8 @@ export interface Cli {
   readonly prompter: Prompter;
   /** True in a playbook step. The playbook then tells the operator what comes next, even after a failure. */
   readonly isLed?: boolean;
+  /** True in a step of a playbook whose questions an operator answers, so that the command may ask an optional one. */
+  readonly isAttended?: boolean;
   /** Absent in a step of a playbook. */
   readonly typed?: Typed;
   readonly clock: Clock;

@@ -39,3 +39,12 @@ export function toCloseRecord(
   const successor = { logletId, nodeset, chainVersion };
   return { end, successor, ...(ended?.loss !== undefined && { lossAccepted: true }) };
 }
+
+/** Whether a copy gets its entries only from repairs, so that it may skip lost ones, or start again after a trim. */
+export function isRefillable({
+  later,
+  close,
+  descriptor,
+}: Pick<LogletState, 'later' | 'close' | 'descriptor'>): boolean {
+  return later === true || (descriptor.restored !== undefined && close !== undefined);
+}

@@ -90,11 +90,25 @@ export const MOST_TRIES = 32;
  * Each retry gets a different id.
  */
 export function restoredLoglet(pointId: string, owner: string, tries: number): LogletId {
-  return logletId(prefixOf(pointId, owner) + (ALPHABET[tries] ?? '0').padStart(TRY_LENGTH, '0'));
+  return logletId(restoredPrefix(pointId, owner) + (ALPHABET[tries] ?? '0').padStart(TRY_LENGTH, '0'));
 }
 
 export function isRestoredFrom(pointId: string, owner: string, loglet: LogletId): boolean {
-  return loglet.startsWith(prefixOf(pointId, owner));
+  return loglet.startsWith(restoredPrefix(pointId, owner));
+}
+
+/** Whether the id has the form of a restored loglet's. Hardly any other id has. */
+export function mayBeRestored(loglet: LogletId): boolean {
+  return /^0+$/.test(loglet.slice(-TRY_LENGTH, -1));
+}
+
+/** Whether the entries that were restored from this point are still read from the repository. */
+export function isUncopied(pointId: string, { logId, segments: [first], trimPoint }: Chain): boolean {
+  return (
+    first?.archive !== undefined &&
+    (first.end ?? 0n) > trimPoint &&
+    isRestoredFrom(pointId, logId, first.logletId)
+  );
 }
 
 /** The owner of a loglet is its log. A log that gets another name must not look like part of a whole restore. */
@@ -102,7 +116,7 @@ export function nameRenamed(source: LogId, logId: LogId): string {
   return `${source} as ${logId}`;
 }
 
-function prefixOf(pointId: string, owner: string): string {
+export function restoredPrefix(pointId: string, owner: string): string {
   const bytes = Buffer.from(sha256(`${pointId}/${owner}`), 'hex');
   const name = [...bytes.subarray(0, OWNER_LENGTH)].map((byte) => ALPHABET[byte % 32]).join('');
   return pointId.slice(0, TIME_LENGTH) + name;
@@ -135,6 +149,8 @@ interface PointEvidence {
   readonly complaints: string;
   /** The cluster would keep an id that the point's cluster has replaced, and that has backups of its own. */
   readonly keepsReplacedId?: boolean;
+  /** An earlier run has restored this point, so a trim may have removed a restored segment since. */
+  readonly isEarlier?: boolean;
 }
 
 /** The reasons why a point cannot be restored into a cluster. Pure. */
@@ -148,7 +164,8 @@ export function findPointObstacles(observed: PointEvidence): string[] {
     ];
   const taken = point.logs.filter(({ logId }) => {
     const first = registers.get(logId)?.segments[0];
-    return first !== undefined && !isRestoredFrom(point.id, logId, first.logletId);
+    if (first === undefined || (observed.isEarlier && first.index > 0)) return false;
+    return !isRestoredFrom(point.id, logId, first.logletId);
   });
   const holders = new Set(
     strangers.filter(({ logId }) => !registers.has(logId)).map(({ serverId }) => serverId),

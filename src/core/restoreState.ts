@@ -26,6 +26,10 @@ export const restoreStateSchema = z.object({
   servers: z.array(serverIdSchema),
   /** The logs whose backed-up entries after the moment have not been exported yet. */
   unexported: z.array(logIdSchema).exactOptional(),
+  /** The logs are opened before their history is copied. */
+  appendFirst: z.boolean().exactOptional(),
+  /** The keys of the objects that the copy has failed to read. Such a restore may be given up without `--abandon`. */
+  damaged: z.array(z.string()).exactOptional(),
   startedAt: z.number(),
   /** No log exists during `copying`, so only then can the restore be abandoned. */
   stage: z.enum(['copying', 'opening', 'finished']),

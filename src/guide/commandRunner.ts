@@ -104,6 +104,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       reporter: pages.reporter,
       prompter: app.prompter,
       isLed: true,
+      isAttended: isRead && prompter.interactive && !app.flags.yes,
       ...difference,
     });
     const exit = await runInvocation(inner.app, invocation).finally(inner.cleanUp);

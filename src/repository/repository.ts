@@ -5,6 +5,7 @@ import { capital } from '../core/text.ts';
 import { TaskPool } from '../system/concurrency.ts';
 import type { KeyRange } from './keyRange.ts';
 import type { Catalogue } from './native/catalogue/format.ts';
+import type { Inheritances } from './native/inheritance/view.ts';
 
 /**
  * A place for backups: immutable objects under keys. Every call may throw `PortError`. Keys are relative
@@ -49,6 +50,12 @@ export interface Repository {
 
   /** Present in a view whose user accepts a summary of a native archive's older objects (`withCatalogue`). */
   catalogue?(clusterId: ClusterId): Promise<Catalogue | undefined>;
+
+  /** Present in a view that shows the objects which restored loglets have inherited (`withInheritance`). */
+  readonly inheritances?: Inheritances;
+
+  /** The objects that exist only in the memory of this view (`viewWithBatches`). */
+  scratchKeys?(): Iterable<string>;
 
   /** The objects that this view treats as missing (`hideObjects`). */
   hiddenKeys?(): readonly string[];

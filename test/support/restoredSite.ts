@@ -9,6 +9,7 @@ import { resolveRelativeTime } from '../../src/engines/native/load/cuts.ts';
 import { assertOneCluster } from '../../src/engines/native/observe/liveness.ts';
 import { encodePlanFile } from '../../src/plans/file.ts';
 import { LogArchive } from '../../src/repository/native/data/logArchive.ts';
+import { withInheritance } from '../../src/repository/native/inheritance/view.ts';
 import { listRecords, readOrigin } from '../../src/repository/native/origins.ts';
 import { encodeDocument, withDigest } from '../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../src/repository/native/snapshots/snapshots.ts';
@@ -45,6 +46,17 @@ export class RestoredSite {
     return new RestoredSite(await TestCluster.start({ servers, snapshots: 'best-effort', ...world }));
   }
 
+  /** The log has `abcdef` in three data objects, and `g` in an open batch. */
+  static async withHistory(world: World = {}): Promise<RestoredSite> {
+    const site = await RestoredSite.start(3, world);
+    for (const pair of ['ab', 'cd', 'ef']) {
+      await site.archive(...pair);
+      await site.compact();
+    }
+    await site.archive('g');
+    return site;
+  }
+
   /** Empty servers elsewhere that use the same repository. By default they get a copy of this configuration. */
   async beside({ name = this.name, id = this.configured } = {}): Promise<RestoredSite> {
     const { repository, clock } = this.world;
@@ -67,7 +79,7 @@ export class RestoredSite {
 
   open(wrap = (port) => port, configured = this.configured) {
     const { clock, random, servers } = this.world;
-    const location = { repository: wrap(this.world.repository), clusterId: configured };
+    const location = { repository: withInheritance(wrap(this.world.repository)), clusterId: configured };
     const writtenBy = 'a test';
     const archive = new LogArchive(location);
     const cluster = operationsOn(this.world, {
@@ -114,6 +126,17 @@ export class RestoredSite {
     return keys.filter((key) => key.includes(id) && /\.(open|batch|index|entries)$/.test(key));
   }
 
+  /** Lists the data objects that are stored below the cluster's own prefix. */
+  async listObjects(id = this.configured): Promise<string[]> {
+    return (await this.listArchiveKeys(id)).filter((key) => key.endsWith('.entries'));
+  }
+
+  async rot(key: string): Promise<void> {
+    const bytes = Buffer.from(await this.world.repository.get(key));
+    bytes[bytes.length >> 1] ^= 1;
+    await this.world.repository.put(key, bytes);
+  }
+
   lose(servers: Iterable<string> = this.world.servers.keys()): void {
     this.#archiver?.abandon();
     this.#archiver = undefined;
@@ -133,7 +156,7 @@ export class RestoredSite {
     return decodePlanFile('plan.json', encodePlanFile({ plan, evidence: NO_EVIDENCE })).plan;
   }
 
-  async apply(plan, wrap?): Promise<void> {
+  async apply(plan, wrap?) {
     const { cluster } = this.open(wrap);
     const adoptClusterId = async (id: ClusterId) => {
       this.configured = id;
@@ -141,7 +164,7 @@ export class RestoredSite {
     restorePointKind.refuseUnlessApplicable(plan);
     await assertOneCluster(this.open().cluster);
     const connectAs = async (id: ClusterId) => this.open(wrap, id).cluster;
-    await restorePointKind.apply(plan, {
+    return await restorePointKind.apply(plan, {
       cluster,
       connectAs,
       adoptClusterId,

@@ -126,6 +126,8 @@ export const backupsPruneResultSchema = z.object({
         clusterId: z.string(),
         deleted: z.array(z.string()),
         keptBecause: z.string().exactOptional(),
+        /** The number of objects that stay, because the backups of a later cluster include them. */
+        inherited: z.number().exactOptional(),
       }),
     )
     .exactOptional(),

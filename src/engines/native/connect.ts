@@ -18,6 +18,7 @@ import { rememberRepository } from '../../repository/backends/file.ts';
 import { withWaitLimit } from '../../repository/backends/waitLimit.ts';
 import { repositoryIdentity } from '../../repository/identity.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
+import { withInheritance } from '../../repository/native/inheritance/view.ts';
 import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { from, openedFrom } from '../../system/origin.ts';
@@ -57,7 +58,8 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
   const clusterId = config.cluster.id;
   const isNew = context.create && found && (await mayBeMade(found, { clusterId, logServers, metaStore }));
   if (isNew) await found.close();
-  const repository = isNew ? await openConfiguredRepository(config, true, context) : found;
+  const opened = isNew ? await openConfiguredRepository(config, true, context) : found;
+  const repository = opened && withInheritance(opened);
   // A log that requires its repository recognizes it by its identity, and reports an empty one more precisely.
   if (context.create && repository && config.repository?.mode !== 'required')
     await rememberRepository(repository.url, config.stateDir);

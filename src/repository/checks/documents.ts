@@ -83,3 +83,11 @@ export function openTestRestores(repository: Repository, cluster: CheckedCluster
 export function openDamageReports(repository: Repository, cluster: CheckedCluster): CheckResults<Damage> {
   return new CheckResults<Damage>(repository, cluster, 'damage', damageSchema);
 }
+
+/** The passes in which a follower has read every object. */
+export function openContentPasses(
+  repository: Repository,
+  cluster: CheckedCluster,
+): CheckResults<{ beganAt: number }> {
+  return new CheckResults(repository, cluster, 'content', z.object({ beganAt: z.number() }));
+}

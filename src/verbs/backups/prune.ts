@@ -123,9 +123,12 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
             `Expired moments and compacted batches: ${plural(ofArchive.length, 'object')}.`,
         ),
         ...countedFromText(countedFrom, now),
-        ...sources.map(({ clusterId, deleted, keptBecause }) =>
+        ...sources.map(({ clusterId, deleted, keptBecause, inherited }) =>
           keptBecause === undefined
-            ? `The restore points and entries of the replaced cluster ${clusterId} have expired (${plural(deleted.length, 'object')}).`
+            ? `The restore points and entries of the replaced cluster ${clusterId} have expired (${plural(deleted.length, 'object')}).` +
+              (inherited
+                ? ` The backups of a later cluster still need ${plural(inherited, 'other object')} of it.`
+                : '')
             : `The backups of the earlier cluster ${clusterId} are kept. ${keptBecause}`,
         ),
         ...(result.applied ? [] : [message]),

@@ -1,1 +1,1 @@
-export { planRepair } from './native/apply.ts';
+export { applyRepair, planRepair } from './native/apply.ts';

@@ -6,6 +6,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
 import { AmbiguousHistory } from '../../engines/native/load/chooseHistory.ts';
+import type { OpenCut } from '../../engines/native/load/cuts.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
 import { selectHistory } from '../selectHistory.ts';
@@ -13,8 +14,9 @@ import { chooseJob } from './job.ts';
 import { observeAndPlan, restoreKind } from './native/log/apply.ts';
 import { planRestoreAs, restoreAsKind } from './native/past/apply.ts';
 import { observePast } from './native/past/observe.ts';
-import { restorePointKind } from './native/point/apply.ts';
+import { createRestorePointKind } from './native/point/apply.ts';
 import { observeAndPlanPoint } from './native/point/observe.ts';
+import { askForAppendFirst } from './native/point/order.ts';
 
 /** The Restate jobs are loaded on demand, so that a native restore does not wait for the gRPC libraries. */
 export const restoreCommand: Command<App, 'restore'> = async (app, [name], options) => {
@@ -37,14 +39,29 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
         typed: options.required('to'),
         asCopy: options.flag('asCopy'),
         abandon: options.flag('abandon'),
+        appendFirst: options.flag('appendFirst'),
+        opened: new Map<string, OpenCut>(),
         acceptLoss: parseAcceptLoss(options, 'restore --to'),
       };
-      const { plan, from } = await withChosenHistory(app, options, (chosen) =>
+      const { plan: first, from } = await withChosenHistory(app, options, (chosen) =>
         observeAndPlanPoint(connection.cluster, openPoints(connection), { ...request, from: chosen }),
       );
+      const plan =
+        app.isAttended && (await askForAppendFirst(app.prompter, first))
+          ? await observeAndPlanPoint(connection.cluster, openPoints(connection), {
+              ...request,
+              from: from ?? options.text('from'),
+              appendFirst: true,
+            })
+          : first;
       // A relative time now means a later one than when the restore began.
       const shown = withHistory(withMoment(app, plan.isResumed ? plan.point.id : wanted), from);
-      return await finishPlan(shown, connection, { plan, kind: restorePointKind }, options);
+      return await finishPlan(
+        shown,
+        connection,
+        { plan, kind: createRestorePointKind(request.opened) },
+        options,
+      );
     }
     case 'native past': {
       const acceptLoss = parseAcceptLoss(options, 'restore --to');

@@ -60,6 +60,7 @@ const APPLYING = ['skipChanged', 'showValues', 'wait'] as const;
 const OF_RESTORING = [
   'as',
   'abandon',
+  'appendFirst',
   'acceptUnproven',
   'from',
   'asCopy',
@@ -116,7 +117,7 @@ async function chooseNativeJob(
   options.refuse(['acceptOverwrite'], 'needs --service');
   const to = options.text('to');
   if (to === undefined) {
-    options.refuse(['as', 'asCopy', 'from', 'abandon'], 'needs --to');
+    options.refuse(['as', 'asCopy', 'from', 'abandon', 'appendFirst'], 'needs --to');
     return { kind: 'native log', connection, name: name ?? '' };
   }
   const wanted = await resolveRelativeTime(connection.cluster, to);
@@ -124,7 +125,7 @@ async function chooseNativeJob(
     options.refuse(['as'], 'needs the log whose past is restored: `restore LOG --to TIME --as NEW_LOG`');
     return { kind: 'native point', connection, wanted };
   }
-  options.refuse(['asCopy', 'abandon'], 'applies only to the restore of a whole cluster');
+  options.refuse(['asCopy', 'abandon', 'appendFirst'], 'applies only to the restore of a whole cluster');
   const source = parseLogId(name);
   const as = options.text('as');
   if (as === undefined)

@@ -46,6 +46,7 @@ export const restore = [
           'on Restate, without deployments and subscriptions',
       ],
       ['--as <NEW_LOG>', 'with LOG and --to: restore the past of that log as this new log', 'native'],
+      ['--append-first', 'with --to: accept appends at once, and copy the history afterwards', 'native'],
       ['--abandon', 'give up the unfinished restore of another moment', 'native'],
       [
         '--map-deployment <OLD=NEW>',

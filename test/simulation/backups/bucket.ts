@@ -7,6 +7,7 @@ import { download } from '../../../src/repository/backends/unreadable.ts';
 import { ensureRepositoryIdentity } from '../../../src/repository/identity.ts';
 import { isInRange } from '../../../src/repository/keyRange.ts';
 import { objectOfKey } from '../../../src/repository/native/data/format.ts';
+import { withInheritance } from '../../../src/repository/native/inheritance/view.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { failure } from '../sim/network.ts';
 import type { SimProcess } from '../sim/simProcess.ts';
@@ -78,7 +79,12 @@ export class Bucket {
   }
 
   /** The calls of a process go through the network. Without a process, they are direct. */
-  open(from?: SimProcess): Repository {
+  open(from?: SimProcess, { isReadOnly = false } = {}): Repository {
+    const deny = () => Promise.reject(failure(NAME, 'put', 'denied', 'it is read-only'));
+    return withInheritance({ ...this.#connect(from), ...(isReadOnly && { put: deny, putIfAbsent: deny }) });
+  }
+
+  #connect(from?: SimProcess): Repository {
     const { network, rng } = this.#world;
     const call = async <T>(what: string, run: () => T): Promise<T> =>
       from === undefined ? run() : network.call(from, NAME, { what, timeoutMs: 1_500 }, async () => run());

@@ -77,7 +77,7 @@ export async function restorePoint(cluster: BackedUpCluster, wanted: string): Pr
   return plan.decision !== 'refuse';
 }
 
-/** Runs `restore --to`, and returns its plan. A plan that lacks a consent is not applied. */
+/** Runs `restore --to`, and returns its plan and exit code. A plan that lacks a consent is not applied. */
 export async function restoreTo(site: Site, wanted: string, options = {}, process?: SimProcess) {
   const cluster = site.open(process);
   const points = new RestorePoints(cluster.archive.repository);
@@ -89,9 +89,13 @@ export async function restoreTo(site: Site, wanted: string, options = {}, proces
   const adoptClusterId = async (id: ClusterId) => {
     site.clusterId = id;
   };
-  if (plan.decision === 'apply')
-    await restorePointKind.apply(plan, { ...toRun(cluster), connectAs, adoptClusterId } as never);
-  return plan;
+  if (plan.decision !== 'apply') return { ...plan, exit: 0 };
+  const { exit } = await restorePointKind.apply(plan, {
+    ...toRun(cluster),
+    connectAs,
+    adoptClusterId,
+  } as never);
+  return { ...plan, exit };
 }
 
 /** Returns the positions that the command reports as restored. */

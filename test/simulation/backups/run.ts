@@ -11,14 +11,16 @@ import { checkLatest, type History, restoreCluster, restoreInPlace } from './ora
 import { Replicas } from './replicas.ts';
 import { appendToAll, runRoutine, takeBackup, takePoint } from './routine.ts';
 import { Site } from './site.ts';
+import { runAppendFirst } from './sites/appendFirst.ts';
 import { runSites } from './sites/run.ts';
 import { BackupWorld } from './world.ts';
 
 /**
  * `backups` follows one cluster at a time. In `sites`, several clusters share the repository. `aged` catalogues
- * and merges the archive in every seed, which `backups` does in every tenth.
+ * and merges the archive in every seed, which `backups` does in every tenth. In `append-first`, accidents strike
+ * while a restore is copying.
  */
-export const BACKUP_PROFILES = ['backups', 'sites', 'aged'];
+export const BACKUP_PROFILES = ['backups', 'sites', 'aged', 'append-first'];
 const EVENT_LIMIT = 200_000;
 
 interface BackupRun extends RunReport {
@@ -31,12 +33,13 @@ export async function runBackupSeed(
   seed: number,
   { told = false, profile = 'backups' } = {},
 ): Promise<BackupRun> {
-  const hasSeveralSites = profile === 'sites';
+  const hasSeveralSites = profile === 'sites' || profile === 'append-first';
+  const run = { sites: runSites, 'append-first': runAppendFirst }[profile] ?? live;
   const isAged = profile === 'aged' || (profile === 'backups' && seed % 10 === 8);
   const world = new BackupWorld(seed, told, { hasSeveralSites, isAged });
   const { scheduler, outcomes, violations, story } = world;
   try {
-    await scheduler.drive(() => (hasSeveralSites ? runSites : live)(world), EVENT_LIMIT);
+    await scheduler.drive(() => run(world), EVENT_LIMIT);
   } catch (error) {
     const invariant =
       error instanceof Stuck ? 'the run comes to an end' : 'no bug shows itself as an exception';

@@ -1,4 +1,3 @@
-import { PortError } from '../../../src/core/errors.ts';
 import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { type ClusterId, clusterId, type LogId, type ServerId, serverId } from '../../../src/core/ids.ts';
 import { type BackedUpCluster, clientPorts } from '../../../src/engines/native/cluster.ts';
@@ -31,7 +30,7 @@ export class Site {
   /** The account of this site may only read the repository. */
   isReadOnly = false;
   readonly servers = new Map<ServerId, MemoryLogServer>();
-  readonly metaStore = new SimMetaStore('metastore', new MemoryMetaStore(), () => {});
+  metaStore = new SimMetaStore('metastore', new MemoryMetaStore(), () => {});
   bucket: Bucket;
 
   /** A site that takes the ids of a lost one starts with disks that must be admitted. */
@@ -71,9 +70,7 @@ export class Site {
     const { world, servers, metaStore, bucket } = this;
     const { durability, objectBytes, story, network } = world;
     const { clock, random, name } = from ?? world.process('operator');
-    const deny = () =>
-      Promise.reject(new PortError('denied', { subject: 'put', message: 'it is read-only' }));
-    const repository = { ...bucket.open(from), ...(this.isReadOnly && { put: deny, putIfAbsent: deny }) };
+    const repository = bucket.open(from, this);
     const tell = (message: string) => story.tell(() => `${name}: ${message}`);
     return {
       clusterId,

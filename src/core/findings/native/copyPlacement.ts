@@ -2,6 +2,7 @@ import { type Location, type NodesetMember, zoneOf } from '../../durability.ts';
 import type { Copy } from '../../evidence.ts';
 import type { ServerId } from '../../ids.ts';
 import { isEnsemble } from '../../logletKinds.ts';
+import { isRefillable } from '../../logletState.ts';
 import { liveCopies } from '../../reconstruct/candidates.ts';
 import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
 import type { ClusterState, LogState } from './clusterState.ts';
@@ -25,7 +26,9 @@ export function candidates(
     const { storeId } = answer.status;
     const member = of.info.nodeset.find((one) => one.storeId === storeId);
     // A member lacks the loglet if its disk was put back from an older copy. Readers expect its own stripe there.
-    const mayHold = answer.damaged.length > 0 || of.info.copies.some((copy) => copy.storeId === storeId);
+    const mayHold =
+      answer.damaged.length > 0 ||
+      of.info.copies.some((copy) => copy.storeId === storeId && !isRefillable(copy.state));
     if (member !== undefined && (mayHold || member.stripe !== of.stripe)) return [];
     return rebuilt.retired.includes(storeId) ? [] : [{ serverId, storeId, location }];
   });

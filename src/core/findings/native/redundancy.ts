@@ -8,7 +8,7 @@ import type { Copy } from '../../evidence.ts';
 import type { Position, ServerId } from '../../ids.ts';
 import { LIMITS } from '../../limits.ts';
 import { isHosted } from '../../logletKinds.ts';
-import { type CloseRecord, toCloseRecord } from '../../logletState.ts';
+import { type CloseRecord, isRefillable, toCloseRecord } from '../../logletState.ts';
 import { isActiveOnQuorum, liveCopies, liveMembers } from '../../reconstruct/candidates.ts';
 import { findKind, isMemberStore, type LogletInfo } from '../../reconstruct/logletInfo.ts';
 import {
@@ -139,7 +139,7 @@ function planStripe(
   const { info, end } = ended;
   const from = largest(info.start, register.trimPoint);
   // A later copy that ends below the trim point is started again, because a copy cannot have holes.
-  const live = liveCopies(info).filter(({ state }) => state.later !== true || state.localTail >= from);
+  const live = liveCopies(info).filter(({ state }) => !isRefillable(state) || state.localTail >= from);
   const completions = live.flatMap((copy) => planCompletion(copy, { live, from, end, info }) ?? []);
   const whole = live.filter((copy) => becomesWhole(copy, { completions, from, end, info }));
   const awaited = mayReturn(state, log, info).filter(({ serverId }) => !replace.has(serverId));
@@ -157,7 +157,7 @@ function planStripe(
     .filter(
       (copy) =>
         canCopy &&
-        copy.state.later &&
+        isRefillable(copy.state) &&
         copy.state.localTail < end &&
         !whole.includes(copy) &&
         !replace.has(copy.serverId),

@@ -3,7 +3,7 @@ import { versionsBehind } from '../../chain.ts';
 import { ascending } from '../../compare.ts';
 import { describeDurability } from '../../durability.ts';
 import { isRunningUnseen } from '../../evidence.ts';
-import type { Interval, LogId, LogletId, Position } from '../../ids.ts';
+import type { Interval, LogId, LogletId, Position, ServerId } from '../../ids.ts';
 import { secondsSince } from '../../quantities.ts';
 import type { Loss } from '../../reconstruct/loss.ts';
 import { chainsOf } from '../../reconstruct/order.ts';
@@ -123,13 +123,24 @@ function asItStands({ last, rebuilt }: LogState, segment: SegmentVerdict): Segme
   return { ...rest, state: isSealed ? 'sealed' : 'active', underReplicated: last.missing.length > 0 };
 }
 
+/** The servers whose copy of a restored segment is still being filled. */
+function listUnfilled(log: LogState, { logletId, end = 0n }: SegmentVerdict): ServerId[] {
+  const info = findLoglet(log, logletId);
+  if (info?.archive === undefined && info?.descriptor?.restored === undefined) return [];
+  return info.copies
+    .filter(({ state }) => state.localTail < end && end > log.rebuilt.trimPoint)
+    .map(({ serverId }) => serverId);
+}
+
 function reportSegment(log: LogState, segment: SegmentVerdict): AssessedLog['segments'][number] {
   const { index, logletId, start, end, state, nodeset, durability, missing } = segment;
   const responders = findResponders(log, logletId);
   const unrecorded = findUnrecorded(log, logletId)?.spans.flatMap((span) => without(span, missing)) ?? [];
   const later = findLaterCopies(log, logletId);
   const short =
-    logletId === log.last?.info.logletId ? (log.short ?? []).map(({ copy }) => copy.serverId) : [];
+    logletId === log.last?.info.logletId
+      ? (log.short ?? []).map(({ copy }) => copy.serverId)
+      : listUnfilled(log, segment);
   const { kind = 'native', sequencer } = findLoglet(log, logletId)?.descriptor ?? {};
   const margin = durability && computeMargin({ nodeset, durability }, new Set(responders));
   return {

@@ -1,8 +1,9 @@
 import type { Chain } from '../../../core/chain.ts';
 import { omitUndefined, smallest } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
-import type { LogId } from '../../../core/ids.ts';
+import type { LogId, Position } from '../../../core/ids.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { findBequeathed } from '../../../repository/native/inheritance/heirs.ts';
 import type { PeriodPrune } from '../../../repository/native/moments/prune.ts';
 import { findNeededByAllMoments } from '../../../repository/native/moments/retention.ts';
 import type { SnapshotRef } from '../../../repository/native/snapshots/format.ts';
@@ -49,6 +50,8 @@ interface PrunePlan {
     readonly newest: SnapshotRef | undefined;
     readonly skipped?: string;
     readonly dataSkipped?: string;
+    /** No retained backup needs an entry below this position. */
+    readonly neededFrom?: Position;
     /** The keys of backed-up entries that no retained chain needs. */
     readonly data?: readonly string[];
     /** The objects in `data` that were merged. */
@@ -73,6 +76,7 @@ export async function planPruneBackups(
   const knownPoints = await listPointKeys(archive);
   const points = archive && (await neededByPoints(archive));
   const momentsFrom = archive && (await findNeededByAllMoments(archive, retention.moments));
+  const isBequeathed = archive ? await findBequeathed(archive) : () => false;
   const logs = await mapLogs(deps, undefined, async ({ snapshots, metaStore }, logId) => {
     const { chains, ...log } = await planLog(snapshots, logId, retention);
     if (archive === undefined || log.skipped !== undefined) return log;
@@ -93,6 +97,7 @@ export async function planPruneBackups(
       chains: retained,
       points: ofPoints,
       storedBefore,
+      isBequeathed,
     });
     const { repository } = archive;
     // The last of the merged objects is the newest, so asking for its lock spares the requests for the others.
@@ -106,7 +111,12 @@ export async function planPruneBackups(
       ...found.expired,
       ...superseded.flatMap((one) => listSupersededKeys(archive, one)),
     ];
-    return { ...log, superseded, data: await filterUnlocked(repository, data.sort(), (key) => key) };
+    return {
+      ...log,
+      neededFrom: from,
+      superseded,
+      data: await filterUnlocked(repository, data.sort(), (key) => key),
+    };
   });
   return { repository: deps.snapshots.repository.url, knownPoints, storedBefore, logs };
 }
@@ -175,7 +185,10 @@ export async function applyPrune(
     for (const ref of log.delete) await deps.snapshots.remove(ref);
     await deps.snapshots.removeUnusedParts(log.logId);
   });
-  const final = await spareNewPoints(deps, await spareUnconfirmed(plan, archive), archive);
+  const spared = await spareNewPoints(deps, await spareUnconfirmed(plan, archive), archive);
+  // A restore may have inherited objects since the plan was made.
+  const isBequeathed = archive && (await findBequeathed(archive));
+  const final = filterData(spared, (key) => !isBequeathed?.(key));
   await TaskPool.each(final.logs, AT_A_TIME, async ({ data = [], newest }) => {
     if (newest !== undefined) await TaskPool.each(data, AT_A_TIME, async (key) => await archive?.remove(key));
   });

@@ -18,8 +18,10 @@ import {
   SET_ASIDE,
 } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { findBequeathed, type IsInherited } from '../../../repository/native/inheritance/heirs.ts';
+import { toPrefix } from '../../../repository/native/inheritance/record.ts';
 import type { LogletRef } from '../../../repository/native/location.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
+import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import { neededByPoints, type PointNeeds } from './points.ts';
 
 /** A backup that listed the objects before a merge has written its manifests and its point within this time. */
@@ -36,6 +38,7 @@ export interface DataNeeds {
   readonly points: PointNeeds | undefined;
   /** An object that was stored at or after this time may belong to a running backup. */
   readonly storedBefore: number;
+  readonly isBequeathed: IsInherited;
 }
 
 /** Objects that no manifest lists, and whose positions a larger object has too. */
@@ -100,17 +103,34 @@ async function examineLoglet(
   const whole = names.findLast((named) => named.kind === 'segment')?.ref;
   const isDuplicate = (object: DataObject): boolean =>
     whole !== undefined && object.from >= whole.from && object.to <= whole.end && !merged.has(object);
-  const trimmed = objects.filter(({ to }) => to <= needs.from);
-  const others = manifests.unlisted.filter((object) => !isDuplicate(object));
+  const own = await listOwnKeys(archive, loglet);
+  const mayDelete = (object: DataObject): boolean =>
+    own?.has(toKey(object)) !== false && !needs.isBequeathed(toKey(object));
+  const trimmed = objects.filter((object) => object.to <= needs.from && mayDelete(object));
+  const unlisted = manifests.unlisted.filter(mayDelete);
+  const others = unlisted.filter((object) => !isDuplicate(object));
   const superseded: Superseded[] = [];
   for (const [by, inside] of grouped(others, (object) => enclosed.get(object)))
     if (await isStoredBefore(archive, toKey(by), needs.storedBefore))
       superseded.push({ logId, logletId, by, objects: inside });
   return {
-    unneeded: [...[...trimmed, ...manifests.unlisted.filter(isDuplicate)].map(toKey), ...manifests.trimmed],
+    unneeded: [...[...trimmed, ...unlisted.filter(isDuplicate)].map(toKey), ...manifests.trimmed],
     expired: manifests.expired,
     superseded,
   };
+}
+
+/** Inherited objects are deleted with the backups of their own cluster. Returns `undefined` if the loglet has none. */
+async function listOwnKeys(
+  { repository: { inheritances }, clusterId }: LogArchive,
+  { logId, logletId }: LogletRef,
+): Promise<Set<string> | undefined> {
+  const inheritance = await inheritances?.find({ clusterId, logId, logletId });
+  return (
+    inheritances &&
+    inheritance &&
+    new Set(await toArray(inheritances.stored.list(toPrefix(inheritance.heir))))
+  );
 }
 
 /** Finds the manifests that can be deleted, and the candidates that no manifest lists. A damaged one may list any. */
@@ -197,8 +217,9 @@ export async function deleteSuperseded(
 ): Promise<void> {
   const points = await neededByPoints(archive);
   if (points === undefined) return;
+  const isBequeathed = await findBequeathed(archive);
   for (const logId of logIds) {
-    const needs = { logId, from: 0n, chains: [], points: points.get(logId), storedBefore };
+    const needs = { logId, from: 0n, chains: [], points: points.get(logId), storedBefore, isBequeathed };
     const { expired, superseded } = await findPrunableData(archive, needs);
     await TaskPool.each(expired, REQUESTS_AT_A_TIME, async (key) => {
       signal.throwIfAborted();

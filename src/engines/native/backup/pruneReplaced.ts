@@ -1,13 +1,15 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { cataloguePrefix } from '../../../repository/native/catalogue/format.ts';
+import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { allDataPrefix } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { findInherited, listHeirs } from '../../../repository/native/inheritance/heirs.ts';
 import { allBatchesPrefix } from '../../../repository/native/moments/format.ts';
 import { incompletePrefix } from '../../../repository/native/moments/incomplete.ts';
 import { findArchivedMoment, newestFirst, openMoment } from '../../../repository/native/moments/moments.ts';
 import { listPeriods, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
-import { listOrigins, writeOrigin } from '../../../repository/native/origins.ts';
+import { listOrigins, type Origin, writeOrigin } from '../../../repository/native/origins.ts';
 import { filterUnlocked } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';
@@ -16,12 +18,15 @@ import type { BackedUpCluster } from '../cluster.ts';
 import { ClusterHistories } from '../load/clusterHistories.ts';
 import { findNewestCut } from '../load/cuts.ts';
 import { mapLimit, verifyLog, verifyPoint } from '../observe/observePoint.ts';
+import { planPruneBackups } from './prune.ts';
 
 /** What a prune deletes of a cluster from which the current one descends. */
 export interface SourcePrune {
   readonly clusterId: ClusterId;
   /** In the order of deletion, so that an interrupted prune leaves nothing that names a deleted object. */
   readonly deleted: string[];
+  /** The number of objects that stay, because the backups of a later cluster include them. */
+  readonly inherited?: number;
   /** The reason why nothing is deleted. */
   readonly keptBecause?: string;
 }
@@ -49,7 +54,7 @@ async function readHistories({
  * expired. Their chain snapshots and configurations stay.
  */
 export async function planSourcesPrune(
-  cluster: Pruning,
+  cluster: BackedUpCluster,
   retention: SourceRetention | undefined,
 ): Promise<SourcePrune[]> {
   const { archive, reporter } = cluster;
@@ -61,18 +66,26 @@ export async function planSourcesPrune(
   // If a replaced cluster is production after all, it also needs the clusters before it.
   const [contender] = await histories.filterContenders(replaced);
   const sources = (await listOrigins(repository, clusterId)).map(({ source }) => source);
-  const plans: SourcePrune[] = [];
+  const expired: SourcePrune[] = [];
   for (const id of new Set([...replaced, ...sources])) {
     if (!replaced.includes(id))
-      plans.push(keep(id, 'This cluster is only a copy of it, so use its own configuration to prune it.'));
+      expired.push(keep(id, 'This cluster is only a copy of it, so use its own configuration to prune it.'));
     else if (lineage.listReplacements(clusterId).length > 0)
-      plans.push(
+      expired.push(
         keep(id, 'This cluster has been replaced too, so only its successor prunes earlier clusters.'),
       );
-    else if (contender !== undefined) plans.push(keep(id, describeContinued(contender)));
-    else plans.push(await planSource(histories, clusterId, id, retention));
+    else if (contender !== undefined) expired.push(keep(id, describeContinued(contender)));
+    else expired.push(await planSource(histories, clusterId, id, retention));
   }
-  if (plans.every(({ deleted }) => deleted.length === 0)) return plans;
+  if (expired.every(({ deleted }) => deleted.length === 0)) return expired;
+  const heirs = await listHeirs(repository, replaced);
+  const plans = await spareInherited(cluster, heirs, expired);
+  // If only inherited objects are left, an earlier prune has made the following check.
+  const wasInherited = await findInherited(
+    repository,
+    heirs.filter((heir) => heir.clusterId === clusterId),
+  );
+  if (plans.every(({ deleted }) => deleted.every(wasInherited))) return plans;
   // A cut that was recorded during an unfinished restore lacks logs that only the source's backups hold.
   const restored = lineage.findRestore(clusterId)?.logs.map(({ logId }) => logId) ?? [];
   if ((await hasIntactPoint({ archive, reporter }, restored)) || (await hasIntactMoment(archive, restored)))
@@ -80,6 +93,59 @@ export async function planSourcesPrune(
   return plans.map((plan) =>
     keep(plan.clusterId, 'This cluster has no intact restore point or moment with all restored logs yet.'),
   );
+}
+
+/**
+ * Keeps the objects that are part of a later cluster's backups. The current cluster needs them until none of its
+ * backups predates their trim. Backups that this very prune deletes still count, because it deletes them last.
+ */
+async function spareInherited(
+  cluster: BackedUpCluster,
+  heirs: readonly Origin[],
+  plans: readonly SourcePrune[],
+): Promise<SourcePrune[]> {
+  const { archive, clusterId, clock } = cluster;
+  const { repository } = archive;
+  const { logs } = await planPruneBackups(
+    cluster,
+    { keep: Number.MAX_SAFE_INTEGER },
+    archive.withRepository(withCatalogue(repository, clock)),
+  );
+  const neededFrom = new Map(logs.map((log) => [log.logId, log.neededFrom]));
+  const spared = new Map<ClusterId, SourcePrune>();
+  // A cluster's backups may stay because they are locked, so its own fate is decided before that of its source.
+  const depth = (id: ClusterId): number => countAncestors(heirs, id);
+  for (const plan of plans.toSorted((a, b) => depth(b.clusterId) - depth(a.clusterId))) {
+    const remaining = heirs.filter(
+      (heir) => !spared.has(heir.clusterId) || spared.get(heir.clusterId)?.keptBecause !== undefined,
+    );
+    const isInherited = await findInherited(
+      repository,
+      remaining,
+      (heir, logId) => (heir === clusterId && neededFrom.get(logId)) || 0n,
+    );
+    const deleted = plan.deleted.filter((key) => !isInherited(key));
+    const isLocked = (await filterUnlocked(repository, deleted, (key) => key)).length < deleted.length;
+    const inherited = plan.deleted.length - deleted.length;
+    spared.set(
+      plan.clusterId,
+      isLocked
+        ? keep(plan.clusterId, 'Some of its objects are still locked.')
+        : { ...plan, deleted, ...(inherited > 0 && { inherited }) },
+    );
+  }
+  return plans.map((plan) => spared.get(plan.clusterId) ?? plan);
+}
+
+function countAncestors(heirs: readonly Origin[], clusterId: ClusterId): number {
+  const origin = heirs.find((heir) => heir.clusterId === clusterId);
+  return origin === undefined
+    ? 0
+    : 1 +
+        countAncestors(
+          heirs.filter((heir) => heir !== origin),
+          origin.source,
+        );
 }
 
 function describeContinued(clusterId: ClusterId): string {
@@ -135,17 +201,14 @@ async function planSource(
   if (hasCuts && (await findNewestCut(points, current, Math.max(keepFrom, archivedFrom))) === undefined)
     return keep(source, 'The retention includes times before the first moment of this cluster.');
   if (refs.some(({ name }) => name !== undefined)) return keep(source, 'It has a named restore point.');
-  const deleted = await listBackupKeys(points, source);
-  if ((await filterUnlocked(repository, deleted, (key) => key)).length < deleted.length)
-    return keep(source, 'Some of its objects are still locked.');
-  return { clusterId: source, deleted };
+  return { clusterId: source, deleted: await listBackupKeys(points, source) };
 }
 
 /** In the order of deletion. */
 async function listBackupKeys(points: RestorePoints, source: ClusterId): Promise<string[]> {
   const { repository } = points;
   const refs = await points.list(source);
-  const data = await toArray(repository.list(allDataPrefix(source)));
+  const data = await toArray((repository.inheritances?.stored ?? repository).list(allDataPrefix(source)));
   const periods = await listPeriods({ repository, clusterId: source });
   const isObject = (key: string): boolean => key.includes('/objects/');
   return [

@@ -1,5 +1,4 @@
 import { coverageOf, type DataObject } from '../../../core/archive.ts';
-import { sha256 } from '../../../core/canonical.ts';
 import { type Chain, findSegment, type Segment } from '../../../core/chain.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
@@ -9,7 +8,6 @@ import { type BrokenManifest, DataCheck } from '../../../repository/checks/dataC
 import { hideObjects, KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { renewCatalogue } from '../../../repository/native/catalogue/refresh.ts';
 import { findListedAt, withCatalogue } from '../../../repository/native/catalogue/store.ts';
-import { encodeDataObject } from '../../../repository/native/data/dataObject.ts';
 import { dataOfKey, dataPrefix } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { toArray } from '../../../system/concurrency.ts';
@@ -144,8 +142,8 @@ async function replaceObject(
   if (BigInt(entries.length) < to - from) return false;
   const { clusterId } = archive;
   const { logletId } = segment;
-  const bytes = encodeDataObject({ clusterId, logId, logletId, from }, entries);
-  if (sha256(bytes) !== object.sha256) return false;
+  const bytes = await archive.encodeAs({ logId, logletId }, object, entries);
+  if (bytes === undefined) return false;
   await archive.putEncoded({ clusterId, logId, logletId, from, to, bytes });
   cluster.reporter.note(
     `Positions ${from} to ${to} of log ${logId} were damaged or missing in the repository, and were uploaded again.`,

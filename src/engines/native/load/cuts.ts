@@ -10,7 +10,7 @@ import {
   parseTime,
   resolveMoment,
 } from '../../../core/moment.ts';
-import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
+import { viewForRestore } from '../../../repository/native/moments/batchedEntries.ts';
 import { joinRanges } from '../../../repository/native/moments/check.ts';
 import { findIncompleteMoment, viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
 import {
@@ -56,7 +56,7 @@ export async function openCut(repository: Repository, { damage = [], ...cut }: S
       incomplete: cut.moment.incomplete,
       damage,
     };
-  return { point: cut, repository: (await viewWithBatches(location)).repository, isArchived: false, damage };
+  return { point: cut, repository: (await viewForRestore(location)).repository, isArchived: false, damage };
 }
 
 /** The value of `--to` that selects this cut. */

@@ -14,7 +14,7 @@ import type { Cluster } from '../cluster.ts';
 /** A restore that has already begun to fill the configured cluster, or has finished. */
 export interface EarlierRestore
   extends Pick<RestoreState, 'source' | 'formerId' | 'point' | 'stage' | 'servers'>,
-    Partial<Pick<RestoreState, 'requested' | 'replaces'>> {}
+    Partial<Pick<RestoreState, 'requested' | 'replaces' | 'appendFirst' | 'damaged'>> {}
 
 /** A first loglet that a restore has created, but that no register names. */
 export interface LeftoverLoglet {

@@ -1,56 +1,53 @@
-import { coverageOf, type Span, union, within, without } from '../../../core/archive.ts';
-import { ignorePortError } from '../../../core/errors.ts';
+import { type Span, union, without } from '../../../core/archive.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { Repository } from '../../../repository/repository.ts';
-import type { NativePoint } from '../../../repository/restorePoint.ts';
 import { Semaphore, TaskPool } from '../../../system/concurrency.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import type { PointState } from '../observe/observePoint.ts';
-
-type PointLog = NativePoint['logs'][number];
+import { listPointObjects, type PointLog } from './pointObjects.ts';
 
 /** The number of objects that are in memory at once. */
 const DOWNLOADS = 4;
 
+export interface PointDamage {
+  readonly unreadable: Map<LogId, Span[]>;
+  /** The number of objects that were only listed. */
+  readonly unread: number;
+}
+
 /**
- * Reads every object of the logs that are not restored yet, and returns the positions that cannot be read. A
- * restore that met the damage later would leave a cluster with only some of its logs.
+ * Finds the positions that cannot be read, in the logs that are not restored yet. With `suspects`, it reads only the
+ * objects with those keys, and the ones that are missing or cannot be inherited.
  */
-export async function findUnreadablePositions(
+export async function findPointDamage(
   repository: Repository,
   { point, registers }: Pick<PointState, 'point' | 'registers'>,
   reporter: Reporter,
-): Promise<Map<LogId, Span[]>> {
+  suspects?: ReadonlySet<string>,
+): Promise<PointDamage> {
   const archive = new LogArchive({ repository, clusterId: point.cluster.id });
-  const stage = reporter.stage('checking the entries in the repository');
+  const stage = reporter.stage(`checking the ${suspects ? 'newest ' : ''}entries in the repository`);
   const downloads = new Semaphore(DOWNLOADS);
   let bytes = 0;
-  const readSegment = async (
-    logId: LogId,
-    { logletId, manifest, from, to }: PointLog['segments'][number],
-  ): Promise<Span[]> => {
-    const found = await ignorePortError(
-      () => archive.manifest(manifest.key, manifest.digest),
-      'corrupt',
-      'notFound',
+  let unread = 0;
+  const open = point.logs.filter(({ logId }) => !registers.has(logId));
+  const found = await TaskPool.each(open, DOWNLOADS, async (log) => {
+    const { objects, gaps } = await listPointObjects(archive, log);
+    const selected = objects.filter(
+      ({ key, isInheritable }) => !isInheritable || (suspects?.has(key) ?? true),
     );
-    const { used, gaps } = coverageOf(found?.objects ?? [], { from, to });
-    const damaged = await TaskPool.each(used, DOWNLOADS, async (object) => {
-      const isIntact = await downloads.take(() => archive.isRecoverable(logId, logletId, object));
+    unread += objects.length - selected.length;
+    await TaskPool.each(selected, DOWNLOADS, async ({ logletId, object, from, to }) => {
+      if (!(await downloads.take(() => archive.isRecoverable(log.logId, logletId, object))))
+        gaps.push({ from, to });
       bytes += object.sizeBytes;
       stage.update(`${bytes} bytes`);
-      return isIntact ? [] : [object];
     });
-    return within({ from, to }, [...gaps, ...damaged.flat()]);
-  };
-  const open = point.logs.filter(({ logId }) => !registers.has(logId));
-  const found = await TaskPool.each(open, DOWNLOADS, async ({ logId, segments }) => {
-    const spans = await TaskPool.each(segments, DOWNLOADS, (segment) => readSegment(logId, segment));
-    return [logId, union(spans.flat())] as const;
+    return [log.logId, union(gaps)] as const;
   });
   stage.done(`${bytes} bytes`);
-  return new Map(found.filter(([, spans]) => spans.length > 0));
+  return { unreadable: new Map(found.filter(([, spans]) => spans.length > 0)), unread };
 }
 
 /** Turns positions of a log into gaps, so that a restore skips them and records them as given up. */

@@ -9,6 +9,7 @@ import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import type { RestoreState } from '../../../core/restoreState.ts';
 import { isUnfinished, restoreStateSchema } from '../../../core/restoreState.ts';
 import { assertNotRestoring, readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
+import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { recordNewStart } from '../../../repository/native/newStart.ts';
 import { listRecords, readOrigin, toOriginLog, writeOrigin } from '../../../repository/native/origins.ts';
 import { measureBackups } from '../../../repository/native/succession.ts';
@@ -43,7 +44,14 @@ export async function beginRestore(restoring: Restoring, abandons: string | unde
   const begin = (current: RestoreState | undefined): RestoreState => {
     const servers = [...new Set([...(current?.servers ?? []), ...planned.servers])];
     if (current?.point.id === planned.point.id)
-      return isUnfinished(current) ? { ...current, servers, replaces: planned.replaces } : current;
+      return isUnfinished(current)
+        ? {
+            ...current,
+            servers,
+            replaces: planned.replaces,
+            ...omitUndefined({ appendFirst: planned.appendFirst }),
+          }
+        : current;
     const isAbandoned = current?.stage === 'copying' && current.point.id === abandons;
     if (current !== undefined && isUnfinished(current) && !isAbandoned) throw superseded(current);
     return {
@@ -76,6 +84,22 @@ export async function finishRestore(restoring: Restoring): Promise<void> {
   const state = (await readRestoreState(cluster)) ?? { ...planned, startedAt: cluster.clock.now() };
   await recordOrigin(cluster, { ...state, stage: 'finished' }, logs);
   await enterStage(restoring, 'finished');
+}
+
+/** Lets the next plan find an object that the copy could not read, even with read-only access to the repository. */
+export async function recordDamage({ cluster, planned }: Restoring, key: string): Promise<void> {
+  await updateRestoreState(cluster, (current) => {
+    if (current?.point.id !== planned.point.id) throw superseded(current);
+    return { ...current, damaged: [...new Set([...(current.damaged ?? []), key])] };
+  });
+}
+
+/** Whether the repository has accepted the record of this restore, so that it will accept the inheritance too. */
+export async function mayInherit({ cluster, planned }: Restoring): Promise<boolean> {
+  const { repository } = requireArchive(cluster);
+  if (repository.inheritances === undefined) return false;
+  const origin = await readOrigin(repository, cluster.clusterId);
+  return origin?.intent !== undefined && origin.point.id === planned.point.id;
 }
 
 /** If another restore has taken over, deletes the loglets that this one has created since, and throws. */
@@ -124,7 +148,10 @@ async function writeState(
   const before = await readOrigin(repository, clusterId);
   // A correction by the operator must stay, and so must the origin of a cluster that receives further logs.
   if (before?.intent?.isFinished) return;
-  const { lastAt: pointAt, logs: ends } = await measureBackups(repository, source);
+  const { lastAt: pointAt, logs: ends } = await measureBackups(
+    withCatalogue(repository, cluster.clock),
+    source,
+  );
   const origin =
     before?.point.id === point.id && before.logs.length > 0
       ? before

@@ -1,9 +1,9 @@
-import { coverageOf } from '../../../core/archive.ts';
+import { type ArchiveRef, coverageOf } from '../../../core/archive.ts';
 import { canonicalJson } from '../../../core/canonical.ts';
 import type { Chain, Entry } from '../../../core/chain.ts';
 import { largest, smallest, sumBy } from '../../../core/compare.ts';
 import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError, type PortError } from '../../../core/errors.ts';
 import type { LogId, Position, ServerId } from '../../../core/ids.ts';
 import {
   describeFullDisks,
@@ -21,12 +21,16 @@ import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../log/loglets/kinds.ts';
 import { askStates, type Copy, stopIfFenced } from '../../../log/loglets/stores.ts';
+import { objectKey } from '../../../repository/native/data/format.ts';
 import { LogArchive, OBJECTS_AHEAD } from '../../../repository/native/data/logArchive.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
 import { retry } from '../../../system/retry.ts';
-import { type Cluster, logContext, newLogIn } from '../cluster.ts';
+import { type Cluster, logContext, newLogIn, requireArchive } from '../cluster.ts';
+import { attachHistory } from './attachHistory.ts';
+import { CopyProgress, type SizedLog } from './copyProgress.ts';
+import { inheritEntries } from './inherit.ts';
 
 interface Refill {
   readonly cluster: Cluster;
@@ -38,7 +42,8 @@ interface Refill {
   readonly log: NativePoint['logs'][number];
   /** The name that the log gets. */
   readonly logId: LogId;
-  readonly progress: (bytes: number) => void;
+  readonly progress: (entries: readonly Entry[]) => void;
+  readonly onUnreadable: RefillRequest['onUnreadable'];
   readonly assertWanted: RefillRequest['assertWanted'];
 }
 
@@ -55,12 +60,21 @@ function mayPass(error: unknown): boolean {
 /** The number of logs that are restored concurrently. Each downloads one object while it writes another. */
 const AT_A_TIME = 4;
 
+/**
+ * `copy` writes the entries, but does not let the logs exist yet. `open` also copies any entries that are missing.
+ * `attach` opens the logs without copying, so that their entries are read from the repository.
+ */
+export type RefillGoal = 'copy' | 'open' | 'attach';
+
 export interface RefillRequest {
   readonly cluster: Cluster;
   readonly repository: Repository;
   readonly point: NativePoint;
-  /** `copy` writes the entries, but does not let the logs exist yet. `open` also copies any entries that are missing. */
-  readonly goal?: 'copy' | 'open';
+  readonly goal?: RefillGoal;
+  /** The sizes of the logs, for an estimate of the remaining time. */
+  readonly sizes?: readonly SizedLog[];
+  /** Called before an object's damage is thrown. It may throw a better error. */
+  readonly onUnreadable?: (key: string, error: PortError) => Promise<void>;
   /** Another name for the point's only log. */
   readonly as?: LogId;
   /**
@@ -77,7 +91,7 @@ export type RefillLog = (logId: LogId) => Promise<unknown>;
  * step.
  */
 export async function refillLogs<Item>(
-  { cluster, repository, point, goal = 'open', as, assertWanted }: RefillRequest,
+  { cluster, repository, point, goal = 'open', as, assertWanted, onUnreadable, sizes }: RefillRequest,
   items: readonly Item[],
   run: (item: Item, refill: RefillLog) => Promise<unknown>,
 ): Promise<void> {
@@ -86,15 +100,21 @@ export async function refillLogs<Item>(
     `${goal === 'copy' ? 'copying' : 'restoring'} ${plural(items.length, 'log')}`,
   );
   let [done, bytes] = [0, 0];
-  const progress = (more: number): void => {
-    bytes += more;
-    stage.update(`${done} done, ${bytes} bytes written`);
-  };
+  const estimate = sizes && new CopyProgress(cluster.clock, sizes);
   const refill: RefillLog = async (source) => {
     const log = point.logs.find((one) => one.logId === source);
     if (log === undefined) return undefined;
     const owner = as === undefined ? source : nameRenamed(source, as);
+    const progress = (entries: readonly Entry[]): void => {
+      bytes += sumBy(entries, ({ payload }) => payload.length);
+      const from = entries[0]?.position ?? log.from;
+      stage.update(
+        estimate?.advance(source, { from, to: from + BigInt(entries.length) }) ??
+          `${done} done, ${bytes} bytes written`,
+      );
+    };
     const request = {
+      onUnreadable,
       cluster,
       archive,
       pointId: point.id,
@@ -123,38 +143,55 @@ export async function refillLogs<Item>(
  *   4. Continue the log in a second loglet. If the run is killed first, the next client that appends does
  *      this.
  */
-async function refillLog(refill: Refill, goal: 'copy' | 'open'): Promise<void> {
+async function refillLog(refill: Refill, goal: RefillGoal): Promise<void> {
   const { cluster, log, logId } = refill;
   const ctx = logContext(cluster, logId);
   let chain = await cluster.metaStore.get(logId);
   if (chain === undefined) {
-    const descriptor = await begin(refill, ctx);
+    const isAttached = goal === 'attach' && log.segments.length > 0;
+    const { descriptor, isHeir } = await begin(refill, ctx, isAttached);
     const { copies, replies } = await openLoglet(toSegment(descriptor), cluster.logServers).seal(
       descriptor.generation,
     );
-    if (copies.length < descriptor.nodeset.length)
+    if (copies.length < descriptor.nodeset.length && !isHeir)
       throw await notEverywhere(refill, describeReplies(replies));
     await refill.assertWanted?.();
-    await fill(refill, descriptor, copies);
+    if (!isAttached) await fill(refill, descriptor, copies);
     if (goal === 'copy') return;
-    const first = firstChain(descriptor);
+    const bare = firstChain(descriptor);
     const lost = log.gaps;
-    const to = {
-      ...first,
-      segments: first.segments.map((segment) => ({ ...segment, ...(lost && { lost }) })),
+    const first = {
+      ...bare,
+      segments: bare.segments.map((segment) => ({ ...segment, ...(lost && { lost }) })),
     };
-    const effect = 'Its entries are on the servers; the log does not exist yet.';
-    chain = (await replaceChain(ctx, { from: undefined, to, effect })).current;
+    const to = isAttached
+      ? await attachHistory(ctx, first, log.end, await inherit(refill, descriptor))
+      : first;
+    chain = (await replaceChain(ctx, { from: undefined, to, effect: 'The log does not exist yet.' })).current;
   }
   assertRestoredFrom(chain, refill);
-  if (goal === 'open') await continueLog(ctx, chain, log.end);
+  if (goal !== 'copy') await continueLog(ctx, chain, log.end);
+}
+
+async function inherit({ cluster, archive, log }: Refill, descriptor: Descriptor): Promise<ArchiveRef> {
+  const repositoryId = await cluster.snapshots?.ensureRepositoryIdentity();
+  if (repositoryId === undefined) throw new Error('a history cannot be attached without a repository');
+  return {
+    repositoryId,
+    ...(await inheritEntries(archive, requireArchive(cluster), log, toSegment(descriptor))),
+  };
 }
 
 /**
  * Provisions the first loglet. It reuses the loglet of an earlier run, unless one of that loglet's stores is
- * gone, or the loglet is unfinished and was started with other gaps.
+ * gone, or the loglet is unfinished and was started with other gaps. A loglet that has inherited entries is always
+ * reused, because a rebuild would take them for the entries of an unknown loglet.
  */
-async function begin(refill: Refill, ctx: LogContext): Promise<Descriptor> {
+async function begin(
+  refill: Refill,
+  ctx: LogContext,
+  mayBeHeir: boolean,
+): Promise<{ readonly descriptor: Descriptor; readonly isHeir: boolean }> {
   const { cluster, pointId, owner, log } = refill;
   const { clusterId, logServers } = cluster;
   const live = await probeServers(ctx, clusterId);
@@ -165,6 +202,9 @@ async function begin(refill: Refill, ctx: LogContext): Promise<Descriptor> {
     const replies = await askStates(logServers, [...logServers.keys()], logletId);
     const states = valuesIn(replies);
     const held = states[0]?.descriptor;
+    const heir = { clusterId, logId: log.logId, logletId };
+    if (mayBeHeir && held && (await cluster.archive?.repository.inheritances?.find(heir)))
+      return { descriptor: held, isHeir: true };
     const hasOtherGaps = states.some(
       ({ corrupt = [] }) => canonicalJson(corrupt) !== canonicalJson(log.gaps ?? []),
     );
@@ -175,7 +215,7 @@ async function begin(refill: Refill, ctx: LogContext): Promise<Descriptor> {
     const descriptor = held ?? firstDescriptor(ctx, live, request);
     await refill.assertWanted?.();
     await provisionFirst(ctx, descriptor, log.gaps);
-    return descriptor;
+    return { descriptor, isHeir: false };
   }
   throw await notEverywhere(refill, live.complaints);
 }
@@ -193,7 +233,7 @@ async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Cop
     stopIfFenced(descriptor.generation, replies);
     if (agreed(replies).size < lagging.length) throw await notEverywhere(refill, describeReplies(replies));
     for (const reply of replies) if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
-    refill.progress(sumBy(entries, ({ payload }) => payload.length));
+    refill.progress(entries);
   }
   const short = [...tails].filter(([, tail]) => tail !== log.end).map(([id]: [ServerId, Position]) => id);
   if (short.length > 0) throw await notEverywhere(refill, `${short.join(', ')} did not store all of them`);
@@ -206,7 +246,10 @@ const CHUNK = { bytes: 4 * 1024 * 1024, entries: 8_192 };
  * Yields the entries from a position on, in chunks that fit one request. Every manifest and object is checked
  * against its digest.
  */
-async function* readChunks({ archive, log }: Refill, from: Position): AsyncGenerator<readonly Entry[]> {
+async function* readChunks(
+  { archive, log, onUnreadable }: Refill,
+  from: Position,
+): AsyncGenerator<readonly Entry[]> {
   let next = from;
   for (const { logletId, from: start, to, manifest } of log.segments) {
     next = largest(next, start);
@@ -217,10 +260,18 @@ async function* readChunks({ archive, log }: Refill, from: Position): AsyncGener
       OBJECTS_AHEAD,
       async (object) => ({
         object,
-        entries: await archive.recoverObject(log.logId, logletId, object),
+        entries: await attempt(
+          () => archive.recoverObject(log.logId, logletId, object),
+          'corrupt',
+          'notFound',
+        ),
       }),
     );
     for await (const { object, entries } of downloads) {
+      if (isPortError(entries)) {
+        await onUnreadable?.(objectKey(archive.clusterId, log.logId, logletId, object), entries);
+        throw entries;
+      }
       const wanted = entries.filter(({ position }) => position >= next && position < to);
       yield* toPieces(wanted);
       next = smallest(object.to, to);

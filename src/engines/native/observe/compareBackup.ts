@@ -1,7 +1,7 @@
 import { coverageOf, type DataObject, type DisplacedEntries, type Span } from '../../../core/archive.ts';
 import { type Chain, type Entry, endOfSegment, type Segment } from '../../../core/chain.ts';
 import { largest, smallest } from '../../../core/compare.ts';
-import { ignorePortError } from '../../../core/errors.ts';
+import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import { isEnsemble, LOGLET_TRAITS } from '../../../core/logletKinds.ts';
@@ -96,7 +96,9 @@ async function compareObject(
     for (const entry of entries) stored.push(entry);
   if (stored.length === 0) return 'unknown';
   const isWhole = BigInt(stored.length) === object.to - object.from;
-  if (isWhole && archive.digestOf(logId, segment.logletId, stored) === object.sha256) return 'same';
+  const encode = () => archive.encodeAs({ logId, logletId: segment.logletId }, object, stored);
+  const encoded = isWhole ? await attempt(encode) : undefined;
+  if (encoded !== undefined) return isPortError(encoded) ? 'unknown' : 'same';
   const saved = await ignorePortError(() => archive.readObject(logId, segment.logletId, object));
   if (saved === undefined) return isWhole ? from : 'unknown';
   const different = stored.find(({ position, payload }) => {

@@ -141,8 +141,13 @@ async function heldOn(
           if (item.item !== 'loglet') continue;
           const { descriptor, activatedAt, sealed } = item.state;
           const { logId, logletId } = descriptor;
+          // With --append-first, the second loglet is provisioned before the register is written.
+          const isUnopened =
+            activatedAt === undefined &&
+            descriptor.index === 1 &&
+            descriptor.lineage.every((first) => isRestoredFrom(point.id, logId, first.logletId));
           const isOfRestore =
-            isRestoredFrom(point.id, logId, logletId) || (isRestoring && descriptor.restored);
+            isRestoredFrom(point.id, logId, logletId) || (isRestoring && (descriptor.restored || isUnopened));
           if (wanted.has(logId) && !isOfRestore) logs.add(logId);
           if (activatedAt === undefined || sealed) continue;
           activeOn.set(logletId, (activeOn.get(logletId) ?? new Set()).add(serverId));

@@ -1,11 +1,10 @@
 import { holds, positionsIn, type Span, without } from '../../../core/archive.ts';
-import { type Chain, type Entry, findSegment } from '../../../core/chain.ts';
-import { omitUndefined, smallest, sumBy } from '../../../core/compare.ts';
+import { type Chain, findSegment } from '../../../core/chain.ts';
+import { omitUndefined, sumBy } from '../../../core/compare.ts';
 import { buildStandIn, type Descriptor } from '../../../core/descriptor.ts';
-import { attempt, DrError, isPortError, PortError } from '../../../core/errors.ts';
+import { attempt, DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { Generation } from '../../../core/generation.ts';
-import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
-import { LIMITS } from '../../../core/limits.ts';
+import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import {
   type CopyRepair,
   type Delivery,
@@ -16,18 +15,16 @@ import {
   type SegmentRepair,
   untrimmed,
 } from '../../../core/repair.ts';
-import { isOwn, placeholder, storedStripes } from '../../../core/stripes.ts';
 import { plural } from '../../../core/text.ts';
-import { askAll, describeReplies, REFUSED } from '../../../log/askAll.ts';
-import { readArchived } from '../../../log/loglets/archive.ts';
+import { askAll, describeReplies, REFUSED, valuesIn } from '../../../log/askAll.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { readCopy } from '../../../log/loglets/readCopy.ts';
 import { askStates, stopIfFenced } from '../../../log/loglets/stores.ts';
 import type { Refusal } from '../../../log/logServer.ts';
-import { reportDamage } from '../../../repository/checks/knownDamage.ts';
 import type { Pace } from '../../../system/pace.ts';
 import type { Cluster } from '../cluster.ts';
 import { compareCopies } from '../observe/compareCopies.ts';
+import { fillFromArchive, readRestored, toStripe } from './fillFromArchive.ts';
 
 /**
  * Fills the new copies on one server. The store tracks its own progress, so an interrupted run resumes where
@@ -54,9 +51,10 @@ export async function deliver(
       );
       const descriptor = await chooseDescriptor(input, segment, [to, ...sources]);
       const from = await provisionCopy(logServers, generation, { descriptor, copy });
-      await copyEntries(input, { logletId, target: to, sources, stripe }, { from, to: end });
+      const tail = segment.archive && (await fillTogether(input, segment, to, progress));
+      await copyEntries(input, { logletId, target: to, sources, stripe }, { from: tail ?? from, to: end });
       await assertEqual(logServers, generation, { segment, copy });
-      added += Number(end - from);
+      added += Number(end - (segment.archive ? copy.from : from));
     } catch (error) {
       if (!isPortError(error)) throw error;
       failed.push(`segment ${segment.index}: ${error.message}`);
@@ -67,6 +65,25 @@ export async function deliver(
   }
   if (failed.length === 0) return { added, healed: 0 };
   throw new PortError('unavailable', { subject: `copying to ${to}`, message: failed.join('; ') });
+}
+
+/** The first step that reaches a restored segment fills all of its copies. Returns the tail of that step's own copy. */
+async function fillTogether(
+  input: LogRepairInput,
+  segment: SegmentRepair,
+  target: ServerId,
+  progress: (detail: string) => void,
+): Promise<Position | undefined> {
+  const { logServers } = input.cluster;
+  for (const copy of segment.newCopies)
+    await ignorePortError(async () => {
+      const descriptor = await chooseDescriptor(input, segment, [
+        ...new Set([copy.to.serverId, ...copy.sources, target]),
+      ]);
+      await provisionCopy(logServers, input.chain.generation, { descriptor, copy });
+    });
+  await fillFromArchive(input, segment, progress);
+  return valuesIn(await askStates(logServers, [target], segment.logletId))[0]?.localTail;
 }
 
 /**
@@ -167,8 +184,9 @@ async function copyEntries(
   let next = from;
   while (next < to) {
     const chunk = await readCopy(sources, { from: next, to, determined: true });
-    const entries =
-      chunk.read === 'entries' ? chunk.entries : await readRestored(input, task, { from: next, to });
+    const read =
+      chunk.read === 'entries' ? chunk.entries : await readRestored(input, task.logletId, { from: next, to });
+    const entries = read && toStripe(input, task.logletId, task.stripe, read);
     if (entries === undefined)
       throw new PortError('unavailable', {
         subject: `repair of ${task.logletId}`,
@@ -193,29 +211,6 @@ async function copyEntries(
   }
 }
 
-/** Reads the next entries for a copy from the segment's archive, if it has one that holds them. */
-async function readRestored(
-  { cluster, chain }: LogRepairInput,
-  { logletId, stripe: index }: CopyTask,
-  span: Span,
-): Promise<readonly Entry[] | undefined> {
-  const { archive } = cluster;
-  const segment = findSegment(chain, logletId);
-  if (archive === undefined || segment?.archive === undefined || !holds(segment.archive.spans, span.from))
-    return undefined;
-  const to = smallest(span.to, span.from + BigInt(LIMITS.batchEntries));
-  const onDamage = (key: string, problem: string) =>
-    reportDamage(cluster, archive, new Map([[key, problem]]));
-  const entries = await readArchived({ archive, logId: chain.logId, onDamage }, segment, {
-    from: span.from,
-    to,
-  });
-  const stripe = storedStripes(segment.nodeset).find((one) => one?.index === index);
-  return entries.map((entry) =>
-    isOwn(entry.position, segment.start, stripe) ? entry : placeholder(entry.position),
-  );
-}
-
 function refusalError({ logletId, target }: CopyTask, refusal: Refusal): Error {
   if (refusal.code === 'conflict')
     return new DrError('E_CONTRADICTION', {
@@ -235,6 +230,8 @@ export interface LogRepairInput {
   readonly cluster: Cluster;
   readonly chain: Chain;
   readonly pace: Pace;
+  /** Called for each chunk of a restored segment that has been copied. */
+  readonly onRestored?: (logId: LogId, span: Span) => void;
 }
 
 export async function closeCopies({ cluster, chain }: LogRepairInput, segment: SegmentRepair): Promise<void> {
@@ -249,15 +246,20 @@ export async function closeCopies({ cluster, chain }: LogRepairInput, segment: S
 
 export async function repairCopy(
   input: LogRepairInput,
-  { logletId }: SegmentRepair,
+  segment: SegmentRepair,
   { missing, damaged, sources, stripe, server: target }: CopyRepair,
+  progress: (detail: string) => void,
 ): Promise<RepairCounts> {
+  const { logletId } = segment;
   const task = { logletId, target, sources, stripe };
   // Seal the copy first. If no reachable server has the successor, no close record could be built, so a store
   // that missed the end of the segment is still unsealed.
   await input.cluster.logServers.get(target)?.seal(input.chain.generation, [logletId]);
   for (const span of damaged) await copyEntries(input, task, span);
-  if (missing !== undefined) await copyEntries(input, task, missing);
+  if (missing !== undefined) {
+    const tail = segment.archive && (await fillTogether(input, segment, target, progress));
+    await copyEntries(input, task, { from: tail ?? missing.from, to: missing.to });
+  }
   return {
     added: missing === undefined ? 0 : Number(missing.to - missing.from),
     healed: Number(positionsIn(damaged)),

@@ -5,6 +5,7 @@ import { largest } from '../../../core/compare.ts';
 import { descriptorDigest } from '../../../core/descriptor.ts';
 import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
+import { isRefillable } from '../../../core/logletState.ts';
 import { isOwn, separateStripes, storedStripes } from '../../../core/stripes.ts';
 import type { Refusal } from '../../logServer.ts';
 import { intactEntry, type LogletRecord, type View, type Write } from '../store.ts';
@@ -152,7 +153,7 @@ export function noteCorrupt(view: View, command: Commands['noteCorrupt']): Step<
  * Creates a later copy (`protocol.md` §3, redundancy). The copy starts sealed and empty, so everything that
  * `repair` adds counts as repaired. It is also closed, so it accepts nothing above the final end and serves
  * everything below it. A member that still holds its own copy refuses, because that copy is the
- * evidence of what it held at the seal.
+ * evidence of what it held at the seal. The exception is a restored loglet, which never took an append.
  */
 export function provisionCopy(
   view: View,
@@ -165,7 +166,7 @@ export function provisionCopy(
     return refuse({ code: 'wrongCluster', held: server.clusterId });
   const held = view.loglet(descriptor.logletId);
   const member = descriptor.nodeset.find(({ storeId }) => storeId === server.storeId);
-  if (member !== undefined && held !== undefined && held.later !== true)
+  if (member !== undefined && held !== undefined && !isRefillable({ ...held, descriptor }))
     return refuse({ code: 'wrongStore', held: server.storeId }, writes);
   if (member !== undefined && member.stripe !== index) return refuse({ code: 'wrongStripe' }, writes);
   if (from < descriptor.start || from > close.end)

@@ -108,15 +108,8 @@ export function decodeDataObject(
 ): DecodedObject {
   const found = computed.sha256;
   if (found !== expected.sha256) throw broken(`its SHA-256 is ${found}`);
-  const text = headText(expected);
-  const start = HEAD_BYTES + text.length;
-  if (
-    bytes.length < start ||
-    bytes.readUInt32BE(0) !== MAGIC ||
-    bytes.readUInt32BE(4) !== text.length ||
-    !bytes.subarray(HEAD_BYTES, start).equals(text)
-  )
-    throw broken('its header does not match its name');
+  if (!hasHead(bytes, expected)) throw broken('its header does not match its name');
+  const start = HEAD_BYTES + bytes.readUInt32BE(4);
   const offsets = [start];
   let at = start;
   for (let position = expected.from; position < expected.to; position += 1n) {
@@ -183,6 +176,17 @@ export function replaceChecksums(bytes: Buffer, checksum?: (payload: Buffer) => 
     bytes.writeUInt32BE(checksum?.(bytes.subarray(at + ENTRY_BYTES, end)) ?? 0, at + 4);
     at = end;
   }
+}
+
+export function hasHead(bytes: Buffer, head: DataHead): boolean {
+  const text = headText(head);
+  const start = HEAD_BYTES + text.length;
+  return (
+    bytes.length >= start &&
+    bytes.readUInt32BE(0) === MAGIC &&
+    bytes.readUInt32BE(4) === text.length &&
+    bytes.subarray(HEAD_BYTES, start).equals(text)
+  );
 }
 
 function headText({ clusterId, logId, logletId, from, to }: DataHead): Buffer {

@@ -11,12 +11,19 @@ import { sha256InBackground } from '../../../system/hashing.ts';
 import { compressesByDefault } from '../../identity.ts';
 import { listed, type Repository } from '../../repository.ts';
 import { listData } from '../catalogue/listData.ts';
+import type { LogletLocation } from '../inheritance/record.ts';
 import type { LogletRef } from '../location.ts';
 import { listBatchedSpans } from '../moments/periods.ts';
 import { groupStored, isCurrent, mergeSpans } from '../moments/stored.ts';
 import { encodeDocument } from '../snapshots/format.ts';
 import { compressObject, expandObject, isCompressed } from './compression.ts';
-import { type DecodedObject, decodeDataObject, type EncodedObject, encodeDataObject } from './dataObject.ts';
+import {
+  type DecodedObject,
+  decodeDataObject,
+  type EncodedObject,
+  encodeDataObject,
+  hasHead,
+} from './dataObject.ts';
 import {
   allDataPrefix,
   type DataManifest,
@@ -80,7 +87,7 @@ export class LogArchive {
     this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
     this.#compression = deps.compression;
     this.#substitutes = new Substitutes({
-      clusterId: deps.clusterId,
+      findAuthor: (loglet, object) => this.#findAuthor(loglet, object),
       list: ({ logId, logletId }) => this.objects(logId, logletId),
       read: (loglet, object) => this.#load(loglet, object),
     });
@@ -177,6 +184,29 @@ export class LogArchive {
     return sha256(
       encodeDataObject({ clusterId: this.clusterId, logId, logletId, ...spanOf(entries) }, entries),
     );
+  }
+
+  /** Encodes these entries as this very object. Returns `undefined` if the object holds other entries. */
+  async encodeAs(
+    loglet: LogletRef,
+    object: DataObject,
+    entries: readonly Entry[],
+  ): Promise<Buffer | undefined> {
+    const bytes = encodeDataObject(
+      { ...(await this.#findAuthor(loglet, object)), from: object.from },
+      entries,
+    );
+    return sha256(bytes) === object.sha256 ? bytes : undefined;
+  }
+
+  /** The header of an inherited object names the loglet for which it was first written. */
+  async #findAuthor({ logId, logletId }: LogletRef, object: DataObject): Promise<LogletLocation> {
+    let author = { clusterId: this.clusterId, logId, logletId };
+    for (;;) {
+      const holder = (await this.repository.inheritances?.find(author))?.findHolder(object);
+      if (holder === undefined) return author;
+      author = holder;
+    }
   }
 
   /** Lists and classifies the keys under a log's data prefix. */
@@ -277,11 +307,12 @@ export class LogArchive {
     const key = objectKey(this.clusterId, logId, logletId, object);
     const stored = await this.repository.get(key);
     if (stored === undefined) throw gone(key);
-    const expected = { clusterId: this.clusterId, logId, logletId, ...object };
+    const own = { clusterId: this.clusterId, logId, logletId, ...object };
     try {
       const bytes = await expandObject(toBuffer(stored), object.sizeBytes);
       const computed = { sha256: await sha256InBackground(bytes), checksums: isCompressed(stored) };
-      return decodeDataObject(bytes, expected, computed);
+      const author = hasHead(bytes, own) ? own : await this.#findAuthor(own, object);
+      return decodeDataObject(bytes, { ...author, ...object }, computed);
     } catch (error) {
       if (!isPortError(error)) throw error;
       throw new PortError(error.failure, { subject: `read ${key}`, message: error.message, cause: error });

@@ -2,12 +2,14 @@ import { coverageOf, type DataObject, spanAt } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import { smallest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
-import type { ClusterId, LogletId } from '../../../core/ids.ts';
+import type { LogletId } from '../../../core/ids.ts';
+import type { LogletLocation } from '../inheritance/record.ts';
 import type { LogletRef } from '../location.ts';
 import { DataObjectBuilder, type DecodedObject, decodeDataObject } from './dataObject.ts';
 
 interface Source {
-  readonly clusterId: ClusterId;
+  /** Returns the loglet that the object's header names. */
+  findAuthor(loglet: LogletRef, object: DataObject): Promise<LogletLocation>;
   list(loglet: LogletRef): Promise<readonly DataObject[]>;
   read(loglet: LogletRef, object: DataObject): Promise<DecodedObject>;
 }
@@ -43,7 +45,7 @@ export class Substitutes {
     listed: readonly DataObject[],
   ): Promise<DecodedObject | undefined> {
     const others = new Set(listOverlapping(listed, object).filter((other) => other.sha256 !== object.sha256));
-    const expected = { clusterId: this.#source.clusterId, ...loglet, ...object };
+    const expected = { ...(await this.#source.findAuthor(loglet, object)), ...object };
     const builder = new DataObjectBuilder(expected, 0);
     for (let { from } = object; from < object.to; ) {
       const [other] = coverageOf([...others], spanAt(from)).used;

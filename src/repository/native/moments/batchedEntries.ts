@@ -1,4 +1,5 @@
 import type { LogId } from '../../../core/ids.ts';
+import { MIB } from '../../../core/quantities.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
 import { isInRange } from '../../keyRange.ts';
@@ -33,24 +34,56 @@ export async function viewWithBatches(location: ArchiveLocation, logId?: LogId):
   return view;
 }
 
+/** The plan of a restore keeps this much of the entries that it has read, so that the apply need not download them again. */
+export const SHARED_BYTES: number = 64 * MIB;
+
 /**
  * Finding a moment reads the batches of its period, and opening it reads them again. This view keeps every batch
- * that it has read, so it should serve only one restore.
+ * that it has read, and the first data objects, so it should serve only one restore.
  */
 export function withSharedBatches(repository: Repository): Repository {
   const saved = new Map<string, Uint8Array>();
+  let room = SHARED_BYTES;
   return withMethods(repository, {
     get: async (key) => {
-      const bytes = saved.get(key) ?? (await repository.get(key));
-      if (bytes !== undefined && key.endsWith('.batch')) saved.set(key, bytes);
+      const known = saved.get(key);
+      const bytes = known ?? (await repository.get(key));
+      if (known !== undefined || bytes === undefined) return bytes;
+      if (key.endsWith('.entries')) room -= bytes.length;
+      if (key.endsWith('.batch') || (key.endsWith('.entries') && room >= 0)) saved.set(key, bytes);
       return bytes;
     },
   });
 }
 
+/** Like `viewWithBatches`, but lists the data of each log only once, unless a read shows that an object has gone since. */
+export async function viewForRestore(location: ArchiveLocation): Promise<LogArchive> {
+  const view = await viewWithBatches(location);
+  const { repository } = view;
+  const listings = new Map<string | undefined, readonly string[]>();
+  const toLogPrefix = (key: string): string | undefined => /^clusters\/[^/]+\/data\/[^/]+\//.exec(key)?.[0];
+  return view.withRepository(
+    withMethods(repository, {
+      get: async (key) => {
+        const bytes = await repository.get(key);
+        if (bytes === undefined) listings.delete(toLogPrefix(key));
+        return bytes;
+      },
+      async *list(prefix, range) {
+        const log = toLogPrefix(prefix);
+        if (log === undefined) return yield* repository.list(prefix, range);
+        const keys = listings.get(log) ?? (await toArray(repository.list(log)));
+        listings.set(log, keys);
+        yield* keys.filter((key) => key.startsWith(prefix) && isInRange(key, range));
+      },
+    }),
+  );
+}
+
 function withScratch(repository: Repository): Repository {
   const scratch = new Map<string, Uint8Array>();
   return withMethods(repository, {
+    scratchKeys: () => scratch.keys(),
     putIfAbsent: async (key, bytes) => {
       scratch.set(key, Buffer.from(bytes));
       return 'created';

@@ -8,7 +8,7 @@ import type { NativePoint } from '../../restorePoint.ts';
 import { withoutCatalogue } from '../catalogue/store.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import { withDigest } from '../snapshots/format.ts';
-import { viewWithBatches } from './batchedEntries.ts';
+import { viewForRestore } from './batchedEntries.ts';
 import { type Batch, MOMENTS_PREFIX, parsePeriodKey } from './format.ts';
 import {
   compareRanks,
@@ -96,7 +96,7 @@ export async function openMoment(
   location: ArchiveLocation,
   { logs, clusterName, incomplete: _, ...head }: ArchivedMoment,
 ): Promise<{ readonly point: NativePoint; readonly repository: Repository }> {
-  const view = await viewWithBatches(location);
+  const view = await viewForRestore(location);
   const sorted = [...logs.values()].sort((a, b) => ascending(a.layout.logId, b.layout.logId));
   const point = withDigest({
     ...({ schemaVersion: 1, kind: 'restore-point', engine: 'native' } as const),

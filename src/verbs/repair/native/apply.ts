@@ -42,7 +42,7 @@ import { Pace } from '../../../system/pace.ts';
 import type { Applying, NativePlanKind } from '../../planTarget.ts';
 import { draftRepair, type RepairPlan, type RepairResult } from './plan.ts';
 
-type Input = Applying<RepairPlan>;
+type Input = Applying<RepairPlan> & Pick<LogRepairInput, 'onRestored'>;
 
 /** The context of the steps of one log. */
 type LogInput = Input & LogRepairInput;
@@ -126,7 +126,7 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
             encodeLogStep({ logId, segment: segment.index, action: 'complete', server: copy.server }),
             `${whatIsDone(copy)} segment ${segment.index} of log ${logId} on ${copy.server}, ` +
               `from ${listOf<string>(...copy.sources, segment.archive && 'the repository').join(', ')}.`,
-            (input) => repairCopy(input, segment, copy),
+            (input, progress) => repairCopy(input, segment, copy, progress),
           ),
         ),
       ),

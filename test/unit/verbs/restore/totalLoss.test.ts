@@ -143,7 +143,7 @@ test('a killed restore is completed by the command that assess advises, or by it
     const plan = await site.plan();
     const life = new Life(calls, calls % 2 === 0);
     const error = await site.apply(plan, (port) => life.of(port)).catch((failure: unknown) => failure);
-    if (error === undefined) return expect(calls).toBeGreaterThan(60);
+    if (error.exit === 0) return expect(calls).toBeGreaterThan(60);
     expect(error).toBeInstanceOf(Killed);
     await site.world.clock.sleep(1);
     const isComplete = (await site.open().cluster.metaStore.list()).length === 2;
@@ -269,6 +269,9 @@ async function replaceArchivedCluster() {
   return { site, time };
 }
 
+/** The one data object of the replaced cluster is part of its successor's backups. */
+const INHERITED = expect.stringMatching(/\.entries$/);
+
 test("a replaced cluster's archive is pruned only when it has expired, and its successor has an intact moment", async () => {
   const { site, time } = await replaceArchivedCluster();
   const { repository } = site.world;
@@ -287,7 +290,7 @@ test("a replaced cluster's archive is pruned only when it has expired, and its s
 
   await repository.put(key, bytes);
   expect(await findReason()).toBeUndefined();
-  expect(await site.listArchiveKeys(CLUSTER_ID)).toEqual([]);
+  expect(await site.listArchiveKeys(CLUSTER_ID)).toEqual([INHERITED]);
   site.lose();
   await expect(site.plan(time)).rejects.toMatchObject({ code: 'E_UNKNOWN_POINT' });
   site.configured = CLUSTER_ID;
@@ -302,7 +305,7 @@ test("a killed prune of a replaced cluster's archive is completed by the next on
     await Promise.allSettled([site.pruneReplaced(Infinity, (port) => life.of(port))]);
     if (!life.ended) return expect(calls).toBeGreaterThan(6);
     await site.pruneReplaced();
-    expect(await site.listArchiveKeys(CLUSTER_ID)).toEqual([]);
+    expect(await site.listArchiveKeys(CLUSTER_ID)).toEqual([INHERITED]);
     site.lose();
     expect(await site.restore()).toBe('abc');
   }

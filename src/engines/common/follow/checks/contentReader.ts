@@ -35,6 +35,7 @@ export class ContentReader {
   readonly #refused = new Map<string, PortError>();
   /** It is negative after an object that was larger than the rest of the budget. */
   #budget = 0;
+  #pass: { readonly beganAt: number; readonly left: Set<string> } | undefined;
 
   constructor(deps: ContentReaderOptions) {
     const { repository } = deps;
@@ -52,6 +53,11 @@ export class ContentReader {
   /** Every object has been read, or was first listed, at this time or later. */
   get readSince(): number | undefined {
     return this.#queue.size === 0 ? undefined : [...this.#queue.values()].reduce((a, b) => Math.min(a, b));
+  }
+
+  /** The start of the current pass, once every object that existed then has been read. */
+  get finishedPass(): number | undefined {
+    return this.#pass?.left.size === 0 && this.#refused.size === 0 ? this.#pass.beganAt : undefined;
   }
 
   /** The reason why an object could not be read. It stays set until that object is read or deleted. */
@@ -87,6 +93,7 @@ export class ContentReader {
       // The object moves to the end first, so that one unreadable object does not block the others.
       this.#moveToEnd(key, clock.now());
       await this.#examine(key);
+      this.#pass?.left.delete(key);
     }
   }
 
@@ -102,6 +109,7 @@ export class ContentReader {
     }
     this.#open = undefined;
     this.#moveToEnd(name, openedAt);
+    this.#pass?.left.delete(name);
   }
 
   #moveToEnd(key: string, readAt: number): void {
@@ -144,5 +152,9 @@ export class ContentReader {
     const first = added.length === 0 ? 0 : random.below(added.length);
     for (const key of [...added.slice(first), ...added.slice(0, first)])
       this.#queue.set(key, ranges.has(key) ? waitingSince : clock.now());
+    if (!this.#pass?.left.size) this.#pass = { beganAt: clock.now(), left: new Set(keys) };
+    const { left } = this.#pass;
+    for (const key of added) if (ranges.has(key)) left.add(key);
+    for (const key of left) if (!keys.has(key)) left.delete(key);
   }
 }

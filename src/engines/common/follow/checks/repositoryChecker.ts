@@ -1,6 +1,7 @@
 import { causeOf, isFailure } from '../../../../core/errors.ts';
 import { HOUR_MS } from '../../../../core/quantities.ts';
 import type { CheckedCluster } from '../../../../repository/checks/documents.ts';
+import { openContentPasses } from '../../../../repository/checks/documents.ts';
 import { KnownDamage } from '../../../../repository/checks/knownDamage.ts';
 import { describeProblem, type ObjectProblem } from '../../../../repository/checks/problem.ts';
 import type { KeyRange } from '../../../../repository/keyRange.ts';
@@ -54,6 +55,7 @@ export class RepositoryChecker {
   #everyMs: number;
   #checkedAt: number;
   #checks = 0;
+  #recordedPass = Number.NEGATIVE_INFINITY;
   /** The keys of the unusable objects that the last check found. */
   #unusable: ReadonlySet<string> = new Set();
   #problemsTotal = 0;
@@ -111,10 +113,20 @@ export class RepositoryChecker {
     this.#checks += 1;
     const isSettled = !(await this.#repairIfDue(found, this.#problemsTotal > before, signal));
     await this.#damage.save(cluster, this.#deps.clock.now());
+    await this.#recordPass(cluster);
     // The other objects have been checked and repaired, but the check as a whole has not succeeded.
     const { refusal } = this.#reader;
     if (refusal !== undefined) throw refusal;
     return isSettled;
+  }
+
+  /** The plan of a native restore states this time for the objects that it does not read itself. */
+  async #recordPass(cluster: CheckedCluster): Promise<void> {
+    const beganAt = this.#reader.finishedPass;
+    if (typeof cluster !== 'string' || beganAt === undefined || beganAt < this.#recordedPass + HOUR_MS)
+      return;
+    await openContentPasses(this.#deps.counted.repository, cluster).add({ beganAt }, this.#deps.clock.now());
+    this.#recordedPass = beganAt;
   }
 
   async #inspect(inspector: Inspector, cluster: CheckedCluster, signal: AbortSignal): Promise<Inspection> {

@@ -10,7 +10,7 @@ import type { BackedUpCluster } from '../../../../engines/native/cluster.ts';
 import { findPointToRestore } from '../../../../engines/native/load/choosePoint.ts';
 import { findNewestCut, observeTiming } from '../../../../engines/native/load/cuts.ts';
 import { findPlacementProblems } from '../../../../engines/native/load/placeRestored.ts';
-import { findUnreadablePositions } from '../../../../engines/native/load/pointDamage.ts';
+import { findPointDamage } from '../../../../engines/native/load/pointDamage.ts';
 import { heldLog } from '../../../../engines/native/observe/observePoint.ts';
 import { agreed, askAll, valuesIn } from '../../../../log/askAll.ts';
 import { showsActive } from '../../../../log/client/finality.ts';
@@ -70,7 +70,7 @@ export async function observePast(cluster: BackedUpCluster, request: PastRequest
     point: { ...point, logs: isInstalled || obstacles.length > 0 ? [] : [log] },
     registers: new Map(),
   };
-  const unreadable = (await findUnreadablePositions(repository, toRead, cluster.reporter)).get(source);
+  const unreadable = (await findPointDamage(repository, toRead, cluster.reporter)).unreadable.get(source);
   const { objects, bytes } = await heldLog(new LogArchive({ repository, clusterId: point.cluster.id }), log);
   return {
     cluster: { id: clusterId, name },

@@ -1,3 +1,4 @@
+import { omitUndefined, sumBy } from '../../../../core/compare.ts';
 import type { AcceptedLoss } from '../../../../core/consent.ts';
 import { refusal } from '../../../../core/errors.ts';
 import type { ClusterProgress } from '../../../../core/lineage.ts';
@@ -10,16 +11,19 @@ import type { Destination } from '../../../../engines/native/load/chooseHistory.
 import type { ChosenPoint } from '../../../../engines/native/load/choosePoint.ts';
 import { findPointToRestore } from '../../../../engines/native/load/choosePoint.ts';
 import { ClusterHistories } from '../../../../engines/native/load/clusterHistories.ts';
-import { findExactCut, observeTiming, openCut } from '../../../../engines/native/load/cuts.ts';
+import { findExactCut, type OpenCut, observeTiming, openCut } from '../../../../engines/native/load/cuts.ts';
 import type { EarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
 import { observeEarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
 import { observeEmptyServers } from '../../../../engines/native/load/emptyServers.ts';
 import { countLaterEntries } from '../../../../engines/native/load/laterEntries.ts';
 import { findPlacementProblems } from '../../../../engines/native/load/placeRestored.ts';
-import { findUnreadablePositions } from '../../../../engines/native/load/pointDamage.ts';
+import { findPointDamage } from '../../../../engines/native/load/pointDamage.ts';
 import { observePoint } from '../../../../engines/native/observe/observePoint.ts';
 import { readRestoreOfFormerId, storesRestoreState } from '../../../../log/restoreState.ts';
-import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
+import { openContentPasses } from '../../../../repository/checks/documents.ts';
+import { KnownDamage } from '../../../../repository/checks/knownDamage.ts';
+import { withCatalogue } from '../../../../repository/native/catalogue/store.ts';
+import { SHARED_BYTES, withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { planRestorePoint } from './apply.ts';
 import type { RestorePointPlan } from './plan.ts';
@@ -30,6 +34,11 @@ export interface PointRequest extends Pick<Destination, 'asCopy' | 'from'> {
   /** The same value as it was typed. */
   readonly typed?: string;
   readonly abandon?: boolean;
+  readonly appendFirst?: boolean;
+  /** The plan reads all entries of a point up to this size. */
+  readonly readsUpTo?: number;
+  /** Receives the opened cut, so that an apply in the same process need not read it again. */
+  readonly opened?: Map<string, OpenCut>;
   readonly acceptLoss: AcceptedLoss;
 }
 
@@ -44,7 +53,8 @@ export async function observeAndPlanPoint(
   if (empty.joining.length === 0) await assertCurrentId(cluster);
   const earlier = empty.isLost ? undefined : await observeEarlierRestore(cluster, points.repository);
   const unfinished = earlier?.stage === 'finished' ? undefined : earlier;
-  const shared = new RestorePoints(withSharedBatches(points.repository));
+  const listed = request.appendFirst ? withCatalogue(points.repository, cluster.clock) : points.repository;
+  const shared = new RestorePoints(withSharedBatches(listed));
   const { name, clusterId } = cluster;
   const { asCopy, from } = request;
   const destination = { name, isLost: empty.isLost, formerId: unfinished?.formerId, asCopy, from };
@@ -55,6 +65,7 @@ export async function observeAndPlanPoint(
   const { repository, ...chosen } =
     repeated ?? (await findPointToRestore(shared, wanted, clusterId, destination, takesIncomplete));
 
+  request.opened?.set(chosen.point.id, { ...chosen, repository });
   const isEarlier = earlier?.point.id === chosen.point.id;
   const state = await observePoint(cluster, repository, chosen.point, {
     isRestoring: unfinished !== undefined,
@@ -68,9 +79,11 @@ export async function observeAndPlanPoint(
     // The read finds the missing objects again, as positions that the operator can give up.
     logs: state.logs.map((log) => ({ ...log, problems: [] })),
     empty,
+    isEarlier,
     keepsReplacedId: chosen.isOfSuccessor === true && !empty.isLost,
     unfinished,
-    mayAbandon: request.abandon,
+    mayAbandon: request.abandon || unfinished?.damaged !== undefined,
+    appendFirst: request.appendFirst,
     requested: (isEarlier && earlier.requested) || typed,
     replaces: isEarlier && !request.abandon ? await findReplaced(cluster, earlier, asCopy) : chosen.replaces,
     misplaced: firstLog ? findPlacementProblems(cluster, firstLog, { ...state, candidates }) : [],
@@ -83,10 +96,36 @@ export async function observeAndPlanPoint(
     later: await countLaterEntries(repository, state),
   };
   // A missing consent must not skip the read, which may show that further consents are needed.
-  const unread = planRestorePoint({ ...observed, acceptLoss: new Set(chosen.incomplete) });
-  if (unread.decision !== 'apply') return planRestorePoint({ ...observed, acceptLoss });
-  const unreadable = await findUnreadablePositions(repository, observed, cluster.reporter);
-  return planRestorePoint({ ...observed, unreadable, acceptLoss });
+  const first = planRestorePoint({ ...observed, acceptLoss: new Set(chosen.incomplete) });
+  if (first.decision !== 'apply') return planRestorePoint({ ...observed, acceptLoss });
+  const source = chosen.point.cluster.id;
+  const suspects = readsEverything(first, request)
+    ? undefined
+    : new Set([
+        ...(await KnownDamage.read(repository, source)).problems.map(({ key }) => key),
+        ...(unfinished?.damaged ?? []),
+      ]);
+  const { unreadable, unread: objects } = await findPointDamage(
+    repository,
+    observed,
+    cluster.reporter,
+    suspects,
+  );
+  const pass = objects === 0 ? undefined : await openContentPasses(repository, source).newest();
+  const unread = objects === 0 ? undefined : { objects, ...omitUndefined({ checkedAt: pass?.beganAt }) };
+  return planRestorePoint({ ...observed, unreadable, unread, acceptLoss });
+}
+
+/**
+ * The copy checks every object anyway, so the plan reads only a point that it can keep in memory for the apply. A loss
+ * must be known before the copy begins, so `--accept-loss` makes the plan read a point of any size.
+ */
+function readsEverything(
+  { logs, appendFirst }: RestorePointPlan,
+  { acceptLoss, readsUpTo = SHARED_BYTES }: PointRequest,
+): boolean {
+  if (appendFirst) return false;
+  return sumBy(logs, ({ bytes }) => bytes) <= readsUpTo || logs.some(({ logId }) => acceptLoss.has(logId));
 }
 
 async function assertCurrentId(cluster: Cluster): Promise<void> {

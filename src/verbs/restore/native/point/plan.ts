@@ -24,7 +24,12 @@ import {
 import { progressSchema } from '../../../../core/lineage.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../../core/quorum.ts';
-import { findPointDoubt, findPointObstacles, isRestoredFrom } from '../../../../core/restorePoint.ts';
+import {
+  findPointDoubt,
+  findPointObstacles,
+  isRestoredFrom,
+  isUncopied,
+} from '../../../../core/restorePoint.ts';
 import { listed, listOf, ranges } from '../../../../core/text.ts';
 import type { OpenCut } from '../../../../engines/native/load/cuts.ts';
 import type { EarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
@@ -88,6 +93,12 @@ export const restorePointPlanSchema = z.strictObject({
   requested: z.string().exactOptional(),
   /** The clusters that the restored one replaces. Empty for a copy, and absent in plans of 0.6.0 and earlier. */
   replaces: z.array(progressSchema).exactOptional(),
+  /** The logs are opened first, and their history is copied afterwards. */
+  appendFirst: z.literal(true).exactOptional(),
+  /** The objects that the plan has only listed, and the start of the last pass in which a follower read all objects. */
+  unread: z
+    .strictObject({ objects: z.number().int().min(1), checkedAt: z.number().exactOptional() })
+    .exactOptional(),
   /** An earlier run has begun this restore. */
   isResumed: z.literal(true).exactOptional(),
   /** The unfinished restore of another moment, which is given up. */
@@ -112,6 +123,8 @@ export type RestorePointPlan = Frozen<z.infer<typeof restorePointPlanSchema>>;
 
 export const restorePointResultSchema = plannedResult(restorePointPlanSchema.shape, {
   restored: z.array(z.object({ logId: logIdSchema, from: positionSchema, end: positionSchema })),
+  /** With `--append-first`: the reasons why the history is not completely on the servers. */
+  uncopied: z.array(z.string()).exactOptional(),
 });
 
 interface PointInput
@@ -119,6 +132,9 @@ interface PointInput
     Pick<RestorePointPlan, 'leftBehind' | 'later' | 'requested' | 'requestedAt' | 'nextAt' | 'replaces'>,
     Partial<Pick<OpenCut, 'isArchived' | 'damage' | 'incomplete'>> {
   readonly newer?: IncompleteMoment | undefined;
+  readonly appendFirst?: boolean | undefined;
+  readonly unread?: RestorePointPlan['unread'] | undefined;
+  readonly isEarlier?: boolean;
   readonly empty?: EmptyServers;
   readonly unfinished?: EarlierRestore | undefined;
   readonly mayAbandon?: boolean | undefined;
@@ -152,7 +168,10 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
     ...(needsServers ? (observed.misplaced ?? []) : []),
     ...findOutdatedServers(joining, clusterId),
   ];
-  const hasWork = isResumed || logs.some(({ state }) => state !== 'there');
+  const hasUncopied = [...observed.registers.values()].some((chain) => isUncopied(point.id, chain));
+  const hasBegunToOpen = isResumed && unfinished.stage === 'opening' && unfinished.appendFirst;
+  const appendFirst = observed.appendFirst || hasUncopied || hasBegunToOpen;
+  const hasWork = isResumed || hasUncopied || logs.some(({ state }) => state !== 'there');
   const damaged = [...(observed.unreadable ?? [])];
   const incomplete = hasWork ? observed.incomplete : undefined;
   const damagedLogs = [...new Set([...(incomplete ?? []), ...damaged.map(([logId]) => logId)])];
@@ -199,7 +218,9 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
       replaces,
       incomplete: observed.incomplete,
       newer: observed.newer,
+      unread: observed.unread,
     }),
+    ...(appendFirst && { appendFirst }),
     ...(isResumed && { isResumed }),
     ...(other && unabandoned.length === 0 && { abandons: other.point }),
     ...(newClusterId && { newClusterId }),
@@ -289,9 +310,10 @@ function plannedLog(observed: PointInput, held: HeldLog): RestorePointPlan['logs
   };
 }
 
-function stateOf({ registers, point, activeOn }: PointState, logId: LogId) {
+function stateOf({ registers, point, activeOn, isEarlier }: PointInput, logId: LogId) {
   const chain = registers.get(logId);
   const first = chain?.segments[0];
+  if (isEarlier && first !== undefined && first.index > 0) return 'there';
   if (chain === undefined || first?.end === undefined || !isRestoredFrom(point.id, logId, first.logletId))
     return 'to restore';
   const { logletId, durability, nodeset } = lastSegment(chain);

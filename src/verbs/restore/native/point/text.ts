@@ -17,6 +17,7 @@ import {
 import type { PlanAction } from '../../../../plans/plan.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import { timingText } from '../timing.ts';
+import { orderText } from './order.ts';
 import type { PlannedPoint, RestorePointPlan } from './plan.ts';
 
 /** Formats the plan of a whole-cluster restore for the operator to review. */
@@ -30,16 +31,19 @@ export function restorePointText(plan: RestorePointPlan, { table }: Output): str
     String(bytes),
     state === 'to restore'
       ? String(counts.get(logId) ?? (plan.later ? 0 : laterTo - end))
-      : 'already restored',
+      : plan.appendFirst
+        ? 'already open'
+        : 'already restored',
   ]);
   // The table already describes the step of each log.
   const isOfLog = ({ step }: PlanAction): boolean => decodeLogStep(step) !== undefined;
+  const says = plan.appendFirst
+    ? 'Only if the repository is read-only, copy the history now.'
+    : 'Write the entries of each log to the servers.';
   const first = plan.actions.find(isOfLog);
   const actions = plan.actions
     .filter((action) => action === first || !isOfLog(action))
-    .map((action) =>
-      action === first ? { step: 'restore', says: 'Write the entries of each log to the servers.' } : action,
-    );
+    .map((action) => (action === first ? { step: 'restore', says } : action));
   return listOf(
     titleOf(plan, `restore ${point.cluster.name} to ${cutTitle(point)}`),
     point.archived
@@ -52,6 +56,7 @@ export function restorePointText(plan: RestorePointPlan, { table }: Output): str
     'GONE: every entry at or after the end of its log. It is unknown how many never reached the repository.',
     createdLater.length > 0 && `GONE: logs created after the point: ${createdLater.join(', ')}`,
     ...incompleteText(plan),
+    ...orderText(plan),
     unheardText(plan),
     laterText(plan, plan.decision === 'nothing to do'),
     newerText(plan),
@@ -130,5 +135,12 @@ export function leftBehindText({ leftBehind = [] }: RestorePointPlan): readonly 
       ({ clusterId, logId, from, to }) =>
         `NOT RESTORED: positions ${from} to ${to} of log ${logId}, which cluster ${clusterId} has backed up.`,
     ),
+  );
+}
+
+export function newIdText({ newClusterId }: Pick<RestorePointPlan, 'newClusterId'>): string | undefined {
+  return (
+    newClusterId &&
+    `The cluster's id is now ${newClusterId}. Clients need the changed configuration, and a restart.`
   );
 }

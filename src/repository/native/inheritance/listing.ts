@@ -1,0 +1,105 @@
+import { TaskPool, toArray } from '../../../system/concurrency.ts';
+import { endOfPrefix, isInRange, type KeyRange } from '../../keyRange.ts';
+import { allDataPrefix, dataPrefix, objectOfKey, objectsStartingIn } from '../data/format.ts';
+import { type Inheritance, isRecordKey, toLocation, toPrefix } from './record.ts';
+import type { Inheritances } from './view.ts';
+
+const REQUESTS_AT_A_TIME = 16;
+
+/**
+ * Lists the keys below a data prefix, together with the inherited objects that still exist. The records appear in the
+ * listing itself, so a cluster without any makes no further request.
+ */
+export async function* listWithInherited(
+  inheritances: Inheritances,
+  prefix: string,
+  range?: KeyRange,
+): AsyncIterable<string> {
+  // A listing that starts among the objects of a loglet has skipped its record.
+  const entered = toLocation(range?.after ?? '');
+  const heirs = new Map(entered && (await inheritances.find(entered)) ? [[toPrefix(entered), entered]] : []);
+  const own: string[] = [];
+  for await (const key of inheritances.stored.list(prefix, range)) {
+    const heir = isRecordKey(key) ? toLocation(key) : undefined;
+    if (heir !== undefined) heirs.set(toPrefix(heir), heir);
+    if (heirs.size === 0) yield key;
+    else own.push(key);
+  }
+  if (heirs.size === 0) return;
+
+  const found = await TaskPool.each([...heirs.values()], REQUESTS_AT_A_TIME, (heir) =>
+    inheritances.find(heir),
+  );
+  const listings = planListings(
+    found.filter((one) => one !== undefined),
+    range,
+  );
+  const inherited = await TaskPool.each(listings, REQUESTS_AT_A_TIME, async (listing) =>
+    toHeirKeys(
+      await toArray(listWithInherited(inheritances, listing.prefix, listing.range)),
+      listing.inheritances,
+    ),
+  );
+  yield* [...new Set([...own, ...inherited.flat()])].filter((key) => isInRange(key, range)).sort();
+}
+
+interface SourceListing {
+  readonly prefix: string;
+  readonly range: KeyRange;
+  readonly inheritances: readonly Inheritance[];
+}
+
+/** The loglets that lie entirely within the range share one listing, so that many logs do not cost a request each. */
+function planListings(all: readonly Inheritance[], range: KeyRange = {}): SourceListing[] {
+  const isWithin = ({ heir }: Inheritance): boolean =>
+    isInRange(toPrefix(heir), range) && isInRange(endOfPrefix(toPrefix(heir)), range);
+  const shared = [...new Set(all.filter(isWithin).map(({ source }) => source))].map((source) => {
+    const inheritances = all.filter((one) => isWithin(one) && one.source === source);
+    const logs = inheritances.map(({ heir }) => dataPrefix(source, heir.logId));
+    return {
+      prefix: allDataPrefix(source),
+      range: { after: logs[0], before: endOfPrefix(logs.at(-1) ?? '') },
+      inheritances,
+    };
+  });
+  return [
+    ...shared,
+    ...all.filter((one) => !isWithin(one)).flatMap((one) => planPartialListings(one, range)),
+  ];
+}
+
+function planPartialListings(inheritance: Inheritance, range: KeyRange): SourceListing[] {
+  const { heir, source, loglets } = inheritance;
+  const listings: SourceListing[] = [];
+  for (const { logletId, from, to } of loglets) {
+    const held = objectsStartingIn(heir.clusterId, heir, { from, to });
+    const after = range.after !== undefined && range.after > held.after ? range.after : held.after;
+    const before = range.before !== undefined && range.before < held.before ? range.before : held.before;
+    if (after >= before) continue;
+    const prefix = toPrefix({ clusterId: source, logId: heir.logId, logletId });
+    listings.push({
+      prefix,
+      range: { after: prefix + toName(after), before: prefix + toName(before) },
+      inheritances: [inheritance],
+    });
+  }
+  return listings;
+}
+
+function toHeirKeys(keys: readonly string[], inheritances: readonly Inheritance[]): string[] {
+  const byLog = new Map(inheritances.map((one) => [one.heir.logId, one]));
+  const renamed: string[] = [];
+  for (const key of keys) {
+    const location = toLocation(key);
+    const object = objectOfKey(key);
+    if (location === undefined || object === undefined) continue;
+    const inheritance = byLog.get(location.logId);
+    if (inheritance?.findHolder(object)?.logletId === location.logletId)
+      renamed.push(toPrefix(inheritance.heir) + toName(key));
+  }
+  return renamed;
+}
+
+function toName(key: string): string {
+  return key.slice(key.lastIndexOf('/') + 1);
+}

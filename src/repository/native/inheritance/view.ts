@@ -1,0 +1,87 @@
+import { mayBeRestored } from '../../../core/restorePoint.ts';
+import { withMethods } from '../../../system/ports.ts';
+import type { Locks, Repository } from '../../repository.ts';
+import { objectKey, objectOfKey } from '../data/format.ts';
+import { listWithInherited } from './listing.ts';
+import {
+  type Inheritance,
+  type LogletLocation,
+  listRecordKeys,
+  readInheritance,
+  toLocation,
+  toPrefix,
+} from './record.ts';
+
+export interface Inheritances {
+  /** The repository without the inherited objects. */
+  readonly stored: Repository;
+  find(heir: LogletLocation): Promise<Inheritance | undefined>;
+}
+
+/**
+ * Returns a view in which inherited objects also appear among the objects of their heir, for as long as they exist.
+ * Writes and deletions affect only the heir's own objects. An own object hides the inherited one with its name, so a
+ * backup can replace a damaged one as usual.
+ */
+export function withInheritance(stored: Repository): Repository {
+  const known = new Map<string, Inheritance>();
+  const inheritances: Inheritances = {
+    stored,
+    // The absence of a record is not cached, because a restore may write it at any time.
+    async find(heir) {
+      if (!mayBeRestored(heir.logletId)) return undefined;
+      const found = known.get(toPrefix(heir)) ?? (await readInheritance(stored, heir));
+      if (found !== undefined) known.set(toPrefix(heir), found);
+      return found;
+    },
+  };
+  const readThrough = async <T>(
+    key: string,
+    read: (key: string) => Promise<T | undefined>,
+  ): Promise<T | undefined> => {
+    const own = await read(key);
+    if (own !== undefined) return own;
+    const heir = toLocation(key);
+    const inherited = heir && toInheritedKey(await inheritances.find(heir), key);
+    return inherited === undefined ? undefined : await readThrough(inherited, read);
+  };
+  return withMethods(stored, {
+    inheritances,
+    get: (key) => readThrough(key, (one) => stored.get(one)),
+    list: (prefix, range) =>
+      /^clusters\/[^/]+\/data\//.test(prefix)
+        ? listWithInherited(inheritances, prefix, range)
+        : stored.list(prefix, range),
+    ...(stored.storedAt && {
+      storedAt: (key) => readThrough(key, async (one) => await stored.storedAt?.(one)),
+    }),
+    get locks() {
+      return stored.locks && lockInherited(stored.locks, inheritances);
+    },
+  });
+}
+
+function toInheritedKey(inheritance: Inheritance | undefined, key: string): string | undefined {
+  const object = objectOfKey(key);
+  const holder = object && inheritance?.findHolder(object);
+  return object && holder && objectKey(holder.clusterId, holder.logId, holder.logletId, object);
+}
+
+/** Extending the lock of an inherited object also extends those of the records that lead to it. */
+function lockInherited(locks: Locks, inheritances: Inheritances): Locks {
+  return withMethods(locks, {
+    async extend(keys) {
+      const found = new Map<string, Inheritance | undefined>();
+      // The loop also visits the keys that it adds.
+      const all = new Set(keys);
+      for (const key of all) {
+        const heir = toLocation(key);
+        if (heir === undefined) continue;
+        if (!found.has(toPrefix(heir))) found.set(toPrefix(heir), await inheritances.find(heir));
+        const inherited = toInheritedKey(found.get(toPrefix(heir)), key);
+        if (inherited !== undefined) for (const one of [inherited, ...listRecordKeys(heir)]) all.add(one);
+      }
+      await locks.extend([...all]);
+    },
+  });
+}

@@ -1,0 +1,48 @@
+import { sumBy } from '../../../../core/compare.ts';
+import { MIB, SECOND_MS } from '../../../../core/quantities.ts';
+import { durationText, listOf, momentText, plural } from '../../../../core/text.ts';
+import type { Prompter } from '../../../../system/ports.ts';
+import type { RestorePointPlan } from './plan.ts';
+
+/** The choice between opening the logs before and after their history is copied. */
+
+/** Roughly the rate of the benchmark `total-loss`. The plan states it, because a site's own rate may differ widely. */
+const MIB_PER_SECOND = 30;
+const WORTH_ASKING_MS = 60 * SECOND_MS;
+
+function estimateCopyMs({ logs }: RestorePointPlan): number {
+  const bytes = sumBy(logs, (log) => (log.state === 'to restore' ? log.bytes : 0));
+  return Math.ceil(bytes / MIB / MIB_PER_SECOND) * SECOND_MS;
+}
+
+export function orderText(plan: RestorePointPlan): string[] {
+  const { unread, appendFirst, decision } = plan;
+  const copyMs = estimateCopyMs(plan);
+  if (
+    decision !== 'apply' ||
+    copyMs === 0 ||
+    (unread === undefined && !appendFirst && copyMs <= WORTH_ASKING_MS)
+  )
+    return [];
+  const copying = `Copying the history takes about ${durationText(copyMs)} at ${MIB_PER_SECOND} MiB/s.`;
+  const risk = 'damage that is found after the first append can only become a gap';
+  return listOf(
+    appendFirst
+      ? `APPEND FIRST: appends resume within seconds, but ${risk}. ${copying} Without --append-first, appends would wait for that.`
+      : `${copying} Appends wait for that. With --append-first they resume within seconds, but ${risk}.`,
+    unread &&
+      `NOT READ: ${plural(unread.objects, 'object')} will be checked only during the copy. ` +
+        (unread.checkedAt === undefined
+          ? "No complete pass of the follower's background check is on record."
+          : `The follower's background check last read all objects in a pass that began at ${momentText(unread.checkedAt)}.`),
+  );
+}
+
+/** Asks the operator of a playbook for the order, if it matters. */
+export async function askForAppendFirst(prompter: Prompter, plan: RestorePointPlan): Promise<boolean> {
+  if (plan.appendFirst || plan.decision !== 'apply' || estimateCopyMs(plan) <= WORTH_ASKING_MS) return false;
+  return await prompter.confirm({
+    message: [...orderText(plan), 'Accept appends before the history is copied?'].join('\n'),
+    flag: '--append-first',
+  });
+}

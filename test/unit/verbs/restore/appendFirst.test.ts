@@ -1,0 +1,138 @@
+import { describe, expect, test } from 'vitest';
+import { PortError } from '../../../../src/core/errors.ts';
+import { logId } from '../../../../src/core/ids.ts';
+import { withMethods } from '../../../../src/system/ports.ts';
+import { assess } from '../../../../src/verbs/assess/native.ts';
+import { orderText } from '../../../../src/verbs/restore/native/point/order.ts';
+import { CLUSTER_ID, LOG, payloads, texts } from '../../../support/cluster.ts';
+import { RestoredSite } from '../../../support/restoredSite.ts';
+
+const FIRST = { appendFirst: true };
+const LARGE = { readsUpTo: 0 };
+
+async function lostSite(world = {}) {
+  const site = await RestoredSite.withHistory(world);
+  site.lose();
+  return site;
+}
+
+const read = async (site) => (await texts(site.log())).join('');
+
+describe.each(['best-effort', 'required'])('with %s snapshots', (snapshots) => {
+  test('a restore that is killed before it has copied anything leaves a log that works', async () => {
+    const site = await lostSite({ snapshots });
+    await site.killRestore('latest', 'repair', FIRST);
+    await site.log().append(payloads('X'));
+    expect(await read(site)).toBe('abcdefgX');
+    expect(await site.codes()).toEqual(['SEGMENT_ONLY_IN_REPOSITORY']);
+    expect(await site.advice()).toBe('vlog-dr repair');
+    const [log] = (await assess(site.open().cluster)).logs;
+    expect(log.segments[0].shortCopies).toHaveLength(log.segments[0].nodeset.length);
+    expect(log.ifMetaStoreLost.verdict).toBe('proven');
+
+    expect(await site.restore()).toBe('abcdefgX');
+    expect(await site.codes()).toEqual([]);
+    for (const key of await site.listArchiveKeys(CLUSTER_ID)) await site.world.repository.delete(key);
+    expect(await read(site)).toBe('abcdefgX');
+  });
+
+  test.each([
+    ['provision', 0],
+    ['provision', 3],
+    ['compareAndSet', 0],
+    ['activate', 0],
+    ['close', 0],
+    ['compareAndSet', 1],
+  ])('a restore that is killed at %s %i is finished without the flag', async (method, after) => {
+    const site = await lostSite({ snapshots });
+    await site.killRestore('latest', method, { ...FIRST, after });
+    expect(await site.restore()).toBe('abcdefg');
+    expect(await site.codes()).toEqual([]);
+  });
+});
+
+test.each([FIRST, LARGE])('each stored object is downloaded once (%o)', async (options) => {
+  const site = await lostSite();
+  const stored = await site.listObjects(CLUSTER_ID);
+  const { repository } = site.world;
+  const get = repository.get.bind(repository);
+  const got = [];
+  repository.get = (key) => {
+    got.push(key);
+    return get(key);
+  };
+  const plan = await site.plan('latest', options);
+  expect(got.filter((key) => stored.includes(key))).toEqual([]);
+  expect(orderText(plan).join()).toContain('NOT READ: 3 objects');
+  expect((await site.apply(plan)).exit).toBe(0);
+  expect(got.filter((key) => stored.includes(key)).sort()).toEqual(stored);
+});
+
+test('a rotten object fails the restore, and does not stop appends', async () => {
+  const site = await lostSite();
+  await site.rot((await site.listObjects(CLUSTER_ID))[1]);
+  const result = await site.apply(await site.plan('latest', FIRST));
+  expect(result).toMatchObject({ exit: 3, text: expect.stringContaining('Positions 2 to 4') });
+  await site.log().append(payloads('X'));
+  expect(await site.codes()).toContain('SEGMENT_LOST');
+  expect((await site.apply(await site.plan())).exit).toBe(3);
+});
+
+test('a missing object needs consent before the first append, and becomes a gap', async () => {
+  const site = await lostSite();
+  await site.world.repository.delete((await site.listObjects(CLUSTER_ID))[1]);
+  expect((await site.plan('latest', FIRST)).decision).toBe('refuse');
+  const result = await site.apply(await site.plan('latest', { ...FIRST, acceptLoss: new Set([LOG]) }));
+  expect(result.results.uncopied).toBeUndefined();
+  expect(await texts(site.log(), { from: 4n })).toEqual([...'efg']);
+});
+
+test('in the usual order, damage that only the copy finds opens no log, and leaves every choice', async () => {
+  const site = await RestoredSite.start();
+  const early = await site.archive('a');
+  await site.compact();
+  await site.archive('b');
+  await site.compact();
+  site.lose();
+  await site.rot((await site.listObjects(CLUSTER_ID))[1]);
+  await expect(site.restore('latest', LARGE)).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
+  expect(await site.open().cluster.metaStore.list()).toEqual([]);
+  expect(await site.plan('latest', LARGE)).toMatchObject({
+    decision: 'refuse',
+    logs: [{ unreadable: [{ from: 1n, to: 2n }] }],
+  });
+  expect(await site.restore(early, LARGE)).toBe('a');
+});
+
+test('the copy continues after one log was trimmed in part, and another entirely', async () => {
+  const site = await RestoredSite.withHistory();
+  const queue = logId('queue');
+  await site.log(queue).create({ clusterId: CLUSTER_ID });
+  await site.log(queue).append(payloads('q'));
+  await site.archive('h');
+  site.lose();
+  await site.killRestore('latest', 'repair', FIRST);
+  await site.log().trim(3n);
+  await site.log(queue).append(payloads('r'));
+  await site.log(queue).trim(2n);
+  await site.world.repository.delete((await site.listObjects(CLUSTER_ID))[0]);
+  expect((await site.apply(await site.plan())).exit).toBe(0);
+  expect(await read(site)).toBe('defgh');
+});
+
+test('the flag takes over a restore that began in the usual order', async () => {
+  const site = await lostSite();
+  await site.killRestore('latest', 'repair', { after: 4 });
+  await site.killRestore('latest', 'repair', FIRST);
+  await site.log().append(payloads('X'));
+  expect(await site.restore()).toBe('abcdefgX');
+  expect(await site.codes()).toEqual([]);
+});
+
+test('with read-only access, the history is copied first', async () => {
+  const site = await lostSite();
+  const deny = () => Promise.reject(new PortError('denied', { subject: 'put', message: 'it is read-only' }));
+  const wrap = (port) => ('putIfAbsent' in port ? withMethods(port, { putIfAbsent: deny, put: deny }) : port);
+  expect((await site.apply(await site.plan('latest', FIRST), wrap)).exit).toBe(0);
+  expect(await read(site)).toBe('abcdefg');
+});
