@@ -1,8 +1,10 @@
 import type { AnyConfig } from '../../config/config.ts';
 import { sha256 } from '../../core/canonical.ts';
 import { DrError, ignorePortError, usageError } from '../../core/errors.ts';
+import type { ClusterId } from '../../core/ids.ts';
 import { momentText } from '../../core/text.ts';
 import { createObject } from '../../repository/documents.ts';
+import { readOrigin } from '../../repository/native/origins.ts';
 import { encodeDocument, withDigest } from '../../repository/native/snapshots/format.ts';
 import { lists, type Repository } from '../../repository/repository.ts';
 import { listLineage } from '../../repository/restate/bases/origins.ts';
@@ -37,8 +39,11 @@ type Views = Pick<Signers, 'raw' | 'signed'>;
  */
 export async function listPrefixes(config: AnyConfig, views: Views, reporter: Reporter): Promise<string[]> {
   if (config.driver === 'native') {
-    const { id } = config.cluster;
-    return ['repository.json', `clusters/${id}/`, `moments/${id}/`, `restore-points/${id}/`];
+    const ids = await listNativeIds(config.cluster.id, views);
+    return [
+      'repository.json',
+      ...ids.flatMap((id) => [`clusters/${id}/`, `moments/${id}/`, `restore-points/${id}/`]),
+    ];
   }
   const { fingerprint } = config.cluster;
   if (fingerprint !== undefined)
@@ -51,6 +56,16 @@ export async function listPrefixes(config: AnyConfig, views: Views, reporter: Re
         "Add this cluster's `fingerprint` under `cluster` in the configuration.",
     );
   return RESTATE_PREFIXES;
+}
+
+/** Like `listFingerprints`. The backups of a restored native cluster also include objects of the ones that it replaced. */
+async function listNativeIds(newest: ClusterId, { raw, signed }: Views): Promise<ClusterId[]> {
+  const ids = new Set([newest]);
+  for (const id of ids) {
+    const origin = (await readOrigin(signed, id)) ?? (await readOrigin(raw, id));
+    if (origin?.intent?.replaces.length) ids.add(origin.source);
+  }
+  return [...ids];
 }
 
 /**

@@ -187,17 +187,30 @@ export const NATIVE_SCENARIOS: ScenarioTable = {
       },
     },
   ),
-  'restore-point': scenarios({
-    name: 'the whole cluster is lost',
-    cluster: THREE,
-    logs: 2,
-    isFinal: true,
-    changesId: true,
-    cause: async (workplace) => {
-      await workplace.loseCluster();
-      return ['restore', '--to', 'latest'];
+  'restore-point': scenarios(
+    {
+      name: 'the whole cluster is lost',
+      cluster: THREE,
+      logs: 2,
+      isFinal: true,
+      changesId: true,
+      cause: async (workplace) => {
+        await workplace.loseCluster();
+        return ['restore', '--to', 'latest'];
+      },
     },
-  }),
+    {
+      name: 'the whole cluster is lost, and appends come first',
+      cluster: THREE,
+      logs: 2,
+      isFinal: true,
+      changesId: true,
+      cause: async (workplace) => {
+        await workplace.loseCluster();
+        return ['restore', '--to', 'latest', '--append-first'];
+      },
+    },
+  ),
   'restore-as': scenarios({
     name: 'the past of one log is needed beside the running logs',
     cluster: THREE,

@@ -1,7 +1,7 @@
 import type { Mutation } from '../../mutation.ts';
 
-function mutation(name: string, code: string, instead: string): Mutation {
-  return { name: `sites: ${name}`, profiles: ['sites'], edits: [{ code, instead }] };
+function mutation(name: string, code: string, instead: string, profile = 'sites'): Mutation {
+  return { name: `${profile}: ${name}`, profiles: [profile], edits: [{ code, instead }] };
 }
 
 /** Bugs with which a restore returns another history than the one that was asked for. Most are rules of 0.6.0. */
@@ -67,4 +67,11 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     '...undecided]',
   ),
   mutation('the last moment before the retention expires', 'isNeeded ? earlier[0] : undefined', 'undefined'),
+  ...[
+    ['a prune deletes inherited objects', 'plan.deleted.filter((key) => !isInherited(key))', 'plan.deleted'],
+    ['a prune follows only the last restore', 'if (mayBeRestored(logletId)) await claim(prefix, from);', ''],
+    ['the restore succeeds with an incomplete copy', 'if (uncopied.length > 0)', 'if (false)'],
+    ['a copy cannot skip a gap', '(descriptor.restored !== undefined && close !== undefined)', 'false'],
+    ['the entries of open batches are inherited', 'fits && stored.has(key)', 'fits'],
+  ].map(([name, code, instead]) => mutation(name, code, instead, 'append-first')),
 ];
