@@ -25,7 +25,7 @@ import type {
   StripePart,
   Tails,
 } from '../logServer.ts';
-import { decodeRead, encodeFrame, FRAME_TYPE, type Frame } from '../wire/frames.ts';
+import { decodeRead, encodeFrame, FRAME_TYPE } from '../wire/frames.ts';
 import {
   appendOutcomeSchema,
   BATCH_CALLS,
@@ -39,6 +39,7 @@ import { type BatchedCall, batchCalls } from './batchedCalls.ts';
 import { Batcher } from './batches.ts';
 import type { Call } from './connection.ts';
 import { Inventories } from './inventories.ts';
+import { encodeRepair } from './repairFrames.ts';
 import { replySchema } from './sharedReplies.ts';
 import {
   answerAlike,
@@ -193,7 +194,7 @@ export class HttpLogServer implements LogServer {
     entries: readonly Entry[],
   ): Promise<Answer<LogletState>> {
     const { number, recoveryId } = generation;
-    const call = this.#framed('repair', logletId, { mark: 0n, entries }, { generation: number, recoveryId });
+    const call = this.#framed('repair', logletId, encodeRepair(entries), { generation: number, recoveryId });
     return decodeAnswer(call, logletStateSchema, await this.#transport.ask(call));
   }
 
@@ -211,7 +212,7 @@ export class HttpLogServer implements LogServer {
 
   async store(request: Parameters<LogServer['store']>[0]): ReturnType<LogServer['store']> {
     const { logletId, entries, knownCommitted: mark, stripe } = request;
-    const call = this.#framed('store', logletId, { mark, entries }, { stripe });
+    const call = this.#framed('store', logletId, encodeFrame({ mark, entries }), { stripe });
     return decodeAnswer(call, localTailSchema, await this.#transport.ask(call));
   }
 
@@ -282,7 +283,7 @@ export class HttpLogServer implements LogServer {
     part?: StripePart,
   ): Promise<AppendOutcome> {
     const entries = payloads.map((payload, at) => ({ position: BigInt(at), payload, crc: crc32c(payload) }));
-    const framed = this.#framed('append', logletId, { mark: 0n, entries }, part);
+    const framed = this.#framed('append', logletId, encodeFrame({ mark: 0n, entries }), part);
     // Wait longer than the sequencer waits for a quorum, because its response is more informative than a
     // timeout here.
     const call = { ...framed, timeoutMs: this.#appendTimeoutMs };
@@ -348,11 +349,11 @@ export class HttpLogServer implements LogServer {
     return { subject: `${this.serverId} ${what}`, path };
   }
 
-  #framed(what: 'append' | 'store' | 'repair', logletId: LogletId, frame: Frame, query: object = {}): Call {
+  #framed(what: 'append' | 'store' | 'repair', logletId: LogletId, frame: Buffer, query: object = {}): Call {
     return {
       subject: `${this.serverId} ${what}`,
       path: logletPath(logletId, what, query),
-      body: encodeFrame(frame),
+      body: frame,
       contentType: FRAME_TYPE,
       changes: true,
       isStreamable: what !== 'repair',

@@ -30,6 +30,8 @@ interface QueuedCommand {
 
 const BATCH_BYTES = 32 * 1024 * 1024;
 const BATCH_COMMANDS = 1_024;
+/** A repair that reaches either size gains little from sharing a flush, and would delay the rest of its batch. */
+const LARGE_REPAIR = { bytes: 1024 * 1024, entries: 2_048 };
 
 /**
  * Commits commands in batches:
@@ -40,6 +42,9 @@ const BATCH_COMMANDS = 1_024;
  *   4. Only then reply.
  *
  * A crash before step 3 completes loses the whole batch, and none of it was acknowledged.
+ *
+ * Each large repair is a batch of its own, and these batches alternate with the others. An append therefore waits
+ * for one such repair, however many are queued. To the clients, a repair that is overtaken has merely arrived later.
  */
 export class GroupCommit {
   readonly changed: ChangedLoglets = new ChangedLoglets();
@@ -47,6 +52,7 @@ export class GroupCommit {
   readonly #recent: RecentRecords;
   readonly #observe: BatchObserver;
   #queue: QueuedCommand[] = [];
+  readonly #largeRepairs: QueuedCommand[] = [];
   #running: Promise<void> | undefined;
   #failure: PortError | undefined;
 
@@ -68,9 +74,13 @@ export class GroupCommit {
 
   submit<Kind extends CommandKind>(kind: Kind, command: Commands[Kind]): Promise<Replies[Kind]> {
     if (this.#failure) return Promise.reject(this.#failure);
+    const entries = 'entries' in command ? command.entries : [];
+    const sizeBytes = sumBy(entries, ({ payload }) => payload.length);
+    const isLarge = sizeBytes >= LARGE_REPAIR.bytes || entries.length >= LARGE_REPAIR.entries;
+    const queue = kind === 'repair' && isLarge ? this.#largeRepairs : this.#queue;
     return new Promise((resolve, reject) => {
-      this.#queue.push({
-        sizeBytes: 'entries' in command ? sumBy(command.entries, ({ payload }) => payload.length) : 0,
+      queue.push({
+        sizeBytes,
         run: (view) => {
           view.command = kind;
           const { reply, writes } = step(view, kind, command);
@@ -91,7 +101,11 @@ export class GroupCommit {
   async #drain(): Promise<void> {
     // Wait one microtask, so that commands that arrive together share the first batch.
     await Promise.resolve();
-    while (this.#queue.length > 0) await this.#commit(this.#take());
+    while (this.#queue.length > 0 || this.#largeRepairs.length > 0) {
+      if (this.#queue.length > 0) await this.#commit(this.#take());
+      const repair = this.#largeRepairs.shift();
+      if (repair !== undefined) await this.#commit([repair]);
+    }
     this.#running = undefined;
   }
 

@@ -49,8 +49,13 @@ export abstract class MachineServer {
     return this.run('activate', { generation, logletId, chainVersion });
   }
 
-  repair(generation: Generation, logletId: LogletId, entries: readonly Entry[]): Promise<Replies['repair']> {
-    return this.run('repair', { generation, logletId, entries });
+  repair(
+    generation: Generation,
+    logletId: LogletId,
+    entries: readonly Entry[],
+    { isVerified = false }: Pick<Commands['repair'], 'isVerified'> = {},
+  ): Promise<Replies['repair']> {
+    return this.run('repair', { generation, logletId, entries, isVerified });
   }
 
   async #withStatus(reply: Promise<Answer<ServerRecord>>): Promise<Answer<ServerStatus>> {

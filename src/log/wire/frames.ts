@@ -9,6 +9,7 @@ import { LIMITS } from '../../core/limits.ts';
 import type { LogletState } from '../../core/logletState.ts';
 import type { InventoryItem } from '../logServer.ts';
 import { upgradeDamageLists } from './earlierReplies.ts';
+import { FramedEntry } from './framedEntry.ts';
 import { inventoryItemSchema } from './logServer.ts';
 
 /**
@@ -57,6 +58,19 @@ export function encodeFrame({ mark, entries }: Frame): Buffer {
  * Throws `PortError` `corrupt` unless the frame is complete and intact, and its positions are consecutive.
  */
 export function decodeFrame(frame: Buffer): Frame {
+  return decodeWith(frame, createPlain);
+}
+
+/** Like `decodeFrame`, but a store can write the entries straight from the frame, which must not change. */
+export function decodeRepair(frame: Buffer): Frame {
+  return decodeWith(frame, createFramed);
+}
+
+type CreateEntry = (position: Position, payload: Buffer, crc: number) => Entry;
+const createPlain: CreateEntry = (position, payload, crc) => ({ position, payload, crc });
+const createFramed: CreateEntry = (position, payload, crc) => new FramedEntry(position, payload, crc);
+
+function decodeWith(frame: Buffer, create: CreateEntry): Frame {
   if (frame.length < HEADER_BYTES || frame.readUInt32BE(0) !== MAGIC) throw broken('it has no frame header');
   if (checksum(frame) !== frame.readUInt32BE(16)) throw broken('its checksum is wrong');
   const count = frame.readUInt32BE(4);
@@ -66,7 +80,7 @@ export function decodeFrame(frame: Buffer): Frame {
   const view = toDataView(frame);
   let at = HEADER_BYTES;
   for (let number = 0; number < count; number += 1) {
-    const entry = decodeEntry(frame, view, at);
+    const entry = decodeEntry(frame, view, at, create);
     const before = entries.at(-1);
     if (before !== undefined && entry.position !== before.position + 1n)
       throw broken(`position ${entry.position} follows ${before.position}`);
@@ -91,7 +105,7 @@ export function hasVerifiedChecksums(entries: readonly Entry[]): boolean {
   return verifiedReads.has(entries);
 }
 
-function decodeEntry(frame: Buffer, view: DataView, at: number): Entry {
+function decodeEntry(frame: Buffer, view: DataView, at: number, create: CreateEntry): Entry {
   if (at + ENTRY_BYTES > frame.length) throw broken('it ends inside an entry');
   const length = frame.readUInt32BE(at + 8);
   const from = at + ENTRY_BYTES;
@@ -102,7 +116,7 @@ function decodeEntry(frame: Buffer, view: DataView, at: number): Entry {
   const position = view.getBigUint64(at);
   if (position > MAX_POSITION) throw broken(`position ${position} is beyond 2^63`);
   if (crc32c(payload) !== crc) throw broken(`entry ${position} fails its checksum`);
-  return { position, payload, crc };
+  return create(position, payload, crc);
 }
 
 function checksum(frame: Buffer): number {

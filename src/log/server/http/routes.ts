@@ -17,6 +17,7 @@ import { BadRequest, type HttpServer, STATUS, sendJson } from '../../serving/htt
 import { batchRequestSchema, CALLS_PER_BATCH } from '../../wire/batch.ts';
 import {
   decodeFrame,
+  decodeRepair,
   encodeFrame,
   encodeInventoryItem,
   encodeInventoryLoglet,
@@ -65,8 +66,11 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
   on('repair', async ({ params, query, body }, reply) => {
     const logletId = logletIn(params);
     const { generation: number, recoveryId } = parse(generationQuerySchema, 'query', query);
-    const { entries } = parseFrame(body);
-    return sendAnswer(reply, await node.repair({ number, recoveryId }, logletId, entries));
+    const { entries } = parseFrame(body, decodeRepair);
+    return sendAnswer(
+      reply,
+      await node.repair({ number, recoveryId }, logletId, entries, { isVerified: true }),
+    );
   });
   on('read', async ({ params, query }, reply) => {
     const logletId = logletIn(params);
@@ -151,10 +155,10 @@ function partIn(query: unknown): StripePart | undefined {
  * Decodes a frame. One that was damaged in transit gets a 400: nothing was done, and the sender must send it
  * again.
  */
-function parseFrame(body: unknown): Frame {
+function parseFrame(body: unknown, decode: typeof decodeFrame = decodeFrame): Frame {
   if (!Buffer.isBuffer(body)) throw new BadRequest(`The body must have the type ${FRAME_TYPE}.`);
   try {
-    return decodeFrame(body);
+    return decode(body);
   } catch (error) {
     if (isPortError(error, 'corrupt')) throw new BadRequest(error.message);
     throw error;

@@ -59,7 +59,7 @@ export class EntryChecksums {
   }
 
   /** Notes an entry, given as LMDB stores it. The transaction must end with `flush`. */
-  add(key: Buffer, value: Buffer): void {
+  add(key: Buffer, value: Uint8Array): void {
     if (this.#lastChanged === undefined || !isInBlock(key, this.#lastChanged)) {
       const blockKey = Buffer.from(key);
       blockKey.writeUInt8(key.readUInt8(KEY_BYTES - 1) & -SLOTS, KEY_BYTES - 1);

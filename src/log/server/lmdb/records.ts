@@ -26,6 +26,7 @@ import { ignoreCorruption, PortError, UnknownVersion } from '../../../core/error
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import type { LogTrim } from '../../../core/logletState.ts';
 import { upgradeDamageLists } from '../../wire/earlierReplies.ts';
+import { FramedEntry } from '../../wire/framedEntry.ts';
 import {
   type LogletRecord,
   type LogStore,
@@ -40,7 +41,7 @@ import { copyValue } from './slabs.ts';
 export interface Databases {
   readonly root: RootDatabase<Buffer, string>;
   readonly records: Database<Buffer, string>;
-  readonly entries: Database<Buffer, Buffer>;
+  readonly entries: Database<Uint8Array, Buffer>;
   /** Absent if a store of an earlier release was opened read-only. */
   readonly checksums: Database<Buffer, Buffer> | undefined;
 }
@@ -227,8 +228,9 @@ function soundBody(key: string, stored: Buffer): Buffer {
   return body;
 }
 
-export function encodeEntry({ payload, crc }: Entry): Buffer {
-  return withCrc(payload, crc);
+/** An entry of a repair is not copied, because its frame already holds it in the stored form. */
+export function encodeEntry(entry: Entry): Uint8Array {
+  return entry instanceof FramedEntry ? entry.viewWithCrc() : withCrc(entry.payload, entry.crc);
 }
 
 export function decodeEntry(position: Position, stored: Buffer): Entry | undefined {

@@ -122,7 +122,7 @@ export class LmdbLogStore extends LmdbView implements LogStore {
     } else this.#discard(write);
   }
 
-  #putEntry(key: Buffer, value: Buffer): void {
+  #putEntry(key: Buffer, value: Uint8Array): void {
     this.#keep(this.databases.entries.put(key, value));
     this.checksums.add(key, value);
     this.#written += estimateEntry(value.length);

@@ -27,6 +27,8 @@ export type Commands = { [Call in Extract<JsonCall, keyof Replies>]: Frozen<Json
     readonly generation: Generation;
     readonly logletId: LogletId;
     readonly entries: readonly Entry[];
+    /** This process has just verified the checksum of every entry. */
+    readonly isVerified?: boolean;
   };
   store: Parameters<LogServer['store']>[0] & {
     /** This process has just verified the checksum of every entry. */

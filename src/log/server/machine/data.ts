@@ -61,7 +61,7 @@ export function repair(view: View, command: Commands['repair']): Step<Replies['r
   const beyond = command.entries.find((entry) => held.close && entry.position >= held.close.end);
   // Entries at or above a final end are quarantined, and adding to them would fabricate evidence.
   if (beyond) return refuse({ code: 'conflict', position: beyond.position }, entered.writes);
-  const placed = place(view, held, command.entries, { heal: true });
+  const placed = place(view, held, command.entries, { heal: true, isVerified: command.isVerified });
   if ('code' in placed) return refuse(placed, entered.writes);
   if (placed.localTail === held.localTail && placed.healed.size === 0)
     return done(stateOf(view, held), entered.writes);
@@ -114,8 +114,8 @@ function place(
 }
 
 /** The next position that a copy can accept. It skips the spans that are lost on every store. */
-export function behind(position: Position, lost: readonly Span[] = []): Position {
-  return lost.find((span) => holds([span], position))?.to ?? position;
+export function behind(position: Position, lost?: readonly Span[]): Position {
+  return lost?.find((span) => holds([span], position))?.to ?? position;
 }
 
 function differs(view: View, held: LogletRecord, entry: Entry): Refusal | undefined {
