@@ -1,4 +1,4 @@
-import { randomBytes, randomInt, randomUUID } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { appendFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { paginateListObjectsV2 } from '@aws-sdk/client-s3';
@@ -6,15 +6,16 @@ import { lastSegment } from '../src/core/chain.ts';
 import { sumBy } from '../src/core/compare.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, LOG } from './harness/cluster.ts';
+import { type Cost, measureCost } from './harness/cost.ts';
 import { configureRepository, inBucket, MIB } from './harness/dataPeers.ts';
+import { createEvent } from './harness/events.ts';
 import { atMost, compare } from './harness/lines.ts';
-import { single, timed } from './harness/measure.ts';
-import { readChildrenCpuMs, readCpuMs } from './harness/processUsage.ts';
+import { single } from './harness/measure.ts';
 import { listUninstalled, runProgram, vlogDr } from './harness/programs.ts';
 import { initRestic } from './harness/restic.ts';
 import { type S3Peer, startS3WithTls } from './harness/s3Peer.ts';
 
-const GOAL = { storedBytes: { most: 1.2 }, backup: { least: 1.5 }, restore: { least: 1 }, restoreMb: 400 };
+const GOAL = { storedBytes: { most: 1.2 }, backupCpu: { most: 2 }, restoreCpu: { most: 3 }, restoreMb: 400 };
 const NEWLINE = Buffer.from('\n');
 
 interface Content {
@@ -85,30 +86,12 @@ async function measure(setting: Setting, s3: S3Peer, content: Content, mebibytes
   const cpu = ({ cpuMs }: Cost) => single(cpuMs / 1_000, 's');
   return [
     compare(`${name}: stored size`, stored, ['restic', resticStored], content.storedBytes),
-    compare(`${name}: backup`, rate(backup), ['restic', rate(resticBackup)], GOAL.backup),
-    compare(`${name}: backup, CPU time`, cpu(backup), ['restic', cpu(resticBackup)]),
-    compare(`${name}: restore to a file`, rate(restore), ['restic', rate(resticRestore)], GOAL.restore),
-    compare(`${name}: restore, CPU time`, cpu(restore), ['restic', cpu(resticRestore)]),
+    compare(`${name}: backup`, rate(backup), ['restic', rate(resticBackup)]),
+    compare(`${name}: backup, CPU time`, cpu(backup), ['restic', cpu(resticBackup)], GOAL.backupCpu),
+    compare(`${name}: restore to a file`, rate(restore), ['restic', rate(resticRestore)]),
+    compare(`${name}: restore, CPU time`, cpu(restore), ['restic', cpu(resticRestore)], GOAL.restoreCpu),
     atMost(`${name}: restore, peak memory`, single(peakMb, 'MB'), GOAL.restoreMb),
   ];
-}
-
-/** An event of a shop, of about 260 bytes. */
-function createEvent(index: number): Buffer {
-  const createItem = () => ({
-    sku: `sku-${randomInt(800)}`,
-    quantity: randomInt(1, 4),
-    cents: randomInt(9_000),
-  });
-  const event = {
-    id: randomUUID(),
-    type: ['order.created', 'order.paid', 'order.shipped'][randomInt(3)],
-    at: new Date(Date.UTC(2026, 0) + 137 * index).toISOString(),
-    customer: `customer-${randomInt(5_000)}`,
-    currency: 'EUR',
-    items: Array.from({ length: randomInt(1, 5) }, createItem),
-  };
-  return Buffer.from(JSON.stringify(event));
 }
 
 /**
@@ -146,21 +129,6 @@ function* createBatches({ createEntry }: Content, count: number): Iterable<Buffe
     }
     yield entries;
   }
-}
-
-interface Cost {
-  readonly ms: number;
-  readonly cpuMs: number;
-}
-
-/** The CPU time is that of the commands which `work` runs, and that of the processes in `servers`. */
-async function measureCost(work: () => Promise<unknown>, servers: readonly number[] = []): Promise<Cost> {
-  // Otherwise one program would wait while the kernel flushes the writes of the other.
-  await runProgram('sync', []);
-  const readCpu = () => readChildrenCpuMs() + readCpuMs(servers);
-  const before = readCpu();
-  const ms = await timed(work);
-  return { ms, cpuMs: readCpu() - before };
 }
 
 async function measureStored({ client, bucket }: S3Peer, repository: string) {

@@ -5,14 +5,16 @@ import { sumBy } from '../src/core/compare.ts';
 import { logId } from '../src/core/ids.ts';
 import { limitRequests } from '../src/repository/limited.ts';
 import { TaskPool } from '../src/system/concurrency.ts';
+import { BASELINE, buildBaseline } from './harness/baseline.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
+import { type Cost, measureCost } from './harness/cost.ts';
 import { requireEtcd } from './harness/etcdPeer.ts';
 import { atMost, compare } from './harness/lines.ts';
 import { single, statisticsOf } from './harness/measure.ts';
-import { BIN, ROOT, runProgram, vlogDr } from './harness/programs.ts';
+import { BIN, ROOT, runProgram } from './harness/programs.ts';
 
-const GOAL = { requests: 1_500, assessments: { most: 6 } };
+const GOAL = { requests: 1_500, assessments: { most: 6 }, assessCpu: { most: 0.7 } };
 
 /** Rebuilds the registers of a thousand logs after etcd's data and one of five servers are lost. */
 export const manyLogs: Benchmark = {
@@ -39,17 +41,34 @@ async function measure(setting: Setting, variant: string, ...flags: string[]): P
   setting.say(what);
   const cluster = await BenchCluster.up(setting, 'cluster', '--logs', '0', '--metastore', 'etcd', ...flags);
   await createLogs(cluster, logs);
-  const assessments: number[] = [];
-  while (assessments.length < rounds)
-    assessments.push((await vlogDr(['assess', '--config', cluster.config])).ms);
+  const assessWith = (bin: string) =>
+    measureCost(() => runProgram(process.execPath, [bin, 'assess', '--config', cluster.config]));
+  const baselineBin = await buildBaseline();
+  const ours: Cost[] = [];
+  const baseline: Cost[] = [];
+  while (ours.length < rounds) {
+    ours.push(await assessWith(BIN));
+    baseline.push(await assessWith(baselineBin));
+  }
   await cluster.sandbox('kill', 's2');
   await cluster.sandbox('lose-metastore');
   const { ms, requests } = await rebuild(cluster);
   await cluster.sandbox('down', '--delete');
-  const assess = await statisticsOf(assessments);
+  const assess = await statisticsOf(ours.map((cost) => cost.ms));
+  const cpu = (costs: readonly Cost[]) =>
+    statisticsOf(
+      costs.map(({ cpuMs }) => cpuMs / 1_000),
+      's',
+    );
   return [
     compare(`${what}: time`, single(ms), ['`assess` before the loss', assess], GOAL.assessments),
     atMost(`${what}: requests`, single(requests, 'requests'), GOAL.requests),
+    compare(
+      `${what}: CPU time of \`assess\``,
+      await cpu(ours),
+      [BASELINE.name, await cpu(baseline)],
+      GOAL.assessCpu,
+    ),
   ];
 }
 

@@ -1,113 +1,165 @@
-import { randomFillSync } from 'node:crypto';
-import { Archiver } from '../src/engines/native/archive/archiver.ts';
-import { openLog, requireRepository } from '../src/engines/native/connection.ts';
-import { memberIds, openSandbox } from '../src/lab/sandbox/layout.ts';
-import type { Benchmark, Setting } from './harness/benchmark.ts';
-import { BenchCluster, connectTo, LOG } from './harness/cluster.ts';
-import { configureRepository, inBucket, inDirectory, MIB, type Storage } from './harness/dataPeers.ts';
-import { statisticsOf } from './harness/measure.ts';
-import { vlogDr } from './harness/programs.ts';
-import { s3Missing, startS3 } from './harness/s3Peer.ts';
+import { createCipheriv } from 'node:crypto';
+import { OBJECT_BYTES } from '../src/core/archive.ts';
+import { Build } from '../test/compat/support/build.ts';
+import { BASELINE, buildBaseline } from './harness/baseline.ts';
+import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
+import { type Cost, measureCost } from './harness/cost.ts';
+import { MIB } from './harness/dataPeers.ts';
+import { createEvent, EVENT_BYTES } from './harness/events.ts';
+import type { History } from './harness/generatedArchive.ts';
+import { atMost, compare } from './harness/lines.ts';
+import { type LostCluster, loseCluster } from './harness/lostCluster.ts';
+import { single } from './harness/measure.ts';
+import { listUninstalled, ROOT } from './harness/programs.ts';
+import { measureResticRestore } from './harness/restic.ts';
 
-const ENTRY_BYTES = 4_096;
-/** A follower closes a period every five minutes, and writes about two batches a second. */
-const DAY = { periods: 288, openBatches: 300 };
-const GOAL = { ms: 30_000, growth: 10 };
+const GOAL = {
+  seconds: 15,
+  requests: { most: 1.3 },
+  resticTime: { most: 0.5 },
+  downloads: { most: 1.3 },
+  cpu: { most: 0.6 },
+};
+const FULL = { openedMib: 4_096, copiedMib: 128, tinyObjects: 130_000, periods: 288 };
+const QUICK = { openedMib: 10, copiedMib: 2, tinyObjects: 1_300, periods: 10 };
+type Sizes = typeof FULL;
 
-interface History {
-  readonly mebibytes: number;
-  readonly periods: number;
-  readonly openBatches: number;
-}
+const BLOCK_BYTES = 4_096;
+const APPEND_FIRST = '--append-first';
+const OPENED = 'Appends are accepted';
 
-/** Times the way from running, empty servers to the first append, for a day of archive and for a tenth of it. */
+/** Measures the way from running, empty servers to the first append, and to a complete copy of the log. */
 export const totalLoss: Benchmark = {
   name: 'total-loss',
   async run(setting) {
-    const storage = s3Missing().length === 0 ? inBucket(await startS3(setting)) : inDirectory(setting);
-    const mebibytes = setting.sizeMib ?? (setting.quick ? 2 : 1_024);
-    const day = { mebibytes, ...(setting.quick ? { periods: 10, openBatches: 3 } : DAY) };
-    const tenth = { ...day, mebibytes: mebibytes / 10, periods: Math.round(day.periods / 10) };
-    const short = await measure(setting, storage, tenth);
-    const { time, memory } = await measure(setting, storage, day);
-    const ratio = time.median / short.time.median;
-    return {
-      lines: [
-        {
-          what: `from empty servers to the first append, ${mebibytes} MiB`,
-          ours: time,
-          goal: { says: `≤ ${GOAL.ms / 1_000} s`, met: time.median <= GOAL.ms },
-        },
-        {
-          what: 'ten times the history',
-          ours: time,
-          peer: { name: 'a tenth of it', measured: short.time },
-          ratio,
-          goal: { says: `≤ ${GOAL.growth} ×`, met: ratio <= GOAL.growth },
-        },
-        { what: 'peak memory of the restore', ours: memory },
-      ],
-      missing: s3Missing(),
-      notes: [
-        `One run for each size, onto three servers. The archive is ${storage.label}, signed and encrypted. ` +
-          `It has ${day.periods} closed periods of random 4 KiB entries, written without waiting and with one ` +
-          `moment each, and an open period of ${day.openBatches} batches.`,
-      ],
-    };
+    const missing = listUninstalled('restic');
+    if (missing.length > 0) return { lines: [], missing };
+    const defaults = setting.quick ? QUICK : FULL;
+    const sizes = { ...defaults, openedMib: setting.sizeMib ?? defaults.openedMib };
+    return { lines: [...(await compareOpening(setting, sizes)), ...(await compareCopying(setting, sizes))] };
   },
 };
 
-async function measure(setting: Setting, storage: Storage, history: History) {
-  const cluster = await BenchCluster.up(setting, `periods-${history.periods}`, '--servers', '3');
-  const config = await configureRepository(cluster, storage, 'encrypted');
-  await vlogDr(['backup', '--config', config]);
-  setting.say(`archiving ${history.mebibytes} MiB`);
-  await writeArchive(cluster, config, history);
-  const { tail } = await cluster.log().checkTail();
-  const members = memberIds(await openSandbox(cluster.dir));
-  await cluster.sandbox('wipe', ...members);
-  await cluster.sandbox('start', ...members);
-
-  setting.say('restoring');
-  const began = performance.now();
-  const { residentMb } = await vlogDr(['restore', '--to', 'latest', '--apply', '--yes', '--config', config]);
-  const { connection, disconnect } = await connectTo(config);
-  setting.defer(disconnect);
-  const log = openLog(connection, LOG);
-  await log.append([Buffer.from('after the restore')]);
-  const ms = performance.now() - began;
-  if ((await log.checkTail()).tail !== tail + 1n) throw new Error(`the log did not continue at ${tail}`);
-  await cluster.sandbox('down', '--delete');
-  await storage.remove('encrypted');
-  return { time: await statisticsOf([ms], 'ms'), memory: await statisticsOf([residentMb], 'MB') };
+async function compareOpening(setting: Setting, { openedMib, tinyObjects, periods }: Sizes): Promise<Line[]> {
+  const open = async (name: string, history: History, kind?: 'plain') => {
+    setting.say(`first append, ${name}`);
+    const lost = await loseCluster(setting, history, { kind });
+    const { ms, requests } = await measureOpening(setting, lost);
+    await lost.remove();
+    return { name, time: single(ms / 1_000, 's'), requests: single(requests, 'requests') };
+  };
+  const blocks = describeBlocks(openedMib, periods);
+  const small = await open(
+    formatSize(openedMib / 10),
+    describeBlocks(openedMib / 10, Math.round(periods / 10)),
+  );
+  const large = await open(formatSize(openedMib), blocks);
+  const many = await open(
+    `${tinyObjects.toLocaleString('en')} objects`,
+    {
+      objects: tinyObjects,
+      entriesPerObject: 1,
+      periods,
+      createPayloads: (at) => [Buffer.from(`entry ${at}`)],
+    },
+    'plain',
+  );
+  setting.say(`restic, ${large.name}`);
+  const restic = await measureResticRestore(setting, concatenate(blocks), 'off');
+  const resticTime = single(restic.ms / 1_000, 's');
+  const tenth = [small.name, small.requests] as const;
+  return [
+    ...[small, large, many].map(({ name, time }) => atMost(`first append, ${name}`, time, GOAL.seconds)),
+    compare(`first append, ${large.name}`, large.time, ['`restic restore`', resticTime], GOAL.resticTime),
+    compare(`first append, ${large.name}: requests`, large.requests, tenth, GOAL.requests),
+    compare(`first append, ${many.name}: requests`, many.requests, tenth),
+  ];
 }
 
-/** Leaves the last period open, as a follower does that dies with its cluster. */
-async function writeArchive(
-  bench: BenchCluster,
-  config: string,
-  { mebibytes, periods, openBatches }: History,
-): Promise<void> {
-  const { connection, disconnect } = await connectTo(config);
-  const cluster = requireRepository(connection);
-  const archiver = new Archiver({ cluster, archive: cluster.archive, writtenBy: 'bench' });
-  const log = bench.log();
-  const archive = async (entries: number): Promise<void> => {
-    for (let left = entries; left > 0; left -= MIB / ENTRY_BYTES) {
-      const length = Math.min(left, MIB / ENTRY_BYTES);
-      await log.append(Array.from({ length }, () => randomFillSync(Buffer.alloc(ENTRY_BYTES))));
-    }
-    while ((await archiver.runRound({ isLast: true })).hasMore);
+/** The command continues to copy until the append is acknowledged, and is then killed. */
+async function measureOpening(
+  { defer }: Setting,
+  lost: LostCluster,
+): Promise<{ ms: number; requests: number }> {
+  const began = performance.now();
+  const { child, ended, output } = new Build(ROOT).start([...lost.restore, APPEND_FIRST]);
+  const kill = () => {
+    child.kill('SIGKILL');
+    return ended;
   };
-  try {
-    await archive(0);
-    for (let period = 0; period < periods; period += 1) {
-      await archive(Math.ceil((mebibytes * MIB) / periods / ENTRY_BYTES));
-      await archiver.writer.close();
-    }
-    for (let batch = 0; batch < openBatches; batch += 1) await archive(1);
-  } finally {
-    archiver.abandon();
-    await disconnect();
-  }
+  defer(kill);
+  await new Promise<void>((resolve, reject) => {
+    child.stderr?.on('data', () => output().includes(OPENED) && resolve());
+    ended.then(() => reject(new Error(`the restore ended without opening the log:\n${output()}`)), reject);
+  });
+  await lost.appendFirst();
+  const result = { ms: performance.now() - began, requests: lost.s3.takeCounts().requests };
+  await kill();
+  return result;
+}
+
+async function compareCopying(setting: Setting, { copiedMib }: Sizes): Promise<Line[]> {
+  const events = describeEvents(copiedMib);
+  const copy = async (name: string, flags: readonly string[], bin?: string) => {
+    setting.say(`complete copy, ${name}`);
+    const lost = await loseCluster(setting, events, { bin });
+    const { cluster, restore, s3, storedBytes } = lost;
+    const cost = await measureCost(() => cluster.run(...restore, ...flags), await cluster.listPids());
+    const { downloadedBytes } = s3.takeCounts();
+    await lost.appendFirst();
+    await lost.remove();
+    return { ...cost, name, downloadedBytes, storedBytes };
+  };
+  const baseline = await copy(BASELINE.name, [], await buildBaseline());
+  const orders = [await copy('default order', []), await copy(`\`${APPEND_FIRST}\``, [APPEND_FIRST])];
+  const restic = await measureResticRestore(setting, concatenate(events), 'auto');
+  const cpu = ({ cpuMs }: Cost) => single(cpuMs / 1_000, 's');
+  const time = ({ ms }: Cost) => single(ms / 1_000, 's');
+  const size = (bytes: number) => single(bytes / MIB, 'MiB');
+  return orders.flatMap((ours) => {
+    const what = `copy of ${formatSize(copiedMib)}, ${ours.name}`;
+    return [
+      compare(
+        `${what}: downloaded`,
+        size(ours.downloadedBytes),
+        ['stored', size(ours.storedBytes)],
+        GOAL.downloads,
+      ),
+      compare(`${what}: CPU time`, cpu(ours), [baseline.name, cpu(baseline)], GOAL.cpu),
+      compare(`${what}: time`, time(ours), ['`restic restore`', time(restic)]),
+    ];
+  });
+}
+
+function divideIntoObjects(mebibytes: number, entryBytes: number) {
+  const objects = Math.ceil((mebibytes * MIB) / OBJECT_BYTES);
+  return { objects, entriesPerObject: Math.ceil((mebibytes * MIB) / objects / entryBytes) };
+}
+
+/** The blocks are a cipher's key stream, which does not compress, and can be produced again for restic. */
+function describeBlocks(mebibytes: number, periods: number): History {
+  const { objects, entriesPerObject } = divideIntoObjects(mebibytes, BLOCK_BYTES);
+  const zeros = Buffer.alloc(entriesPerObject * BLOCK_BYTES);
+  const createPayloads = (object: number): Buffer[] => {
+    const bytes = createCipheriv('aes-128-ctr', String(object).padStart(16), Buffer.alloc(16)).update(zeros);
+    return Array.from({ length: entriesPerObject }, (_, at) =>
+      bytes.subarray(at * BLOCK_BYTES, (at + 1) * BLOCK_BYTES),
+    );
+  };
+  return { objects, entriesPerObject, periods, createPayloads };
+}
+
+function describeEvents(mebibytes: number): History {
+  const { objects, entriesPerObject } = divideIntoObjects(mebibytes, EVENT_BYTES);
+  const events = Array.from({ length: objects * entriesPerObject }, (_, index) => createEvent(index));
+  const createPayloads = (at: number) => events.slice(at * entriesPerObject, (at + 1) * entriesPerObject);
+  return { objects, entriesPerObject, periods: objects, createPayloads };
+}
+
+function* concatenate({ objects, createPayloads }: History): Iterable<Buffer> {
+  for (let object = 0; object < objects; object += 1) yield Buffer.concat(createPayloads(object));
+}
+
+function formatSize(mebibytes: number): string {
+  return `${Math.round(mebibytes).toLocaleString('en')} MiB`;
 }

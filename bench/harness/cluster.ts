@@ -10,7 +10,7 @@ import type { VirtualLog } from '../../src/log/client/virtualLog.ts';
 import { systemClock, systemRandom } from '../../src/system/machine.ts';
 import { silentReporter } from '../../src/system/ports.ts';
 import type { Setting } from './benchmark.ts';
-import { vlogDr } from './programs.ts';
+import { BIN, type Ran, runProgram, vlogDr } from './programs.ts';
 
 export const LOG = logId('1');
 
@@ -21,27 +21,49 @@ export class BenchCluster {
   readonly dir: string;
   readonly connection: Connection;
   readonly logServers: readonly { readonly id: string; readonly url: string; readonly dataDir: string }[];
+  readonly #bin: string;
 
-  private constructor(dir: string, connection: Connection, logServers: BenchCluster['logServers']) {
+  private constructor(
+    bin: string,
+    dir: string,
+    connection: Connection,
+    logServers: BenchCluster['logServers'],
+  ) {
+    this.#bin = bin;
     this.dir = dir;
     this.connection = connection;
     this.logServers = logServers;
   }
 
-  /** Starts a cluster in the subdirectory `name`. The cluster is stopped when the benchmark ends. */
-  static async up({ dir, defer }: Setting, name: string, ...flags: string[]): Promise<BenchCluster> {
+  /**
+   * Starts a cluster in the subdirectory `name`. The cluster is stopped when the benchmark ends. `bin` selects the
+   * program of another release.
+   */
+  static async up(
+    { dir, defer, bin = BIN }: Setting & { readonly bin?: string },
+    name: string,
+    ...flags: string[]
+  ): Promise<BenchCluster> {
     const place = join(dir, name);
     const down = ['sandbox', 'down', '--dir', place, '--delete'];
     // The benchmark may already have deleted the cluster.
     defer(async () => existsSync(place) && (await vlogDr(down, { mayFail: true })));
-    const { stdout } = await vlogDr(['sandbox', 'up', '--dir', place, '--json', ...flags]);
+    const { stdout } = await runProgram(process.execPath, [
+      bin,
+      'sandbox',
+      'up',
+      '--dir',
+      place,
+      '--json',
+      ...flags,
+    ]);
     const { logServers } = JSON.parse(stdout) as Pick<BenchCluster, 'logServers'>;
     // A sandbox shortens the timeouts for its drills. The benchmarks use the defaults.
     const config = join(place, 'vlog-dr.yaml');
     await writeFile(config, stringify({ ...parse(await readFile(config, 'utf8')), timeouts: undefined }));
     const { connection, disconnect } = await connectTo(config);
     defer(disconnect);
-    return new BenchCluster(place, connection, logServers);
+    return new BenchCluster(bin, place, connection, logServers);
   }
 
   get config(): string {
@@ -68,7 +90,12 @@ export class BenchCluster {
 
   /** Runs a `sandbox` subcommand. */
   async sandbox(verb: string, ...args: string[]): Promise<void> {
-    await vlogDr(['sandbox', verb, ...args, '--dir', this.dir]);
+    await this.run('sandbox', verb, ...args, '--dir', this.dir);
+  }
+
+  /** Runs a command of the release that the servers run. */
+  run(...args: string[]): Promise<Ran> {
+    return runProgram(process.execPath, [this.#bin, ...args]);
   }
 }
 

@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PagedStore } from '../../test/support/meteredBucket.ts';
 import type { Setting } from './benchmark.ts';
@@ -10,17 +9,20 @@ export interface Counts {
   requests: number;
   names: number;
   uploadedBytes: number;
+  downloadedBytes: number;
 }
 
-const BUCKET = 'aged';
+export const BUCKET = 'aged';
 
 /** Serves a store in memory as an S3 bucket. A real server would need hours to take a year's objects. */
 export class CountingS3 {
   readonly store = new PagedStore();
   /** The options of `sandbox up` for this bucket. */
   flags: string[] = [];
+  /** The `repository` section of a configuration for this bucket. */
+  readonly repository = { url: `s3://${BUCKET}`, endpoint: '', region: 'us-east-1' };
   listingMs = 0;
-  #counts: Counts = { requests: 0, names: 0, uploadedBytes: 0 };
+  #counts: Counts = { requests: 0, names: 0, uploadedBytes: 0, downloadedBytes: 0 };
 
   static async start({ defer }: Setting): Promise<CountingS3> {
     const s3 = new CountingS3();
@@ -30,6 +32,7 @@ export class CountingS3 {
     await once(server.listen(0, '127.0.0.1'), 'listening');
     defer(async () => server.close().closeAllConnections());
     const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    s3.repository.endpoint = endpoint;
     s3.flags = ['--repo', `s3://${BUCKET}`, '--repo-endpoint', endpoint, '--repo-region', 'us-east-1'];
     Object.assign(process.env, { AWS_ACCESS_KEY_ID: 'unchecked', AWS_SECRET_ACCESS_KEY: 'unchecked' });
     return s3;
@@ -38,14 +41,14 @@ export class CountingS3 {
   /** Returns the counts since the previous call. */
   takeCounts(): Counts {
     const counts = this.#counts;
-    this.#counts = { requests: 0, names: 0, uploadedBytes: 0 };
+    this.#counts = { requests: 0, names: 0, uploadedBytes: 0, downloadedBytes: 0 };
     return counts;
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
     const { pathname, searchParams } = new URL(request.url ?? '', 'http://bucket');
     const key = pathname.slice(`/${BUCKET}/`.length);
-    const body = await buffer(request);
+    const body = Buffer.concat(await request.toArray());
     const fail = (status: number, code: string) =>
       response.writeHead(status).end(`<Error><Code>${code}</Code></Error>`);
     this.#counts.requests += 1;
@@ -62,8 +65,20 @@ export class CountingS3 {
       return response.writeHead(204).end();
     }
     const storedAt = this.store.storedAt(key);
-    if (storedAt === undefined) return fail(404, 'NoSuchKey');
-    return response.setHeader('last-modified', new Date(storedAt).toUTCString()).end(this.store.get(key));
+    const bytes = this.store.borrow(key);
+    if (storedAt === undefined || bytes === undefined) return fail(404, 'NoSuchKey');
+    const [range, first = 0, last] = /^bytes=(\d+)-(\d+)?$/.exec(request.headers.range ?? '') ?? [];
+    const part = bytes.subarray(Number(first), Number(last ?? bytes.length) + 1);
+    if (range !== undefined) {
+      response.statusCode = 206;
+      response.setHeader(
+        'content-range',
+        `bytes ${first}-${Number(first) + part.length - 1}/${bytes.length}`,
+      );
+    }
+    if (request.method === 'GET') this.#counts.downloadedBytes += part.length;
+    response.setHeader('content-length', part.length);
+    return response.setHeader('last-modified', new Date(storedAt).toUTCString()).end(part);
   }
 
   async #list(query: URLSearchParams): Promise<string> {
@@ -74,7 +89,9 @@ export class CountingS3 {
     this.#counts.names += keys.length;
     const isTruncated = keys.length === size;
     const token = isTruncated ? `<NextContinuationToken>${keys.at(-1)}</NextContinuationToken>` : '';
-    const contents = keys.map((key) => `<Contents><Key>${key}</Key></Contents>`).join('');
+    const contents = keys
+      .map((key) => `<Contents><Key>${key}</Key><Size>${this.store.borrow(key)?.length}</Size></Contents>`)
+      .join('');
     return `<ListBucketResult><IsTruncated>${isTruncated}</IsTruncated>${token}${contents}</ListBucketResult>`;
   }
 }

@@ -1,32 +1,21 @@
 import { randomBytes } from 'node:crypto';
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { DeleteObjectsCommand, paginateListObjectsV2 } from '@aws-sdk/client-s3';
 import { parse, stringify } from 'yaml';
 import { newIdentity } from '../../src/repository/signed/age.ts';
 import { PrivateKey } from '../../src/repository/signed/key.ts';
-import type { Setting } from './benchmark.ts';
 import type { BenchCluster } from './cluster.ts';
 import type { S3Peer } from './s3Peer.ts';
 
 export const MIB = 2 ** 20;
 
-/** A bucket or a directory that holds repositories under different names. */
+/** A bucket that holds repositories under different names. */
 export interface Storage {
   readonly label: string;
   /** The `repository` section of a configuration. */
   describe(name: string): object;
   remove(name: string): Promise<void>;
-}
-
-export function inDirectory({ dir }: Setting): Storage {
-  const pathOf = (name: string): string => join(dir, `repository-${name}`);
-  return {
-    label: 'in a directory',
-    describe: (name) => ({ url: pathToFileURL(pathOf(name)).href }),
-    remove: (name) => rm(pathOf(name), { recursive: true, force: true }),
-  };
 }
 
 export function inBucket({ client, bucket: Bucket, endpoint, region, caFile }: S3Peer): Storage {
@@ -48,7 +37,7 @@ export function inBucket({ client, bucket: Bucket, endpoint, region, caFile }: S
 /** Writes a copy of the cluster's configuration with a repository of its own, and returns its path. */
 export async function configureRepository(
   cluster: Pick<BenchCluster, 'dir' | 'config'>,
-  storage: Storage,
+  storage: Pick<Storage, 'describe'>,
   name: 'plain' | 'encrypted',
 ): Promise<string> {
   const base = join(cluster.dir, `${name}-${randomBytes(4).toString('hex')}`);

@@ -13,6 +13,20 @@ export class PagedStore {
     return this.#objects.size;
   }
 
+  get sizeBytes(): number {
+    return [...this.#objects.values()].reduce((sum, { bytes }) => sum + bytes.length, 0);
+  }
+
+  clear(): void {
+    this.#objects.clear();
+    this.#folders.clear();
+  }
+
+  /** Unlike `get`, this makes no copy, so the caller must not change the bytes. */
+  borrow(key: string): Uint8Array | undefined {
+    return this.#objects.get(key)?.bytes;
+  }
+
   get(key: string): Uint8Array | undefined {
     return this.#objects.get(key)?.bytes.slice();
   }
@@ -64,7 +78,7 @@ function countUpTo(sorted: readonly string[], key: string): number {
   return low;
 }
 
-export type Method = Exclude<keyof PagedStore, 'size'>;
+export type Method = Exclude<keyof PagedStore, 'size' | 'sizeBytes'>;
 
 /** Carries a request to a store, which may be in another process. */
 export type Transport = (method: Method, args: unknown[]) => unknown;
