@@ -15,6 +15,7 @@ export interface ConnectOptions {
 
 /**
  * Reads the configuration. It does not contact the cluster, so connection errors appear at the first call.
+ * The host needs the repository's keys and credentials only if `repository.mode` is `required`.
  */
 export declare function connect(options?: ConnectOptions): Promise<Cluster>;
 
@@ -27,6 +28,7 @@ export interface Cluster extends AsyncDisposable {
   /**
    * Creates a log. Fails if the cluster has any trace of a log with that name. While the cluster is being
    * restored, it throws `E_RESTORING`, and so does a log that is not open yet. Such a call can be retried.
+   * A host without access to the repository cannot create the cluster's first log.
    */
   createLog(name: string): Promise<Log>;
   /** Waits for pending calls, and ends all followers. Later calls are refused. */
@@ -95,10 +97,14 @@ export interface Log {
    * Yields entries in order and without gaps, up to the current end of the log. Throws `E_UNREACHABLE` if
    * unreachable servers may have more entries. An entry that has been returned disappears only if an operator
    * accepts its loss. A read that continues after such an entry throws `E_READER_DIVERGED`, whose
-   * `context.position` is the first position that differs.
+   * `context.position` is the first position that differs. On a host without access to the repository, a restored
+   * entry that no server has yet causes `E_REPOSITORY_UNAVAILABLE`, and the read can be retried.
    */
   read(options?: ReadOptions): AsyncIterable<ReadEntry>;
-  /** Like `read`, but then waits for new entries until the signal is aborted. */
+  /**
+   * Like `read`, but then waits for new entries until the signal is aborted. On a host without access to the
+   * repository, it also waits for restored entries to reach the servers.
+   */
   follow(options?: FollowOptions): AsyncIterable<ReadEntry>;
   /**
    * Returns the position after the last entry. Every entry that was acknowledged before the call is below it.

@@ -114,6 +114,8 @@ export async function createApp(
       const requestTimeoutMs = readRequestTimeout(values);
       return { discovery, cluster: opened(new GrpcRestateCluster({ addresses, resolve, requestTimeoutMs })) };
     },
+    connectClient: async ({ create } = { create: false }) =>
+      connected(await connect(await loadOnce(), { ...context, version, create, interrupt, isClient: true })),
     connect: async (request) => await connectWith(await loadOnce(), request?.create),
     connectTo: async (file, request) =>
       await connectWith(await loadConfig({ config: file }, {}, io.cwd), request?.create),

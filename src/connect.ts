@@ -11,12 +11,15 @@ import { openLog } from './engines/native/connection.ts';
 import { currentRegister, registerToExtend } from './engines/native/registers/currentRegister.ts';
 import type { LogReader } from './log/client/reader/logReader.ts';
 import type { VirtualLog } from './log/client/virtualLog.ts';
+import { NotCopiedYet } from './log/loglets/archive.ts';
 import { systemClock, systemRandom } from './system/machine.ts';
 import { readPackageVersion } from './system/packageFiles.ts';
-import { silentReporter } from './system/ports.ts';
+import { silentReporter, withMethods } from './system/ports.ts';
 
 /** How long `follow` waits before it polls again, once it has read all entries. */
 const POLL_MS = 100;
+/** The same, while the next entry is only in the repository. Each attempt asks every copy and the MetaStore. */
+const COPY_POLL_MS = 500;
 
 export const connect: typeof api.connect = async ({ onWarning = () => {}, ...flags } = {}) => {
   const config = await loadConfig(flags, process.env, process.cwd());
@@ -29,8 +32,11 @@ export const connect: typeof api.connect = async ({ onWarning = () => {}, ...fla
       prompter: unattendedPrompter,
       version,
       create,
+      isClient: true,
     });
   const { connection, disconnect } = await open(false);
+  // The search for the store's credentials begins now, so that neither this call nor a failover waits for it.
+  connection.cluster.policy.renew?.().catch(() => {});
   const calls = new Calls();
   const log = (name: string) =>
     new ConnectedLog(openLog(connection, parseLogId(name)), connection.cluster, calls);
@@ -46,8 +52,12 @@ export const connect: typeof api.connect = async ({ onWarning = () => {}, ...fla
         // `create`.
         const making = await open(true);
         try {
-          const { cluster } = making.connection;
-          await openLog(making.connection, parseLogId(name)).create(await newLogIn(cluster));
+          // The main connection reports a lack of access, so that the client warns only once.
+          const policy = withMethods(making.connection.cluster.policy, {
+            onNoAccess: (error) => connection.cluster.policy.onNoAccess?.(error),
+          });
+          const cluster = { ...making.connection.cluster, policy };
+          await openLog({ ...making.connection, cluster }, parseLogId(name)).create(await newLogIn(cluster));
         } finally {
           await making.disconnect();
         }
@@ -143,8 +153,10 @@ class ConnectedLog implements api.Log {
   async *follow({ signal, ...start }: api.FollowOptions = {}): AsyncGenerator<api.ReadEntry> {
     const over = AbortSignal.any([this.#calls.ended, ...(signal ? [signal] : [])]);
     let after: string | undefined;
+    let hasWarned = false;
     while (!over.aborted) {
       const before = after;
+      let pollMs = POLL_MS;
       try {
         for await (const entries of this.#reader.readAvailable(after === undefined ? start : { after })) {
           for (const entry of entries) {
@@ -154,9 +166,16 @@ class ConnectedLog implements api.Log {
           }
         }
       } catch (error) {
-        if (!over.aborted) throw error;
+        if (over.aborted) return;
+        if (!(error instanceof NotCopiedYet)) throw error;
+        if (!hasWarned)
+          this.#cluster.reporter.warn(
+            `${error.problem} The reader waits until a restore or a repair has copied it.`,
+          );
+        hasWarned = true;
+        pollMs = COPY_POLL_MS;
       }
-      if (after === before) await systemClock.sleep(POLL_MS, over).catch(() => {});
+      if (after === before) await systemClock.sleep(pollMs, over).catch(() => {});
     }
   }
 

@@ -130,6 +130,9 @@ export class UnknownVersion extends PortError {
 /** The server has answered, so it is running. However, the answer is an unknown error, or cannot be decoded. */
 export class UnexpectedReply extends PortError {}
 
+/** No source of credentials has supplied any, so no request was sent. */
+export class NoCredentials extends PortError {}
+
 /** The object is in an archive storage class. It is listed, but cannot be read until it is restored there. */
 export class ArchivedObject extends PortError {}
 

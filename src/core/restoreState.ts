@@ -1,6 +1,12 @@
 import { z } from 'zod';
 import type { Frozen } from './codec/common.ts';
-import { clusterIdSchema, logIdSchema, serverIdSchema } from './codec/common.ts';
+import {
+  clusterIdSchema,
+  logIdSchema,
+  logletIdSchema,
+  positionSchema,
+  serverIdSchema,
+} from './codec/common.ts';
 import { type NextCommand, nextCommand } from './commandLine.ts';
 import type { ClusterId, LogId } from './ids.ts';
 import { progressSchema } from './lineage.ts';
@@ -30,6 +36,15 @@ export const restoreStateSchema = z.object({
   appendFirst: z.boolean().exactOptional(),
   /** The keys of the objects that the copy has failed to read. Such a restore may be given up without `--abandon`. */
   damaged: z.array(z.string()).exactOptional(),
+  /** The source's newest loglets, oldest first. A reader without the repository checks its cursor against them. */
+  sourceLoglets: z
+    .array(
+      z.object({
+        logId: logIdSchema,
+        loglets: z.array(z.object({ logletId: logletIdSchema, end: positionSchema })),
+      }),
+    )
+    .exactOptional(),
   startedAt: z.number(),
   /** No log exists during `copying`, so only then can the restore be abandoned. */
   stage: z.enum(['copying', 'opening', 'finished']),

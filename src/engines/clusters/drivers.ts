@@ -69,6 +69,8 @@ export interface Drivers {
    * set it.
    */
   connect(request?: { readonly create: boolean }): Promise<Connection>;
+  /** Like `connect`, for the commands of an application, whose host needs no access to the repository. */
+  connectClient(request?: { readonly create: boolean }): Promise<Connection>;
   /** For commands that work on every engine. */
   connectAny(request?: { readonly create: boolean }): Promise<AnyConnection>;
   /** Connects with a configuration that was read again. The caller must disconnect. */

@@ -12,6 +12,8 @@ export interface ConnectOptions extends Runtime {
   readonly version: string;
   /** True if the command creates things. An unused repository is then given an identity. */
   readonly create: boolean;
+  /** True for the library and the commands of an application, which work without access to the repository. */
+  readonly isClient?: boolean;
   /** Aborted when the process is asked to end. */
   readonly interrupt?: AbortSignal;
 }
@@ -72,7 +74,7 @@ async function openUnsigned(
  * Stands in for a configured repository that could not be opened, for example on an unmounted disk. A
  * recovery must be possible without it, so only requests to it fail. It never appears to be empty.
  */
-function absentRepository(url: string, error: PortError): Repository {
+export function absentRepository(url: string, error: PortError): Repository {
   const fail = () => Promise.reject(error);
   return {
     url,

@@ -2,11 +2,10 @@ import { join, resolve } from 'node:path';
 import type { Config } from '../../config/config.ts';
 import { METASTORE_FORMS, metaStoreAt } from '../../config/normalize.ts';
 import { describeValue } from '../../config/problems.ts';
-import type { SnapshotPolicy } from '../../core/chain.ts';
 import { Descriptors } from '../../core/codec/descriptor.ts';
 import { ensembleRule } from '../../core/durability.ts';
 import { ENSEMBLE_LOCATION } from '../../core/ensemble.ts';
-import { DrError, isPortError, reasonOf } from '../../core/errors.ts';
+import { DrError, isPortError } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { FileChainCache } from '../../log/chainCacheFile.ts';
 import { openExportRecords } from '../../log/exportRecords.ts';
@@ -23,8 +22,10 @@ import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { from, openedFrom } from '../../system/origin.ts';
 import { type Reporter, silentReporter } from '../../system/ports.ts';
+import { openClientRepository } from '../common/clientRepository.ts';
 import { credentialsNow, etcdOptions, warnOfRenewal, zooKeeperOptions } from '../common/credentials.ts';
 import { type ConnectOptions, openConfiguredRepository } from '../common/openRepository.ts';
+import { SnapshotBinding } from './client/snapshotBinding.ts';
 import type { Cluster } from './cluster.ts';
 import type { Connection } from './connection.ts';
 import { readRequirements } from './observe/ownRepository.ts';
@@ -51,7 +52,9 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
   const [{ logServers, locations, ensemble }, metaStore, found] = await Promise.all([
     openStores(config, credentials, context),
     openMetaStore(config, credentials, context.reporter),
-    openConfiguredRepository(config, false, context),
+    context.isClient
+      ? openClientRepository(config, context)
+      : openConfiguredRepository(config, false, context),
   ]);
   const { clock, random, reporter, prompter } = context;
   const writtenBy = `vlog-dr ${context.version}`;
@@ -64,7 +67,7 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
   if (context.create && repository && config.repository?.mode !== 'required')
     await rememberRepository(repository.url, config.stateDir);
   const snapshots = repository && new Snapshots({ repository, clusterId, clock, random, writtenBy });
-  // If this fails, `snapshotPolicy` below reports the reason.
+  // If this fails, the binding below reports the reason.
   if (isNew) await snapshots?.ensureRepositoryIdentity().catch(() => {});
   const cacheDir = config.chainCacheDir ?? join(config.stateDir, 'chain-cache');
   const chainCache = cacheOfCluster(
@@ -72,9 +75,16 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
     new FileChainCache(cacheDir),
     (id) => new FileChainCache(join(cacheDir, id)),
   );
-  let { bound, why } = await snapshotPolicy(config, snapshots);
+  const isOptional = context.isClient === true && config.repository?.mode !== 'required';
+  const binding = new SnapshotBinding({
+    repository: config.repository,
+    readId: () => waitOnlyIfRequired(config, async () => await snapshots?.repositoryId()),
+    reporter,
+    isOptional,
+  });
+  // A client that only appends and reads never needs the repository, or its credentials.
+  if (!isOptional || context.create) await binding.renew();
   const compression = config.repository?.compression;
-  let isSaid = false;
   const cluster: Cluster = {
     clusterId,
     name: config.cluster.name,
@@ -93,19 +103,14 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
         { durability: config.durability, minNodesetSize: config.minNodesetSize, minZones: config.minZones },
         ...(ensemble ? [ensembleRule(ensemble.serverId)] : []),
       ],
-      // This property is read when a loglet is created, so the warning appears only then. At other times,
-      // `assess` and `doctor` report the problem.
       get snapshots() {
-        if (why !== undefined && !isSaid) {
-          isSaid = true;
-          reporter.warn(why);
-        }
-        return bound;
+        return binding.policy;
       },
-      renew: async () => {
-        if (why === undefined) return;
-        ({ bound, why } = await waitOnlyIfRequired(config, () => snapshotPolicy(config, snapshots)));
+      get inheritsSnapshots() {
+        return binding.isInherited;
       },
+      renew: () => binding.renew(),
+      onNoAccess: (error) => binding.reportNoAccess(error),
       withoutWaiting: (write) => withWaitLimit(THROTTLED_MS, write),
     },
     clock,
@@ -206,26 +211,4 @@ async function mayBeMade(
     if (!isPortError(error, 'unavailable')) return false;
   }
   return (await readRequirements(cluster)).length === 0;
-}
-
-/**
- * Returns the snapshot policy for new loglets and, if they cannot be bound to the configured repository, the
- * reason. The policy names the repository by its identity, because an address can be reused for another
- * repository.
- */
-async function snapshotPolicy({ repository }: Config, snapshots: Snapshots | undefined) {
-  const bound: SnapshotPolicy = { mode: 'off' };
-  if (repository === undefined || snapshots === undefined || repository.mode === 'off') return { bound };
-  try {
-    const repositoryId = await snapshots.repositoryId();
-    if (repositoryId !== undefined) return { bound: { mode: repository.mode, repositoryId } };
-    return { bound, why: `${repository.url} is not initialized: run \`vlog-dr backup\` once.` };
-  } catch (error) {
-    // A broken repository must not block a recovery. A loglet is still bound by its predecessor's
-    // requirement.
-    const why =
-      `New loglets are not bound to the repository ${repository.url}, because it cannot be used: ` +
-      `${reasonOf(error)}`;
-    return { bound, why };
-  }
 }

@@ -3,6 +3,7 @@ import type { Durability, SuccessorRule } from '../../core/durability.ts';
 import type { LogId, LogletId, ServerId } from '../../core/ids.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { EnsureOptions } from '../../repository/native/snapshots/write.ts';
+import type { NoAccess } from '../../repository/optionalAccess.ts';
 import type { Repository } from '../../repository/repository.ts';
 import type { Clock, Random, Reporter } from '../../system/ports.ts';
 import { backOffMs, jitter } from '../../system/retry.ts';
@@ -39,6 +40,10 @@ export interface LogletPolicy {
   readonly nextRules: readonly SuccessorRule[];
   /** The snapshot policy that governs the activation of that successor. */
   readonly snapshots: SnapshotPolicy;
+  /** True if this client cannot read the repository's identity. A new loglet then keeps its log's policy. */
+  readonly inheritsSnapshots?: boolean;
+  /** Called when a snapshot is left to the follower, because this host has no access to the repository. */
+  readonly onNoAccess?: (error: NoAccess) => void;
   /**
    * Refreshes the policy before a loglet is created. Clients are long-lived, and the repository may have been
    * unavailable when this one connected.

@@ -1,6 +1,6 @@
 import type { Span } from '../../core/archive.ts';
 import { sha256 } from '../../core/canonical.ts';
-import type { Chain } from '../../core/chain.ts';
+import type { Chain, SnapshotPolicy } from '../../core/chain.ts';
 import { type Descriptor, toSegment } from '../../core/descriptor.ts';
 import { DrError, ignoreDrError, isPortError, NOTHING_CHANGED, refusal } from '../../core/errors.ts';
 import { FIRST_GENERATION, type Generation } from '../../core/generation.ts';
@@ -16,6 +16,7 @@ import {
 import type { LogletState, ServerStatus } from '../../core/logletState.ts';
 import { isSealQuorum, quorumSystem } from '../../core/quorum.ts';
 import { isRestoredAs } from '../../core/restorePoint.ts';
+import { NoAccess } from '../../repository/optionalAccess.ts';
 import { agreed, describeReplies } from '../askAll.ts';
 import { openLoglet } from '../loglets/kinds.ts';
 import type { NodesetChoice } from '../loglets/nodeset.ts';
@@ -57,12 +58,14 @@ export interface CreateLogRequest {
 export async function createLog(ctx: LogContext, request: CreateLogRequest): Promise<Chain> {
   const cluster = { metaStore: ctx.metaStore, clusterId: request.clusterId };
   await assertUnknown(ctx, cluster);
+  const noAccess = await checkRepository(ctx);
   const leftOvers = await findLeftovers(ctx, request);
+  const snapshots = noAccess && (await adoptSnapshotPolicy(ctx, noAccess));
   const live = await probeServers(ctx, request.clusterId);
   // A restore records its state before it admits the servers. It may have done both since the first check.
   await assertNotRestoring(cluster);
   await sealLeftOvers(ctx, live.generation ?? FIRST_GENERATION, leftOvers);
-  const descriptor = firstDescriptor(ctx, live, request);
+  const descriptor = { ...firstDescriptor(ctx, live, request), ...(snapshots && { snapshots }) };
   await provisionFirst(ctx, descriptor);
   const to = firstChain(descriptor);
   const { installed, current } = await replaceChain(ctx, {
@@ -84,8 +87,40 @@ async function assertUnknown(ctx: LogContext, cluster: ClusterMetaStore): Promis
   if (observed.kind !== 'empty') throw exists(ctx);
   await assertNotRestoring(cluster);
   if (ctx.view.known !== undefined) throw metaStoreLost(ctx.logId, 'this client has read its chain before');
-  if ((await ctx.snapshots?.knows(ctx.logId)) === true)
-    throw metaStoreLost(ctx.logId, 'the repository has a snapshot of it');
+}
+
+/** Throws if the repository knows the log. Returns the reason if this host may not ask. */
+async function checkRepository({ snapshots, logId }: LogContext): Promise<NoAccess | undefined> {
+  try {
+    if ((await snapshots?.knows(logId)) !== true) return undefined;
+  } catch (error) {
+    if (error instanceof NoAccess) return error;
+    throw error;
+  }
+  throw metaStoreLost(logId, 'the repository has a snapshot of it');
+}
+
+/**
+ * Takes the repository's identity from another log. If there is no other log, the MetaStore and all disks may have
+ * been replaced, and only the repository could show that this log exists.
+ */
+async function adoptSnapshotPolicy(
+  { metaStore, logId, policy }: LogContext,
+  noAccess: NoAccess,
+): Promise<SnapshotPolicy> {
+  const others = await metaStore.list();
+  if (others.length === 0)
+    throw refusal(noAccess.refusalCode, {
+      message: `The cluster has no logs, so only the repository can confirm that log ${logId} is new, but ${noAccess.message}.`,
+      hint: "Create the first log on a machine that has the repository's keys and credentials.",
+      cause: noAccess,
+    });
+  if (!policy.inheritsSnapshots) return policy.snapshots;
+  for (const other of others) {
+    const repositoryId = (await metaStore.get(other))?.snapshots.repositoryId;
+    if (repositoryId !== undefined) return { mode: 'best-effort', repositoryId };
+  }
+  return policy.snapshots;
 }
 
 /**

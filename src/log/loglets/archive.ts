@@ -1,10 +1,18 @@
 import { type ArchiveRef, type DataObject, holds, type Span } from '../../core/archive.ts';
 import type { Entry, Segment } from '../../core/chain.ts';
 import { smallest } from '../../core/compare.ts';
-import { attempt, type DrError, isPortError, type PortError, refusal } from '../../core/errors.ts';
-import type { LogId, Position } from '../../core/ids.ts';
+import {
+  attempt,
+  DrError,
+  isPortError,
+  NOTHING_CHANGED,
+  type PortError,
+  refusal,
+} from '../../core/errors.ts';
+import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { objectKey } from '../../repository/native/data/format.ts';
 import { type LogArchive, OBJECTS_AHEAD } from '../../repository/native/data/logArchive.ts';
+import { NoAccess } from '../../repository/optionalAccess.ts';
 import { NativeLoglet } from './native.ts';
 import { CHUNK_BYTES, type LogletRead, type ReadRequest } from './readCopy.ts';
 import type { Servers } from './stores.ts';
@@ -33,14 +41,17 @@ export class ArchiveLoglet extends NativeLoglet {
   }
 
   override async read(request: ReadRequest): Promise<LogletRead> {
-    if (!holds(this.#place.spans, request.from)) return await super.read(request);
+    const span = this.#place.spans.find((one) => holds([one], request.from));
+    if (span === undefined) return await super.read(request);
     const source = this.#source;
     const entries = source && (await attempt(() => readArchived(source, this.segment, request)));
     if (entries !== undefined && !isPortError(entries)) return { read: 'entries', entries };
-    const copy = await super.read(request);
+    // Archived positions are committed, although a copy that is still being filled may not know that.
+    const copy = await super.read({ ...request, to: smallest(request.to, span.to), determined: true });
     // The caller explains a loss that an operator has accepted.
     const isGivenUp =
-      isPortError(entries, 'corrupt', 'notFound') && holds(this.segment.lost ?? [], request.from);
+      (entries instanceof NoAccess || isPortError(entries, 'corrupt', 'notFound')) &&
+      holds(this.segment.lost ?? [], request.from);
     if (copy.read === 'entries' || isGivenUp) return copy;
     if (entries !== undefined) throw unusable(this.segment, request, entries);
     throw refusal('E_CONFIG', {
@@ -96,7 +107,25 @@ function findObjectsAt(objects: readonly DataObject[], position: Position) {
   return { covering: objects.slice(start, end), following: objects.slice(end, end + OBJECTS_AHEAD) };
 }
 
+/** The entry is in the repository, and this host can read it as soon as a server has a copy. */
+export class NotCopiedYet extends DrError {
+  constructor(logletId: LogletId, position: Position, cause: NoAccess) {
+    super('E_REPOSITORY_UNAVAILABLE', {
+      message:
+        `Position ${position} of loglet ${logletId} is in the repository, but no reachable server has a copy yet ` +
+        `(${cause.message}).`,
+      effect: NOTHING_CHANGED,
+      hint:
+        'Read again when a restore or a repair has copied the entries to the servers. ' +
+        '`vlog-dr assess` on the admin machine shows the remaining steps.',
+      context: { position: String(position), logletId },
+      cause,
+    });
+  }
+}
+
 function unusable({ index, logletId }: Segment, { from }: ReadRequest, error: PortError): DrError {
+  if (error instanceof NoAccess) return new NotCopiedYet(logletId, from, error);
   const isGone = error.failure === 'corrupt' || error.failure === 'notFound';
   return refusal(isGone ? 'E_BAD_DATA' : 'E_REPOSITORY_UNAVAILABLE', {
     message:

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { isPortError, messageOf, PortError } from '../../core/errors.ts';
+import { isPortError, messageOf, NoCredentials, PortError } from '../../core/errors.ts';
 import { systemClock } from '../../system/machine.ts';
 import { type Clock, steadyClock } from '../../system/ports.ts';
 import { rest, retry } from '../../system/retry.ts';
@@ -178,7 +178,8 @@ export class Requester {
         await withTimeout(this.#requestTimeoutMs, () => this.#service.authenticate());
       } catch (error) {
         const message = `cannot obtain credentials: ${messageOf(error).split('\n')[0]}`;
-        throw new PortError(error instanceof TimedOut ? 'unavailable' : 'denied', { subject, message });
+        if (error instanceof TimedOut) throw new PortError('unavailable', { subject, message });
+        throw new NoCredentials('denied', { subject, message });
       }
     };
     const schedule = { attempts: ATTEMPTS, everyMs: RETRIES.everyMs };

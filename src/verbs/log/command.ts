@@ -42,7 +42,7 @@ import { applyDismiss, type DismissPlan, dismissSteps, planDismiss } from './dis
 export const logAppendCommand: Command<App, 'log append'> = async (app, [name = ''], options) => {
   if (app.stdin.isTerminal)
     throw usageError('`log append` reads lines from stdin, but stdin is a terminal. Use a pipe or a file.');
-  const log = openLog(await app.connect(), parseLogId(name));
+  const log = openLog(await app.connectClient(), parseLogId(name));
   const { stdin, signal } = app;
   const appended = options.flag('exported')
     ? await appendExport(log, stdin.chunks, { spool: app.openSpool(), signal })
@@ -68,7 +68,7 @@ export const logCreateCommand: Command<App, 'log create'> = async (app, [name = 
   const [givenUp] = parseAcceptLoss(options, 'log create').names;
   if (givenUp !== undefined && givenUp !== name)
     throw usageError(`--accept-loss names log ${givenUp}, but the command creates log ${name}.`);
-  const connection = await app.connect({ create: true });
+  const connection = await app.connectClient({ create: true });
   const log = openLog(connection, parseLogId(name));
   const chain = await log.create({
     ...(await newLogIn(connection.cluster)),
@@ -92,7 +92,7 @@ const JSON_LIMIT = 10_000;
  * have more entries than can be read now.
  */
 export const logReadCommand: Command<App, 'log read'> = async (app, [name = ''], options) => {
-  const log = openLog(await app.connect(), parseLogId(name));
+  const log = openLog(await app.connectClient(), parseLogId(name));
   const from = options.position('from') ?? (await log.chain()).trimPoint;
   const to = options.position('to');
   const limit = options.count('limit', 1) ?? (app.flags.json ? JSON_LIMIT : Infinity);
@@ -123,7 +123,7 @@ export const logReadCommand: Command<App, 'log read'> = async (app, [name = ''],
  * only a lower bound.
  */
 export const logTailCommand: Command<App> = async (app, [name = '']) => {
-  const log = openLog(await app.connect(), parseLogId(name));
+  const log = openLog(await app.connectClient(), parseLogId(name));
   const { tail, kind } = await log.checkTail();
   if (kind === 'lowerBound') await log.assertTailObservable();
   app.out.result({ logId: name, tail, kind }, () => {
@@ -144,7 +144,7 @@ export const logTailCommand: Command<App> = async (app, [name = '']) => {
 export const logTrimCommand: Command<App, 'log trim'> = async (app, [name = ''], options) => {
   const trimPoint = options.position('to');
   if (trimPoint === undefined) throw usageError('--to is required.');
-  const connection = await app.connect();
+  const connection = await app.connectClient();
   // Trimming based on an outdated register could delete entries by mistake.
   await currentRegister(connection.cluster, parseLogId(name));
   if (options.flag('apply')) await assertOneCluster(connection.cluster);

@@ -3,12 +3,19 @@
 // `start TARGET` creates the log unless it exists, as a service does at each start, and appends once.
 // TARGET is a native cluster's configuration, or the ingress addresses of a Restate cluster.
 import { randomUUID } from 'node:crypto';
-import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-async function connectNative(config) {
+/** The manual gives an application no backup keys. This one shares the admin machine, so it hides their paths. */
+async function connectWithoutKeys(shared) {
   const { connect } = await import('vlog-dr');
-  const log = (await connect({ config, onWarning: console.error })).log('payments');
+  const config = `${shared}.${randomUUID()}`;
+  writeFileSync(config, readFileSync(shared, 'utf8').replace(/repository-(key|identity)-/g, 'absent-$&'));
+  return await connect({ config, onWarning: console.error }).finally(() => rmSync(config));
+}
+
+async function connectNative(config) {
+  const log = (await connectWithoutKeys(config)).log('payments');
   return {
     append: async (text) => Number(await log.append(text)),
     async listMissing(acknowledged) {
@@ -54,7 +61,7 @@ function connectRestate(addresses) {
 
 const [action, target] = process.argv.slice(2);
 if (action === 'start') {
-  const cluster = await (await import('vlog-dr')).connect({ config: target });
+  const cluster = await connectWithoutKeys(target);
   await cluster.createLog('payments').catch((error) => {
     appendFileSync('starts', `${error.code}\n`);
     if (error.code !== 'E_EXISTS') throw error;

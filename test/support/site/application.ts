@@ -39,7 +39,6 @@ export class Application {
     await startService(this.#host, 'application', [
       `WorkingDirectory=${DIR}`,
       `Environment=HOME=${DIR}`,
-      'EnvironmentFile=/etc/vlog-dr/backup.env',
       `ExecStart=${PACKAGED_NODE} main.mjs write ${target}`,
     ]);
     await this.progress();
@@ -50,7 +49,6 @@ export class Application {
     await startService(this.#host, 'restarting', [
       `WorkingDirectory=${DIR}`,
       `Environment=HOME=${DIR}`,
-      'EnvironmentFile=/etc/vlog-dr/backup.env',
       `ExecStart=/bin/sh -c 'while :; do ${PACKAGED_NODE} main.mjs start ${this.#target}; done'`,
     ]);
   }

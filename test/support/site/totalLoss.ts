@@ -112,3 +112,49 @@ export const LOSS_WITH_A_PAST: Scenario<NativeSite> = {
     await operator.recover();
   },
 };
+
+/** Prints the same 2 GiB of lines each time. */
+const LEDGER =
+  'openssl enc -aes-128-ctr -K 0 -iv 0 -in /dev/zero 2>/dev/null | base64 -w 65536 | head -n 32768';
+
+/** The history is so large that the guide offers to accept appends first. */
+export const LARGE_TOTAL_LOSS: Scenario<NativeSite> = {
+  name: 'append-first',
+  playbooks: ['all-disks-lost'],
+  async play(site, operator) {
+    const { application, admin, bucket } = site;
+    await operator.type(
+      `vlog-dr log create ledger && { ${LEDGER} || true; } | vlog-dr log append ledger`,
+      {},
+      [0],
+    );
+    await operator.type('vlog-dr backup --data', {}, [0]);
+    await application.pause();
+    await site.untilArchived();
+    await destroyCluster(site);
+    let duringCopy = '';
+    const restartApplication = async () => {
+      await application.restartWithout([]);
+      await application.progress();
+      duringCopy = await admin.run('. ./.profile; vlog-dr assess || true');
+    };
+    await operator.guide({
+      answers: [[/Accept appends before the history is copied/, 'y'], ...ANSWERS],
+      chores: [[/Appends are accepted again/, restartApplication]],
+    });
+    expect(duringCopy).toContain('SEGMENT_ONLY_IN_REPOSITORY');
+
+    await admin.run('systemctl stop vlog-dr-backup');
+    await bucket.empty();
+    const digests = await operator.type(
+      `{ ${LEDGER} || true; } | sha1sum; vlog-dr log read ledger | sha1sum`,
+      {},
+      [0],
+    );
+    expect(digests).toMatch(/\b([0-9a-f]{40}) .*\b\1 /s);
+    expect(await application.listMissing()).toEqual([]);
+    // Otherwise the follower would upload the whole history again.
+    await operator.type('vlog-dr log trim ledger --to 32768 --apply --yes && vlog-dr backup');
+    await site.startFollower();
+  },
+};

@@ -8,6 +8,7 @@ import {
   listRecentPeriods,
 } from '../../../repository/native/moments/periods.ts';
 import { listStored } from '../../../repository/native/moments/stored.ts';
+import { NoAccess } from '../../../repository/optionalAccess.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { Cluster } from '../cluster.ts';
@@ -25,9 +26,12 @@ export async function awaitArchived(
   const location = archive.withRepository(withCatalogue(archive.repository, clock));
   const observe = () =>
     waitAtMost(clock, SCHEDULE.forMs, isArchived(location, logId, trimPoint).catch(asFailure));
-  if ((await pollUntil(clock, SCHEDULE, observe, (result) => result !== false)) === true) return;
+  const outcome = await pollUntil(clock, SCHEDULE, observe, (result) => result !== false);
+  if (outcome === true) return;
   reporter.warn(
-    `Trimming entries of log ${logId} that may not be archived. Check the follower and the repository.`,
+    outcome instanceof NoAccess
+      ? `Trimming log ${logId} without checking that the entries are archived, because this host has no access to the repository.`
+      : `Trimming entries of log ${logId} that may not be archived. Check the follower and the repository.`,
   );
 }
 

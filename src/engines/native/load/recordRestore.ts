@@ -5,6 +5,7 @@ import type { ClusterId } from '../../../core/ids.ts';
 import type { ClusterProgress } from '../../../core/lineage.ts';
 import { isReplacing } from '../../../core/lineage.ts';
 import { formatTime } from '../../../core/moment.ts';
+import { selectSourceLoglets } from '../../../core/restoredLoglets.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import type { RestoreState } from '../../../core/restoreState.ts';
 import { isUnfinished, restoreStateSchema } from '../../../core/restoreState.ts';
@@ -58,6 +59,7 @@ export async function beginRestore(restoring: Restoring, abandons: string | unde
       ...omitUndefined({ formerId: current?.formerId }),
       ...planned,
       servers,
+      sourceLoglets: selectSourceLoglets(restoring.logs.map(toOriginLog)),
       startedAt,
       stage: 'copying',
     };

@@ -1,18 +1,21 @@
 import { type Chain, endOfSegment } from '../../../core/chain.ts';
 import { smallest } from '../../../core/compare.ts';
 import { type Cursor, type LogletEnd, listSeenEnds } from '../../../core/cursor.ts';
-import { isFailure, isPortError } from '../../../core/errors.ts';
+import { attempt, isFailure, isPortError } from '../../../core/errors.ts';
 import { type ClusterId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
+import { listSourceLoglets } from '../../../core/restoredLoglets.ts';
 import { listAncestors } from '../../../repository/native/ancestors.ts';
+import { NoAccess } from '../../../repository/optionalAccess.ts';
 import { describeReplies } from '../../askAll.ts';
 import { storesOf } from '../../loglets/kinds.ts';
+import { readRestoreState } from '../../restoreState.ts';
 import type { LogContext } from '../context.ts';
 
 /** A source of evidence that could not be read. */
 export interface Obstacle {
   /** The error to report, if the source may answer later. */
-  readonly code?: 'E_UNREACHABLE' | 'E_REPOSITORY_UNAVAILABLE';
+  readonly code?: 'E_UNREACHABLE' | 'E_METASTORE_UNAVAILABLE' | 'E_REPOSITORY_UNAVAILABLE';
   readonly reason: string;
 }
 
@@ -78,11 +81,12 @@ async function readLineage(
 }
 
 async function* readAncestors(
-  { archive, logId }: LogContext,
+  ctx: LogContext,
   clusterId: ClusterId,
   loglet: LogletEnd | undefined,
   obstacles: Obstacle[],
 ): AsyncGenerator<LogletEnd> {
+  const { archive, logId } = ctx;
   if (archive === undefined || loglet === undefined) return;
   try {
     yield* listAncestors({ repository: archive.repository, clusterId, logId }, loglet);
@@ -90,5 +94,19 @@ async function* readAncestors(
     if (!isFailure(error)) throw error;
     const mayPass = isPortError(error) && error.isTransient;
     obstacles.push({ reason: error.message, ...(mayPass && { code: 'E_REPOSITORY_UNAVAILABLE' }) });
+    if (error instanceof NoAccess) yield* await readSourceLoglets(ctx, clusterId, loglet, obstacles);
   }
+}
+
+/** The MetaStore knows the nearest ancestors of a restored loglet, which suffice for most readers. */
+async function readSourceLoglets(
+  { metaStore, logId }: LogContext,
+  clusterId: ClusterId,
+  loglet: LogletEnd,
+  obstacles: Obstacle[],
+): Promise<LogletEnd[]> {
+  const state = await attempt(() => readRestoreState({ metaStore, clusterId }));
+  if (!isPortError(state)) return state === undefined ? [] : listSourceLoglets(state, logId, loglet);
+  obstacles.push({ code: 'E_METASTORE_UNAVAILABLE', reason: state.message });
+  return [];
 }

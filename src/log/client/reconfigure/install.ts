@@ -17,6 +17,7 @@ import {
 } from '../../../core/errors.ts';
 import { compareMoments, sameGeneration } from '../../../core/generation.ts';
 import { wrongRepository } from '../../../repository/native/snapshots/read.ts';
+import { NoAccess } from '../../../repository/optionalAccess.ts';
 import type { MetaStore } from '../../metaStore.ts';
 import { metaStoreFailed } from '../chainView.ts';
 import { type LogContext, type LogSnapshots, pause } from '../context.ts';
@@ -140,6 +141,7 @@ export async function snapshotBestEffort(ctx: LogContext, chain: Chain): Promise
     await withoutWaiting(() => write(ctx, snapshots, chain));
   } catch (error) {
     if (!isFailure(error)) throw error;
+    if (error instanceof NoAccess) return policy.onNoAccess?.(error);
     ctx.reporter.warn(
       `Version ${chain.version} of log ${ctx.logId} is not in the repository: ${error.message}. ` +
         'Run `vlog-dr backup`.',
@@ -166,6 +168,13 @@ export async function writeRequired(
     await write(ctx, ctx.snapshots, chain, () => assertRepository(ctx, repositoryId, effect));
   } catch (error) {
     if (!isPortError(error)) throw error;
+    if (error instanceof NoAccess)
+      throw new DrError(error.refusalCode, {
+        message: `Log ${ctx.logId} has the snapshot mode \`required\`, but ${error.message}.`,
+        effect,
+        hint: "Reconfigure the log from a machine that has the repository's keys and credentials.",
+        cause: error,
+      });
     throw new DrError(error.failure === 'denied' ? 'E_DENIED' : 'E_REPOSITORY_UNAVAILABLE', {
       message:
         `The snapshot of version ${chain.version} of log ${ctx.logId} could not be ` +

@@ -126,7 +126,7 @@ export async function provisionSuccessor(
       nodeset: chosen.nodeset,
       durability: chosen.durability,
       nextRules: ctx.policy.nextRules,
-      snapshots: ctx.policy.snapshots,
+      snapshots: ctx.policy.inheritsSnapshots ? chain.snapshots : ctx.policy.snapshots,
       sequencer: chosen.sequencer,
       stores,
       createdAt: ctx.clock.now(),

@@ -2,13 +2,17 @@ import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
 import { serverId } from '../../../../src/core/ids.ts';
 import { separateStripes } from '../../../../src/core/stripes.ts';
+import { absentRepository } from '../../../../src/engines/common/openRepository.ts';
 import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
 import { prepareDataBackup } from '../../../../src/engines/native/backup/repairData.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
+import { logContext } from '../../../../src/engines/native/cluster.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
+import { read } from '../../../../src/log/client/read.ts';
 import type { ReconfigureRequest } from '../../../../src/log/client/reconfigure/reconfigure.ts';
 import { objectOfKey } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
+import { MissingKey } from '../../../../src/repository/optionalAccess.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
@@ -363,4 +367,20 @@ test('a reader with an older chain skips a restored segment that was trimmed and
   await verify(open(world), { release: true });
   await world.client().trim(6n);
   expect(await texts(reader)).toEqual(['new']);
+});
+
+test('a reader without keys gets the entries of partly filled copies, and then a retryable error', async () => {
+  const world = await restored();
+  await rot(world);
+  await repair(open(world));
+  const keyless = open(world, absentRepository('s3://backups', new MissingKey('s3://backups', 'key.pem')));
+  const positions = [];
+  const reading = async () => {
+    for await (const { position } of read(logContext(keyless, LOG), {})) positions.push(position);
+  };
+  await expect(reading()).rejects.toMatchObject({
+    code: 'E_REPOSITORY_UNAVAILABLE',
+    context: { position: '2' },
+  });
+  expect(positions).toEqual([0n, 1n]);
 });

@@ -46,6 +46,9 @@ interface PointApply extends Applying<RestorePointPlan> {
   readonly adoptClusterId?: (clusterId: ClusterId) => Promise<unknown>;
 }
 
+/** The state of a restore must stay small. Each export leads to that of the next log, whether or not it is recorded. */
+const MOST_UNEXPORTED = 100;
+
 function toRestoring({ cluster, target = cluster, plan, point }: PointApply): Restoring {
   const planned: PlannedRestore = {
     schemaVersion: 1,
@@ -57,7 +60,10 @@ function toRestoring({ cluster, target = cluster, plan, point }: PointApply): Re
     replaces: plan.replaces ?? [],
     servers: plan.servers,
     ...omitUndefined({ appendFirst: plan.appendFirst }),
-    unexported: (plan.later ?? []).map(({ logId }) => logId).sort(),
+    unexported: (plan.later ?? [])
+      .map(({ logId }) => logId)
+      .sort()
+      .slice(0, MOST_UNEXPORTED),
   };
   return { cluster: target, planned, logs: point.logs };
 }
