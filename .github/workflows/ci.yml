@@ -90,6 +90,7 @@ jobs:
           - hosts
           - site-1
           - site-2
+          - site-large
           - sweep
           - soak
           - simulation
