@@ -1,11 +1,11 @@
 import type { Decoded } from '../core/codec/chain.ts';
 import { isPortError, UnknownVersion } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
+import type { Inheritance, LogletLocation } from '../core/inheritance.ts';
 import { capital } from '../core/text.ts';
 import { TaskPool } from '../system/concurrency.ts';
 import type { KeyRange } from './keyRange.ts';
 import type { Catalogue } from './native/catalogue/format.ts';
-import type { Inheritances } from './native/inheritance/view.ts';
 
 /**
  * A place for backups: immutable objects under keys. Every call may throw `PortError`. Keys are relative
@@ -108,6 +108,12 @@ export interface Repository {
   putCopy?(key: string, original: TaggedObject): Promise<boolean>;
 
   close(): Promise<void>;
+}
+
+export interface Inheritances {
+  /** The repository without the inherited objects. */
+  readonly stored: Repository;
+  find(heir: LogletLocation): Promise<Inheritance | undefined>;
 }
 
 /**

@@ -4,7 +4,9 @@ import { CliSandbox } from '../../support/cli.ts';
 import { NativeLab } from '../../support/remedies/nativeLab.ts';
 
 test('appends and backups work before the history is copied, and survive new keys and a second total loss', async () => {
-  const lab = new NativeLab(await CliSandbox.up('--servers', '3', '--repo', 'file:///REPO', '--repo-mode', 'required'));
+  const lab = new NativeLab(
+    await CliSandbox.up('--servers', '3', '--repo', 'file:///REPO', '--repo-mode', 'required'),
+  );
   const { sandbox } = lab;
   onTestFinished(() => sandbox.down());
   const backUpAndLose = async () => {

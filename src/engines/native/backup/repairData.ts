@@ -10,6 +10,7 @@ import { renewCatalogue } from '../../../repository/native/catalogue/refresh.ts'
 import { findListedAt, withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { dataOfKey, dataPrefix } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { encodeAs } from '../../../repository/native/inheritance/author.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { readSpan } from '../client/readSpan.ts';
 import { type BackedUpCluster, type DataBackup, readRegisters } from '../cluster.ts';
@@ -142,7 +143,7 @@ async function replaceObject(
   if (BigInt(entries.length) < to - from) return false;
   const { clusterId } = archive;
   const { logletId } = segment;
-  const bytes = await archive.encodeAs({ logId, logletId }, object, entries);
+  const bytes = await encodeAs(archive, { logId, logletId }, object, entries);
   if (bytes === undefined) return false;
   await archive.putEncoded({ clusterId, logId, logletId, from, to, bytes });
   cluster.reporter.note(

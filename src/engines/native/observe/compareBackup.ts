@@ -8,6 +8,7 @@ import { isEnsemble, LOGLET_TRAITS } from '../../../core/logletKinds.ts';
 import { backedUpOf } from '../../../core/reconstruct/beyondEnd.ts';
 import { findRolledBackTail, tailAnswers } from '../../../core/tail.ts';
 import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
+import { encodeAs } from '../../../repository/native/inheritance/author.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { readSpan } from '../client/readSpan.ts';
 import type { Cluster, DataBackup } from '../cluster.ts';
@@ -96,7 +97,7 @@ async function compareObject(
     for (const entry of entries) stored.push(entry);
   if (stored.length === 0) return 'unknown';
   const isWhole = BigInt(stored.length) === object.to - object.from;
-  const encode = () => archive.encodeAs({ logId, logletId: segment.logletId }, object, stored);
+  const encode = () => encodeAs(archive, { logId, logletId: segment.logletId }, object, stored);
   const encoded = isWhole ? await attempt(encode) : undefined;
   if (encoded !== undefined) return isPortError(encoded) ? 'unknown' : 'same';
   const saved = await ignorePortError(() => archive.readObject(logId, segment.logletId, object));

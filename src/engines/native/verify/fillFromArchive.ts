@@ -10,7 +10,7 @@ import { readArchived } from '../../../log/loglets/archive.ts';
 import { readCopy } from '../../../log/loglets/readCopy.ts';
 import { askStates, stopIfFenced } from '../../../log/loglets/stores.ts';
 import { reportDamage } from '../../../repository/checks/knownDamage.ts';
-import type { LogRepairInput } from './repairCopies.ts';
+import type { LogRepairInput } from './repairInput.ts';
 
 /**
  * Fills all planned copies of a restored segment at once, so that each object is downloaded only once. A server that

@@ -1,10 +1,10 @@
-import { holds, positionsIn, type Span, without } from '../../../core/archive.ts';
+import { holds, positionsIn, without } from '../../../core/archive.ts';
 import { type Chain, findSegment } from '../../../core/chain.ts';
 import { omitUndefined, sumBy } from '../../../core/compare.ts';
 import { buildStandIn, type Descriptor } from '../../../core/descriptor.ts';
 import { attempt, DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { Generation } from '../../../core/generation.ts';
-import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
+import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
 import {
   type CopyRepair,
   type Delivery,
@@ -21,10 +21,10 @@ import { storesOf } from '../../../log/loglets/kinds.ts';
 import { readCopy } from '../../../log/loglets/readCopy.ts';
 import { askStates, stopIfFenced } from '../../../log/loglets/stores.ts';
 import type { Refusal } from '../../../log/logServer.ts';
-import type { Pace } from '../../../system/pace.ts';
 import type { Cluster } from '../cluster.ts';
 import { compareCopies } from '../observe/compareCopies.ts';
 import { fillFromArchive, readRestored, toStripe } from './fillFromArchive.ts';
+import type { LogRepairInput } from './repairInput.ts';
 
 /**
  * Fills the new copies on one server. The store tracks its own progress, so an interrupted run resumes where
@@ -224,14 +224,6 @@ function refusalError({ logletId, target }: CopyTask, refusal: Refusal): Error {
     subject: `repair of ${logletId}`,
     message: `${target} ${REFUSED[refusal.code]}`,
   });
-}
-
-export interface LogRepairInput {
-  readonly cluster: Cluster;
-  readonly chain: Chain;
-  readonly pace: Pace;
-  /** Called for each chunk of a restored segment that has been copied. */
-  readonly onRestored?: (logId: LogId, span: Span) => void;
 }
 
 export async function closeCopies({ cluster, chain }: LogRepairInput, segment: SegmentRepair): Promise<void> {

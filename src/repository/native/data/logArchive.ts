@@ -11,7 +11,7 @@ import { sha256InBackground } from '../../../system/hashing.ts';
 import { compressesByDefault } from '../../identity.ts';
 import { listed, type Repository } from '../../repository.ts';
 import { listData } from '../catalogue/listData.ts';
-import type { LogletLocation } from '../inheritance/record.ts';
+import { findAuthor } from '../inheritance/author.ts';
 import type { LogletRef } from '../location.ts';
 import { listBatchedSpans } from '../moments/periods.ts';
 import { groupStored, isCurrent, mergeSpans } from '../moments/stored.ts';
@@ -87,7 +87,7 @@ export class LogArchive {
     this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
     this.#compression = deps.compression;
     this.#substitutes = new Substitutes({
-      findAuthor: (loglet, object) => this.#findAuthor(loglet, object),
+      findAuthor: (loglet, object) => findAuthor(this, loglet, object),
       list: ({ logId, logletId }) => this.objects(logId, logletId),
       read: (loglet, object) => this.#load(loglet, object),
     });
@@ -184,29 +184,6 @@ export class LogArchive {
     return sha256(
       encodeDataObject({ clusterId: this.clusterId, logId, logletId, ...spanOf(entries) }, entries),
     );
-  }
-
-  /** Encodes these entries as this very object. Returns `undefined` if the object holds other entries. */
-  async encodeAs(
-    loglet: LogletRef,
-    object: DataObject,
-    entries: readonly Entry[],
-  ): Promise<Buffer | undefined> {
-    const bytes = encodeDataObject(
-      { ...(await this.#findAuthor(loglet, object)), from: object.from },
-      entries,
-    );
-    return sha256(bytes) === object.sha256 ? bytes : undefined;
-  }
-
-  /** The header of an inherited object names the loglet for which it was first written. */
-  async #findAuthor({ logId, logletId }: LogletRef, object: DataObject): Promise<LogletLocation> {
-    let author = { clusterId: this.clusterId, logId, logletId };
-    for (;;) {
-      const holder = (await this.repository.inheritances?.find(author))?.findHolder(object);
-      if (holder === undefined) return author;
-      author = holder;
-    }
   }
 
   /** Lists and classifies the keys under a log's data prefix. */
@@ -311,7 +288,7 @@ export class LogArchive {
     try {
       const bytes = await expandObject(toBuffer(stored), object.sizeBytes);
       const computed = { sha256: await sha256InBackground(bytes), checksums: isCompressed(stored) };
-      const author = hasHead(bytes, own) ? own : await this.#findAuthor(own, object);
+      const author = hasHead(bytes, own) ? own : await findAuthor(this, own, object);
       return decodeDataObject(bytes, { ...author, ...object }, computed);
     } catch (error) {
       if (!isPortError(error)) throw error;

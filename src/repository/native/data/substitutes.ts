@@ -3,7 +3,7 @@ import { sha256 } from '../../../core/canonical.ts';
 import { smallest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
-import type { LogletLocation } from '../inheritance/record.ts';
+import type { LogletLocation } from '../../../core/inheritance.ts';
 import type { LogletRef } from '../location.ts';
 import { DataObjectBuilder, type DecodedObject, decodeDataObject } from './dataObject.ts';
 

@@ -1,5 +1,6 @@
 import { PortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId, Position } from '../../../core/ids.ts';
+import type { Inheritance } from '../../../core/inheritance.ts';
 import { mayBeRestored, restoredPrefix } from '../../../core/restorePoint.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { endOfPrefix } from '../../keyRange.ts';
@@ -8,7 +9,7 @@ import { unlessSigned } from '../../signed/keyless.ts';
 import { dataPrefix, objectOfKey } from '../data/format.ts';
 import type { ArchiveLocation } from '../moments/periods.ts';
 import { listRecords, type Origin, readOrigin } from '../origins.ts';
-import { type Inheritance, isRecordKey, readInheritance, toLocation, toPrefix } from './record.ts';
+import { isRecordKey, readInheritance, toLocation, toPrefix } from './record.ts';
 
 /** Whether a prune must keep this object, because a restored cluster has inherited it. */
 export type IsInherited = (key: string) => boolean;

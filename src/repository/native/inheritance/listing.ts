@@ -1,8 +1,9 @@
+import type { Inheritance } from '../../../core/inheritance.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import { endOfPrefix, isInRange, type KeyRange } from '../../keyRange.ts';
+import type { Inheritances } from '../../repository.ts';
 import { allDataPrefix, dataPrefix, objectOfKey, objectsStartingIn } from '../data/format.ts';
-import { type Inheritance, isRecordKey, toLocation, toPrefix } from './record.ts';
-import type { Inheritances } from './view.ts';
+import { isRecordKey, toLocation, toPrefix } from './record.ts';
 
 const REQUESTS_AT_A_TIME = 16;
 

@@ -1,62 +1,17 @@
-import { z } from 'zod';
 import type { DataObject } from '../../../core/archive.ts';
-import {
-  clusterIdSchema,
-  digestSchema,
-  type Frozen,
-  logIdSchema,
-  logletIdSchema,
-  spanSchema,
-} from '../../../core/codec/common.ts';
 import { grouped, largest, smallest } from '../../../core/compare.ts';
-import type { ClusterId, LogId, LogletId } from '../../../core/ids.ts';
+import type { ClusterId, LogletId } from '../../../core/ids.ts';
+import {
+  INHERITED_DIGITS,
+  Inheritance,
+  type InheritanceRecord,
+  inheritanceSchema,
+  type LogletLocation,
+} from '../../../core/inheritance.ts';
 import { createObject } from '../../documents.ts';
 import { type Repository, readUnlessNewer } from '../../repository.ts';
 import { logletOfKey, objectsPrefix } from '../data/format.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../snapshots/format.ts';
-
-export interface LogletLocation {
-  readonly clusterId: ClusterId;
-  readonly logId: LogId;
-  readonly logletId: LogletId;
-}
-
-/** The digests only select among the objects of one loglet. A read still checks the whole digest in the name. */
-const DIGITS = 16;
-
-const recordSchema = z.strictObject({
-  schemaVersion: z.literal(1),
-  kind: z.literal('inheritance'),
-  heir: z.strictObject({ clusterId: clusterIdSchema, logId: logIdSchema, logletId: logletIdSchema }),
-  source: clusterIdSchema,
-  loglets: z.array(
-    spanSchema.extend({ logletId: logletIdSchema, objects: z.array(z.string().length(DIGITS)) }),
-  ),
-  digest: digestSchema,
-});
-type InheritanceRecord = Frozen<z.infer<typeof recordSchema>>;
-
-/** The data objects of another cluster that count as the backup of a restored loglet (protocol §10). */
-export class Inheritance {
-  readonly heir: LogletLocation;
-  readonly source: ClusterId;
-  readonly loglets: InheritanceRecord['loglets'];
-  readonly #holders = new Map<string, LogletId>();
-
-  constructor({ heir, source, loglets }: InheritanceRecord) {
-    this.heir = heir;
-    this.source = source;
-    this.loglets = loglets;
-    for (const { logletId, objects } of loglets)
-      for (const digest of objects) this.#holders.set(digest, logletId);
-  }
-
-  /** Returns the loglet from which an object is inherited. That loglet may have inherited it too. */
-  findHolder({ sha256 }: DataObject): LogletLocation | undefined {
-    const logletId = this.#holders.get(sha256.slice(0, DIGITS));
-    return logletId && { clusterId: this.source, logId: this.heir.logId, logletId };
-  }
-}
 
 export function toPrefix({ clusterId, logId, logletId }: LogletLocation): string {
   return objectsPrefix(clusterId, logId, logletId);
@@ -90,7 +45,7 @@ async function readRecord(
   heir: LogletLocation,
 ): Promise<InheritanceRecord | undefined> {
   for (const key of listRecordKeys(heir)) {
-    const found = await readUnlessNewer(repository, key, (bytes) => decodeSigned(recordSchema, bytes));
+    const found = await readUnlessNewer(repository, key, (bytes) => decodeSigned(inheritanceSchema, bytes));
     if (found?.ok && toPrefix(found.value.heir) === toPrefix(heir)) return found.value;
   }
   return undefined;
@@ -107,7 +62,7 @@ export async function writeInheritance(
     logletId,
     from: own.map(({ object }) => object.from).reduce(smallest),
     to: own.map(({ object }) => object.to).reduce(largest),
-    objects: own.map(({ object }) => object.sha256.slice(0, DIGITS)),
+    objects: own.map(({ object }) => object.sha256.slice(0, INHERITED_DIGITS)),
   }));
   const proposed = withDigest({ schemaVersion: 1, kind: 'inheritance', heir, source, loglets });
   let stored: InheritanceRecord | undefined;

@@ -1,22 +1,10 @@
+import type { Inheritance } from '../../../core/inheritance.ts';
 import { mayBeRestored } from '../../../core/restorePoint.ts';
 import { withMethods } from '../../../system/ports.ts';
-import type { Locks, Repository } from '../../repository.ts';
+import type { Inheritances, Locks, Repository } from '../../repository.ts';
 import { objectKey, objectOfKey } from '../data/format.ts';
 import { listWithInherited } from './listing.ts';
-import {
-  type Inheritance,
-  type LogletLocation,
-  listRecordKeys,
-  readInheritance,
-  toLocation,
-  toPrefix,
-} from './record.ts';
-
-export interface Inheritances {
-  /** The repository without the inherited objects. */
-  readonly stored: Repository;
-  find(heir: LogletLocation): Promise<Inheritance | undefined>;
-}
+import { listRecordKeys, readInheritance, toLocation, toPrefix } from './record.ts';
 
 /**
  * Returns a view in which inherited objects also appear among the objects of their heir, for as long as they exist.

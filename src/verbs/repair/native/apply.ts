@@ -29,10 +29,10 @@ import {
   closeCopies,
   deliver,
   giveDescriptor,
-  type LogRepairInput,
   readRemainingWork,
   repairCopy,
 } from '../../../engines/native/verify/repairCopies.ts';
+import type { LogRepairInput } from '../../../engines/native/verify/repairInput.ts';
 import { refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { applier, type Procedure, planner, runSteps, summarized } from '../../../plans/steps.ts';
