@@ -113,7 +113,7 @@ async function measureWork(setting: Setting, count: number, days: number) {
   await refreshCatalogue(archive, { now: Date.now() });
   setting.say(`measuring with ${s3.store.size.toLocaleString('en')} objects`);
   s3.takeCounts();
-  const follower = await startNativeFollower(setting, cluster, `--keep-points-for=${days + 1}d`);
+  const follower = await startNativeFollower(setting, cluster, `--retention=${days + 1}d`);
   const usages = new Map<string, Usage>([
     ["the follower's start", { ...s3.takeCounts(), megabytes: readPeakMegabytes(follower.pid) }],
   ]);

@@ -1,6 +1,6 @@
 schemaVersion: 1
 id: cluster-lost
-title: The whole cluster is lost - restore it from the repository
+title: A new, empty cluster is ready - restore the lost one into it
 symptom: The servers, their disks and the MetaStore are permanently lost. You have the repository and a new, empty cluster.
 severity: planned
 drivers: [native]

@@ -1,4 +1,5 @@
 import type { Command, CommandSpec } from './cli/app.ts';
+import { groupOptions } from './cli/optionGroups.ts';
 import type { Options } from './cli/options.ts';
 import { describeCommand, exitCodesText, GLOBAL_OPTIONS } from './cli/program.ts';
 import { ENVIRONMENT } from './config/config.ts';
@@ -171,11 +172,13 @@ function manPage(commands: readonly CommandSpec[], version: string): string {
 }
 
 function manSection(spec: CommandSpec): string[] {
-  const { path, args = '', options = [], examples = [] } = spec;
+  const { path, args = '', examples = [] } = spec;
   return [
     `.SS ${plain(`vlog-dr ${path} ${args}`.trim())}`,
     plain(describeCommand(spec)),
-    ...items(options),
+    ...groupOptions(spec).flatMap(({ heading, options }) =>
+      heading === undefined ? items(options) : [`.PP\n\\fI${plain(heading)}:\\fR`, ...items(options)],
+    ),
     '.PP\nExamples:\n.RS\n.nf',
     ...examples.map(plain),
     '.fi\n.RE',

@@ -41,7 +41,7 @@ async function run(
 
 async function runCommand(app: App, invocation: Invocation<App>): Promise<ExitCode> {
   const { spec, values } = invocation;
-  const isRecovery = spec.options?.some(([flags]) => flags === '--apply');
+  const isRecovery = !spec.changesOnlyRepository && spec.options?.some(([flags]) => flags === '--apply');
   if (!isRecovery) return await runInvocation(app, invocation);
   const { withUnusableServers } = await import('./verbs/unusableServers.ts');
   // Without --apply, `verify` prints a report instead of a plan, and names the unusable servers itself.

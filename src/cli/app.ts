@@ -5,7 +5,7 @@ import { refusal, usageError } from '../core/errors.ts';
 import type { Room } from '../core/logletState.ts';
 import type { Advice } from '../core/text.ts';
 import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
-import type { ListName, OptionSpec } from './declarations.ts';
+import type { ListName, OptionGroup, OptionSpec } from './declarations.ts';
 import type { Options } from './options.ts';
 
 /** Writes a command's result to stdout. Nothing else is written to stdout. */
@@ -127,12 +127,16 @@ export interface CommandSpec<A = never> {
   /** Complete command lines. The same test requires at least one. */
   readonly examples?: readonly string[];
   readonly options?: readonly OptionSpec[];
+  /** Divides a long list of options by job or engine. */
+  readonly optionGroups?: readonly OptionGroup[];
   /** Options of earlier releases. They are accepted, but left out of the help, the manual and completions. */
   readonly hiddenOptions?: readonly OptionSpec[];
   /** Hides the whole command, in the same way as `hiddenOptions`. */
   readonly hidden?: true;
   /** The command shuts itself down when it is interrupted, so `main` only signals it. */
   readonly endsItself?: true;
+  /** The command's `--apply` changes only the repository, so it is not a recovery of servers. */
+  readonly changesOnlyRepository?: true;
   readonly load: () => Promise<Command<A, never>>;
 }
 

@@ -9,6 +9,9 @@ export type OptionSpec =
   | readonly [flags: string, text: string, engine?: Engine]
   | readonly [flags: string, text: string, repeat: 'repeat', engine?: Engine];
 
+/** A heading in a command's help, with its flags or with the engine whose options it lists. */
+export type OptionGroup = readonly [heading: string, members: readonly string[] | Engine];
+
 export type Engine = 'native' | 'restate';
 
 /** The commands that declare an option. */

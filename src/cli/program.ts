@@ -2,6 +2,8 @@ import { Command, CommanderError, Option, type OutputConfiguration } from 'comma
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError, usageError } from '../core/errors.ts';
 import type { CommandSpec, CommandTable } from './app.ts';
+import type { OptionSpec } from './declarations.ts';
+import { groupOptions } from './optionGroups.ts';
 import { Options, toFlag } from './options.ts';
 import { type KnowsEngine, warnOfOtherEngine } from './otherEngine.ts';
 
@@ -144,14 +146,9 @@ function declare<A>(parent: Command, spec: CommandSpec<A>, found: (invocation: I
   command.summary(spec.summary).description(describeCommand(spec));
   if (spec.examples !== undefined)
     command.addHelpText('after', ['\nExamples:', ...spec.examples].join('\n  '));
-  const { options = [], hiddenOptions = [] } = spec;
-  for (const declared of [...options, ...hiddenOptions]) {
-    const [flags, text, repeat] = declared;
-    const option = new Option(flags, text).hideHelp(hiddenOptions.includes(declared));
-    if (repeat === 'repeat')
-      option.argParser((value: string, all: string[] | undefined) => [...(all ?? []), value]);
-    command.addOption(option);
-  }
+  for (const { heading = 'Options', options } of groupOptions(spec))
+    for (const option of options) command.addOption(createOption(option).helpGroup(`${heading}:`));
+  for (const option of spec.hiddenOptions ?? []) command.addOption(createOption(option).hideHelp());
   command.action(() => {
     const values = command.optsWithGlobals<Record<string, unknown>>();
     // Without this check, `--snapshot "$FILE"` with an empty variable would mean the current directory.
@@ -160,6 +157,13 @@ function declare<A>(parent: Command, spec: CommandSpec<A>, found: (invocation: I
     const args = command.processedArgs.flat().filter((arg): arg is string => typeof arg === 'string');
     found({ spec, args, options: new Options(values), values });
   });
+}
+
+function createOption([flags, text, repeat]: OptionSpec): Option {
+  const option = new Option(flags, text);
+  if (repeat === 'repeat')
+    option.argParser((value: string, all: string[] | undefined) => [...(all ?? []), value]);
+  return option;
 }
 
 /** The summary as a sentence, followed by the description. */

@@ -3,13 +3,15 @@ import type { FollowEvent } from '../engines/common/follow/status.ts';
 import type { App } from '../verbs/app.ts';
 import type { BackupResult } from '../verbs/backup/results.ts';
 import { ignoreFlags } from './ignoredFlags.ts';
+import { renameKeepPointsFor } from './renamedFlags.ts';
 import { mapDocuments, type Wrapper } from './wrapper.ts';
 
 /** The flags and JSON fields that `backup` and `backups list` had in 0.1.0. */
 
 const FOLLOW_FLAGS = ['checkEvery', 'assessEvery', 'metricsPort', 'metricsHost', 'heartbeatUrl'] as const;
 
-export const withEarlierBackup: Wrapper<'backup'> = (current) => async (app, args, given) => {
+export const withEarlierBackup: Wrapper<'backup'> = (current) => async (app, args, options) => {
+  const given = renameKeepPointsFor(options);
   const isFollow = given.flag('follow');
   // Ignore an invalid configuration here. The current command reports it, after checking its own flags.
   const config = await app.anyConfig().catch(() => undefined);

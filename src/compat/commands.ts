@@ -5,8 +5,8 @@ import { OFFER_LOST } from '../guide/earlierPlaybooks.ts';
 import type { App } from '../verbs/app.ts';
 
 /**
- * The commands and flags of earlier releases. They are hidden from the help, and each prints one line about
- * its replacement. Like the main table, this file loads a command's code only when that command runs.
+ * The commands and flags of earlier releases. They are hidden from the help, and most print one line about
+ * their replacement. Like the main table, this file loads a command's code only when that command runs.
  */
 
 interface Extension<Path extends CommandPath> {
@@ -24,9 +24,14 @@ const ASK_FOR_LOST = [
 
 const TWO_PERSON = ['--two-person', 'a second person approves every plan'] as const;
 
+const CONFIRM = ['--confirm', 'the old name of --apply'] as const;
+
 const HIDDEN_OPTIONS = [
+  { path: 'backup', options: [['--keep-points-for <TIME>', 'the old name of --retention']] },
+  { path: 'backups prune', options: [CONFIRM] },
   { path: 'drill run', options: [['--repeat <N>', 'run the drill this many times, with consecutive seeds']] },
   { path: 'guide', options: [TWO_PERSON] },
+  { path: 'keys revoke', options: [CONFIRM] },
   { path: 'playbook report', options: [['--format <FORMAT>', 'md (default) or html']] },
   { path: 'playbook run', options: [TWO_PERSON] },
   {
@@ -47,6 +52,10 @@ const HIDDEN_OPTIONS = [
   { path: 'serve logserver', options: [['--ca <FILE>', 'has no effect']] },
 ] as const;
 
+const confirm = {
+  onlyWith: ['confirm'],
+  load: async () => (await import('./renamedFlags.ts')).withConfirm,
+} as const;
 const planFields = {
   onlyWith: ['json'],
   load: async () => (await import('./planFields.ts')).withPlanFields,
@@ -65,12 +74,14 @@ const EXTENSIONS: { readonly [Path in CommandPath]?: Extension<Path> } = {
   assess: { onlyWith: ['json'], load: async () => (await import('./restate/assess.ts')).withAssessFields },
   backup: { load: async () => (await import('./backup.ts')).withEarlierBackup },
   'backups list': { load: async () => (await import('./backup.ts')).withEarlierList },
+  'backups prune': confirm,
   'drill run': {
     onlyWith: ['repeat', 'report'],
     load: async () => (await import('./drills/repeat.ts')).withRepeatAndRecords,
   },
   'force-new-cluster': planFields,
   guide: twoPerson,
+  'keys revoke': confirm,
   'playbook report': {
     onlyWith: ['format'],
     load: async () => (await import('./reports.ts')).withPlaybookReportFormat,

@@ -17,6 +17,33 @@ export function fitting(playbooks: readonly Playbook[], assessment: Assessment):
     .sort((a, b) => urgency(a, assessment) - urgency(b, assessment));
 }
 
+/**
+ * Returns the playbook for a current finding: the one that `assess` names if it fits, and otherwise the most
+ * urgent recovery that addresses the finding. Throws `E_PLAYBOOK_UNFIT` if there is none.
+ */
+export function chooseForFinding(
+  code: string,
+  playbooks: readonly Playbook[],
+  assessment: Assessment,
+): Playbook {
+  const findings = assessment.findings.filter((finding) => finding.code === code);
+  if (findings.length === 0) throw unfit(`The cluster has no finding ${code}.`, assessment, playbooks);
+  const candidates = fitting(playbooks, assessment);
+  const named = candidates.find(({ id }) => findings.some(({ playbook }) => playbook === id));
+  if (named !== undefined) return named;
+  const recovery = candidates
+    .filter(({ severity }) => severity !== 'planned')
+    .find((playbook) => reasonsFor(playbook, assessment).some((reason) => reason.code === code));
+  if (recovery !== undefined) return recovery;
+  throw unfit(`No playbook for ${code} fits the state of the cluster.`, assessment, playbooks);
+}
+
+/** The codes of the findings that a playbook is meant for. Findings that rule it out are not among them. */
+export function listAddressedCodes({ appliesWhen }: Playbook): string[] {
+  const { not: _, ...isFor } = appliesWhen;
+  return codesIn(isFor);
+}
+
 /** A note describes the chosen design of the cluster, such as a thin margin, and no recovery ends it. */
 function fitsOnlyNotes(playbook: Playbook, assessment: Assessment): boolean {
   const reasons = reasonsFor(playbook, assessment);
@@ -45,9 +72,7 @@ function urgency(playbook: Playbook, assessment: Assessment): number {
  */
 export function comesBefore(first: Playbook, other: Playbook, assessment: Assessment): boolean {
   const now = worstRank(reasonsFor(first, assessment).map(({ code }) => code));
-  // Findings that rule a playbook out do not count as reasons for it.
-  const { not: _, ...isFor } = other.appliesWhen;
-  return first.id !== other.id && now < worstRank(codesIn(isFor));
+  return first.id !== other.id && now < worstRank(listAddressedCodes(other));
 }
 
 const DRIVER = { native: 'native', restate: 'Restate' } as const;

@@ -2,9 +2,11 @@ import { stringify } from 'yaml';
 import type { Command } from '../cli/app.ts';
 import { problemLine } from '../config/problems.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
+import { EXPLAINED } from '../core/findings/finding.ts';
 import { listOf } from '../core/text.ts';
 import type { App } from '../verbs/app.ts';
 import { answersOf } from './ask.ts';
+import { chooseForFinding } from './choose.ts';
 import { createRunner } from './commandRunner.ts';
 import { configIfAny, findPlaybook, loadPlaybooks, readPlaybook, yamlFiles } from './library.ts';
 import { listEvents, Progress } from './progress.ts';
@@ -103,12 +105,16 @@ export const playbookResumeCommand: Command<App, 'playbook resume'> = async (app
 
 /**
  * `playbook run ID`: runs a playbook step by step. Refuses if the playbook does not fit the cluster's state.
+ * ID may be the code of a finding. Codes are in upper case, so they never collide with the id of a playbook.
  */
 export const playbookRunCommand: Command<App, 'playbook run'> = async (app, [id = ''], options) => {
   const known = await loadPlaybooks(app, options);
-  const { playbook } = findPlaybook(known, id);
   const playbooks = known.map((one) => one.playbook);
-  return startPlaybook(app, options, { runner: createRunner(app, options), playbooks, playbook });
+  const runner = createRunner(app, options);
+  const playbook = Object.hasOwn(EXPLAINED, id)
+    ? chooseForFinding(id, playbooks, await runner.observe())
+    : findPlaybook(known, id).playbook;
+  return startPlaybook(app, options, { runner, playbooks, playbook });
 };
 
 /** `playbook show ID`: prints a whole playbook, so that it can be read before it is needed. */

@@ -6,6 +6,7 @@ import type { AnyConfig } from '../config/config.ts';
 import { DrError, ignoreDrError } from '../core/errors.ts';
 import { listOf } from '../core/text.ts';
 import type { App } from '../verbs/app.ts';
+import { listAddressedCodes } from './choose.ts';
 import type { Playbook } from './format.ts';
 import { badFile, type Commands, type Parsed, parsePlaybook } from './parse.ts';
 
@@ -47,6 +48,14 @@ export async function loadPlaybooks(
 export function findPlaybook(known: readonly KnownPlaybook[], id: string): KnownPlaybook {
   const found = known.find(({ playbook }) => playbook.id === id);
   if (found !== undefined) return found;
+  const forFinding = known.filter(({ playbook }) => listAddressedCodes(playbook).includes(id));
+  if (forFinding.length > 0)
+    throw new DrError('E_USAGE', {
+      message:
+        `${id} is a finding. These playbooks address it: ` +
+        `${forFinding.map(({ playbook }) => playbook.id).join(', ')}. Nothing was done.`,
+      hint: 'Name one of them, or let `vlog-dr guide` choose the one that fits the cluster.',
+    });
   throw new DrError('E_USAGE', {
     message:
       `There is no playbook ${id}. ` +

@@ -37,9 +37,11 @@ export const guide = [
     args: '<ID>',
     summary: 'run a playbook step by step',
     description:
+      'ID names a playbook, or a finding of `assess`, which selects the playbook for that finding. ' +
       "Refuses if the playbook does not apply to the cluster's current state. " +
       'Every answer and step is journaled, so an interrupted run can be resumed.',
     examples: [
+      'vlog-dr playbook run CLUSTER_LOST',
       'vlog-dr playbook run metastore-lost --dry-run',
       'vlog-dr playbook run metastore-lost --answers answers.yaml --no-input',
     ],

@@ -10,7 +10,7 @@ import { listed, type Repository, readUnlessNewer } from './repository.ts';
 export const retentionPolicySchema = z.object({
   /** `backup --keep-points`. */
   keepPoints: z.number().int().min(1).exactOptional(),
-  /** `backup --keep-points-for`, in milliseconds. */
+  /** `backup --retention`, in milliseconds. */
   keepPointsForMs: z.number().int().min(1).exactOptional(),
   /** `backups prune --keep`. */
   keepSnapshots: z.number().int().min(1).exactOptional(),

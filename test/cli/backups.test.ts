@@ -28,9 +28,9 @@ test('a repository without snapshots fails verification and has nothing to prune
   expect(verified).toMatchObject({ code: 3, stdout: expect.stringContaining('no snapshot') });
   const other = await run('backups', 'verify', '--log', '7');
   expect(other).toMatchObject({ code: 3, stdout: expect.stringContaining('NO SNAPSHOT') });
-  const pruned = await run('backups', 'prune', '--confirm');
+  const pruned = await run('backups', 'prune', '--apply');
   expect(pruned).toMatchObject({ code: 0, stdout: expect.stringContaining('There is nothing to delete.') });
-  expect(pruned.stdout).not.toContain('--confirm');
+  expect(pruned.stdout).not.toContain('--apply');
 });
 
 test('backups show rejects a malformed snapshot id', async () => {

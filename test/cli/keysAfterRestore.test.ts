@@ -71,7 +71,7 @@ test('revoking a key keeps the backups of the clusters that restores have replac
   await fill(await open(first));
   const next = await keys('rotate');
   await configure({ trusted: [first.key, next.key], file: next.file });
-  await keys('revoke', first.key, '--confirm', '--yes');
+  await keys('revoke', first.key, '--apply', '--yes');
   await expectWholeHistory(await open(next));
 });
 
@@ -79,7 +79,7 @@ test('starting to sign keeps the unsigned backups of the clusters that restores 
   await fill(await open());
   const key = await keys('create');
   await configure({ trusted: [key.key], file: key.file });
-  await keys('revoke', 'unsigned', '--confirm', '--yes');
+  await keys('revoke', 'unsigned', '--apply', '--yes');
   await expectWholeHistory(await open(key));
 });
 
@@ -88,7 +88,7 @@ test('a damaged origin is reported, and does not prevent revoking a key', async 
   await writeFile(join(dir, 'repo/restate-bases/2/origin.json'), '{');
   const key = await keys('create');
   await configure({ trusted: [key.key], file: key.file });
-  const revoked = await keys('revoke', 'unsigned', '--confirm', '--yes');
+  const revoked = await keys('revoke', 'unsigned', '--apply', '--yes');
   expect(revoked.stderr).toContain('restate-bases/2/origin.json');
   expect(await (await open(key)).get(objectOf(2))).toBeDefined();
 });

@@ -1,7 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { groupOptions } from '../../src/cli/optionGroups.ts';
+import { findEngine } from '../../src/cli/otherEngine.ts';
 import { COMMAND_TABLE } from '../../src/commands.ts';
 import { openApiDocument } from '../../src/log/server/http/openapi.ts';
+import { readCommands } from '../compat/support/surface.ts';
 import { runMain } from '../support/inProcess.ts';
 import { problemOf } from '../support/printed.ts';
 import { alarmsPage } from '../support/reference/alarms.ts';
@@ -74,3 +77,31 @@ test("the help and the man page show a command's description and examples, and t
   expect(list).toContain('permanently delete');
   expect(list).not.toContain('--apply');
 });
+
+test('the help, the man page and the reference list options under the heading of their job', async () => {
+  const heading = 'Native: the past of one log';
+  expect((await runMain(['restore', '--help'])).stdout).toContain(`${heading}:\n  --as <NEW_LOG>`);
+  expect((await runMain(['completion', 'man'])).stdout).toContain(`${heading}:\\fR\n.TP\n\\fB\\-\\-as `);
+  expect(commandsPage()).toContain(`**${heading}**\n\n- \`--as <NEW_LOG>\``);
+});
+
+const grouped = documented.filter(({ optionGroups }) => optionGroups !== undefined);
+
+test.each(grouped)('the groups of $path name its own flags, under the right engine', (spec) => {
+  const listed = spec.optionGroups.flatMap(([, members]) => (Array.isArray(members) ? members : []));
+  expect(spec.options.map(([flags]) => flags.split(' ')[0])).toEqual(expect.arrayContaining(listed));
+  // These commands create a cluster or a configuration, and check their flags against `--driver`.
+  if (/^(init|sandbox)/.test(spec.path)) return;
+  for (const { heading = '', options } of groupOptions(spec)) {
+    const engine = /^(native|restate)/.exec(heading.toLowerCase())?.[0];
+    if (engine !== undefined) expect(options.filter((one) => findEngine(one) !== engine)).toEqual([]);
+  }
+});
+
+test.each(grouped)(
+  'the record of a release includes the grouped flags of $path',
+  async ({ path, options }) => {
+    const recorded = await readCommands({ must: (_, args) => runMain(args) }, path.split(' '));
+    expect(Object.values(recorded).flat().sort()).toEqual(options.map(([flags]) => flags).sort());
+  },
+);

@@ -61,6 +61,6 @@ export class KeyRing {
   }
 
   #revoke(key: string) {
-    return this.#cli.must(0, 'keys', 'revoke', key, '--confirm', '--yes');
+    return this.#cli.must(0, 'keys', 'revoke', key, '--apply', '--yes');
   }
 }

@@ -139,7 +139,7 @@ export class FollowerRetention {
   #announce(before: FollowerPolicy, after: FollowerPolicy): void {
     const { reporter, pointsEveryMs } = this.#deps;
     const missing = [
-      ...(after.keepPointsForMs === undefined ? ['--keep-points-for'] : []),
+      ...(after.keepPointsForMs === undefined ? ['--retention'] : []),
       ...(after.keepPoints === undefined && pointsEveryMs !== undefined ? ['--keep-points'] : []),
     ];
     const isShorter = (['keepPoints', 'keepPointsForMs'] as const).some(
@@ -175,7 +175,7 @@ async function listRetentionOwners(repository: Repository, cluster: string): Pro
 /** Formats a follower's retention as the options that set it. */
 export function describeRetention({ keepPoints, keepPointsForMs }: FollowerPolicy): string {
   return [
-    ...(keepPointsForMs === undefined ? [] : [`--keep-points-for ${formatDuration(keepPointsForMs)}`]),
+    ...(keepPointsForMs === undefined ? [] : [`--retention ${formatDuration(keepPointsForMs)}`]),
     ...(keepPoints === undefined ? [] : [`--keep-points ${keepPoints}`]),
   ].join(' ');
 }

@@ -41,7 +41,7 @@ const OF_FOLLOW = [
   'webhookFile',
   'restorePoints',
   'keepPoints',
-  'keepPointsFor',
+  'retention',
   'verifyEvery',
   'verifyBudget',
   'testRestore',

@@ -68,14 +68,14 @@ function parseRequest(options: Options<'backup'>, hasCheck: boolean): FollowRequ
   if (hasCheck && testEveryMs === undefined)
     throw usageError('--test-restore-check requires --test-restore.');
   const keepPoints = options.count('keepPoints', 1);
-  const keepPointsForMs = options.duration('keepPointsFor');
+  const keepPointsForMs = options.duration('retention');
   const hasData = options.flag('data');
   if (
     pointsEveryMs === undefined &&
     (keepPoints !== undefined || (keepPointsForMs !== undefined && !hasData))
   )
     throw usageError(
-      '--keep-points and --keep-points-for require --restore-points. The latter also applies to --data.',
+      '--keep-points and --retention require --restore-points. The latter also applies to --data.',
     );
   return {
     options: omitUndefined({

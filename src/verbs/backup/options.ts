@@ -4,8 +4,7 @@ export const backup = [
     summary: 'save every chain to the repository, once or continuously',
     description:
       "Writes a snapshot of each log's chain. With --data, it also saves the entries. " +
-      'With --follow, it keeps running and saves every new version; ' +
-      'the options from --check-every on apply only to --follow.',
+      'With --follow, it keeps running and saves every new version.',
     examples: ['vlog-dr backup --data', 'vlog-dr backup --follow --data --metrics-port 9464'],
     options: [
       ['--log <LOG>', 'back up only this log; may be repeated', 'repeat', 'native'],
@@ -30,9 +29,8 @@ export const backup = [
       ['--restore-points <TIME>', 'create a restore point at this interval, such as 15m, 2h or 1d'],
       ['--keep-points <N>', 'keep the newest N unnamed restore points (default: as stored, else 100)'],
       [
-        '--keep-points-for <TIME>',
-        'also keep all restore points and archived moments younger than this (default: ' +
-          'as stored, else 1d)',
+        '--retention <TIME>',
+        'keep all restore points and archived moments younger than this (default: ' + 'as stored, else 1d)',
       ],
       [
         '--verify-every <TIME>',
@@ -49,6 +47,24 @@ export const backup = [
       ],
     ],
     endsItself: true,
+    optionGroups: [
+      [
+        'Monitoring, with --follow',
+        [
+          '--check-every',
+          '--assess-every',
+          '--metrics-port',
+          '--metrics-host',
+          '--heartbeat-url',
+          '--webhook-file',
+        ],
+      ],
+      ['Restore points and retention, with --follow', ['--restore-points', '--keep-points', '--retention']],
+      [
+        'Checks of the backups, with --follow',
+        ['--verify-every', '--verify-budget', '--test-restore', '--test-restore-check'],
+      ],
+    ],
     load: async () => (await import('./command.ts')).backupCommand,
   },
 ] as const;

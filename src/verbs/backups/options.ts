@@ -65,7 +65,7 @@ export const backups = [
     path: 'backups prune',
     summary: 'delete old backups',
     description:
-      'Lists the snapshots that would be deleted, and deletes them only with --confirm. ' +
+      'Lists the snapshots that would be deleted, and deletes them only with --apply. ' +
       'The newest snapshot of a log is never deleted, and neither is data that a restore point of the ' +
       'current cluster needs. On a native cluster, --data also deletes expired moments. With --older-than, ' +
       'it deletes the restore points and entries of a cluster that was replaced before then. ' +
@@ -75,13 +75,14 @@ export const backups = [
       'and the branches that a restore has replaced are pruned too. Without --keep and --older-than, ' +
       'it deletes nothing that the stored retention keeps. Ages are counted back from the newest backup. ' +
       'If damage makes it skip something, it says so and exits with 3.',
-    examples: ['vlog-dr backups prune --keep 20 --older-than 30 --confirm'],
+    examples: ['vlog-dr backups prune --keep 20 --older-than 30 --apply'],
     options: [
       ['--keep <N>', 'the number of snapshots to keep for each log (default: 100, or more if stored)'],
       ['--older-than <DAYS>', 'delete only backups older than this'],
       ['--data', 'also delete expired moments, and the entries that no remaining backup needs', 'native'],
-      ['--confirm', 'delete them'],
+      ['--apply', 'delete them'],
     ],
+    changesOnlyRepository: true,
     load: async () => (await import('./prune.ts')).backupsPruneCommand,
   },
 ] as const;

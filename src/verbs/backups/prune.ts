@@ -37,7 +37,7 @@ import type { App } from '../app.ts';
 import { branchesText, countedFromText } from './text.ts';
 
 /**
- * `backups prune`: deletes old snapshots, but never the newest of a log. Without `--confirm` it only lists
+ * `backups prune`: deletes old snapshots, but never the newest of a log. Without `--apply` it only lists
  * them.
  */
 export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _, options) => {
@@ -83,7 +83,7 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   const snapshots = sumBy(plan.logs, (log) => log.delete.length);
   const objects = sumBy(plan.logs, (log) => log.data?.length ?? 0);
   const count = snapshots + objects + ofArchive.length + ofSources;
-  const isConfirmed = options.flag('confirm') && count > 0;
+  const isConfirmed = options.flag('apply') && count > 0;
   const summary = listOf(
     plural(snapshots, 'snapshot'),
     objects > 0 && plural(objects, 'data object'),
@@ -92,7 +92,7 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   ).join(' and ');
   if (isConfirmed)
     await confirmApply(app, connection.config.cluster, `${summary} will be permanently deleted.`);
-  if (options.flag('confirm')) await retention.store();
+  if (options.flag('apply')) await retention.store();
   const reasons = plan.logs.flatMap(({ logId, skipped, dataSkipped }) => [
     ...(skipped === undefined ? [] : [`SKIPPED log ${logId}: ${skipped}`]),
     ...(dataSkipped === undefined ? [] : [`SKIPPED the entries of log ${logId}: ${dataSkipped}`]),
@@ -134,7 +134,7 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
         ...(result.applied ? [] : [message]),
       ].join('\n');
     },
-    result.applied || count === 0 ? undefined : sameCommand(app.typed, '--confirm'),
+    result.applied || count === 0 ? undefined : sameCommand(app.typed, '--apply'),
   );
   return reasons.length === 0 ? EXIT.done : EXIT.attention;
 };
@@ -173,10 +173,10 @@ async function pruneRestate(
   const found = await findBranches(deps, current);
   const planned = prune.branches.map(listPrunedKeys);
   const isEmpty = planned.flat().length === 0;
-  const applied = options.flag('confirm') && !isEmpty;
+  const applied = options.flag('apply') && !isEmpty;
   const summary = summarize(prune.branches.map(({ plan }) => plan));
   if (applied) await confirmApply(app, connection.config.cluster, `${summary} will be deleted permanently.`);
-  if (options.flag('confirm')) await retention.store();
+  if (options.flag('apply')) await retention.store();
   const deleted = applied ? await applyBranchesPrune(prune) : planned;
   const branches = found.map(({ fingerprint, report }) => {
     const index = prune.branches.findIndex(({ archive }) => archive.fingerprint === fingerprint);
@@ -217,7 +217,7 @@ async function pruneRestate(
         ...(retention.keepMs > 0 ? countedFromText(prune.countedFrom, now) : []),
         isEmpty ? emptyOutcome : outcome,
       ].join('\n'),
-    applied || isEmpty ? undefined : sameCommand(app.typed, '--confirm'),
+    applied || isEmpty ? undefined : sameCommand(app.typed, '--apply'),
   );
   return prune.skipped.length === 0 ? EXIT.done : EXIT.attention;
 }

@@ -1,4 +1,5 @@
 import { PLAN_OPTIONS } from '../../cli/app.ts';
+import { BY_ENGINE } from '../../cli/optionGroups.ts';
 
 export const forceNewCluster = [
   {
@@ -36,21 +37,12 @@ export const forceNewCluster = [
       ['--from-data-dir <DIR...>', 'data directories of dead LogServers; they are only read'],
       [
         '--replication <COPIES>',
-        'Restate: the replication of logs that no register describes, such as "{node: 2}"',
+        'the replication of logs that no register describes, such as "{node: 2}"',
         'restate',
       ],
-      [
-        '--features <LIST>',
-        'Restate: the features of the cluster, or `none`, if no register survives',
-        'restate',
-      ],
-      ['--partitions <N>', 'Restate: the number of partitions, if no register survives', 'restate'],
-      [
-        '--node <NAME=ID>',
-        'Restate: the id of a node, if no surviving data contains it',
-        'repeat',
-        'restate',
-      ],
+      ['--features <LIST>', 'the features of the cluster, or `none`, if no register survives', 'restate'],
+      ['--partitions <N>', 'the number of partitions, if no register survives', 'restate'],
+      ['--node <NAME=ID>', 'the id of a node, if no surviving data contains it', 'repeat', 'restate'],
       [
         '--check-entries <SECONDS>',
         'how long each server checks its entries for damage (default: 10; 0 skips the check)',
@@ -71,6 +63,7 @@ export const forceNewCluster = [
       ],
       ...PLAN_OPTIONS,
     ],
+    optionGroups: BY_ENGINE,
     load: async () => (await import('./command.ts')).forceNewClusterCommand,
   },
 ] as const;

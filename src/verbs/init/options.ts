@@ -25,7 +25,7 @@ export const init = [
         'the address of any LogServer, or of any Restate node (port 5122); with --from-repository, ' +
           'of all new Restate nodes, separated by commas',
       ],
-      ['--etcd <URL>', 'Restate: an address of the etcd that holds its metadata; may be repeated', 'repeat'],
+      ['--etcd <URL>', 'an address of the etcd that holds its metadata; may be repeated', 'repeat'],
       ['--kubernetes <NAMESPACE>', 'discover the Restate pods in NAMESPACE, or in NAMESPACE/STATEFULSET'],
       ['--kube-context <NAME>', 'with --kubernetes: the kubeconfig context (default: the current one)'],
       ['--server <ID=URL>', 'the address of a LogServer; may be repeated', 'repeat'],
@@ -41,13 +41,9 @@ export const init = [
         'repeat',
       ],
       ['--ca-file <FILE>', 'the CA certificates with which to verify the servers'],
-      ['--cert-file <FILE>', 'Restate: the client certificate'],
-      ['--key-file <FILE>', 'Restate: the private key of the client certificate'],
-      [
-        '--dial <ADVERTISED=URL>',
-        'Restate: the address to dial for an advertised one; may be repeated',
-        'repeat',
-      ],
+      ['--cert-file <FILE>', 'the client certificate'],
+      ['--key-file <FILE>', 'the private key of the client certificate'],
+      ['--dial <ADVERTISED=URL>', 'the address to dial for an advertised one; may be repeated', 'repeat'],
       ['--name <NAME>', 'the name of the cluster'],
       ['--from-repository <URL>', 'recover the configuration that was last backed up to this repository'],
       [
@@ -60,9 +56,26 @@ export const init = [
       ['--repo-region <REGION>', 'the region of the bucket'],
       [
         '--partition-snapshots <URL>',
-        "Restate: the nodes' snapshot destination; --repo-endpoint and --repo-region apply to it too",
+        "the nodes' snapshot destination; --repo-endpoint and --repo-region apply to it too",
       ],
       ['--out <FILE>', 'the file to write (default: that of --config, or vlog-dr.yaml)'],
+    ],
+    optionGroups: [
+      ['Native clusters', ['--server', '--new', '--location']],
+      [
+        'Restate clusters',
+        [
+          '--etcd',
+          '--kubernetes',
+          '--kube-context',
+          '--cert-file',
+          '--key-file',
+          '--dial',
+          '--partition-snapshots',
+        ],
+      ],
+      ['Recovering a configuration', ['--from-repository', '--cluster-id']],
+      ['Access to the repository', ['--repo-key', '--repo-identity', '--repo-endpoint', '--repo-region']],
     ],
     load: async () => (await import('./command.ts')).initCommand,
   },

@@ -39,7 +39,7 @@ export const keysCreateCommand: Command<App, 'keys create'> = async (app, _, opt
     ...draftKeys({ trusted: [key], file: configured }, { isNew: true }),
     '',
     'From then on, only signed objects are trusted. ' +
-      'To keep existing backups, run `vlog-dr keys revoke unsigned --confirm`.',
+      'To keep existing backups, run `vlog-dr keys revoke unsigned --apply`.',
     'Run it again when the last machine has the key, and every follower and client has been restarted.',
   ]);
 };
@@ -52,7 +52,7 @@ export const keysRotateCommand: Command<App, 'keys rotate'> = async (app, _, opt
   if (trusted === undefined)
     throw usageError('The configuration has no key. Use `vlog-dr keys create` to create the first one.');
   const { key, file, configured } = await makeKey(app, options);
-  const old = trusted.map((one) => `  \`vlog-dr keys revoke ${one} --confirm\``);
+  const old = trusted.map((one) => `  \`vlog-dr keys revoke ${one} --apply\``);
   return print(app, { key, file }, [
     `Wrote the next private key to ${file}. Follow these steps in order:`,
     `1. Add '${key}' to \`repository.keys.trusted\` on every machine.`,

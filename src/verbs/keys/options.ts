@@ -41,12 +41,13 @@ export const keys = [
     description:
       "Writes a signed list of the key's existing objects, " +
       'so that they stay trusted after you remove the key from the configuration. KEY is a public key, ' +
-      'or `unsigned` for the backups from before signing. Nothing is written without --confirm.',
-    examples: ['vlog-dr keys revoke unsigned --confirm'],
+      'or `unsigned` for the backups from before signing. Nothing is written without --apply.',
+    examples: ['vlog-dr keys revoke unsigned --apply'],
     options: [
       ['--stored-before <TIME>', 'keep only objects stored before this time, such as the time of a theft'],
-      ['--confirm', 'write the list'],
+      ['--apply', 'write the list'],
     ],
+    changesOnlyRepository: true,
     load: async () => (await import('./revoke.ts')).keysRevokeCommand,
   },
 ] as const;

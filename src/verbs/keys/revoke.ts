@@ -32,7 +32,7 @@ export const keysRevokeCommand: Command<App, 'keys revoke'> = async (app, [revok
   const before = storedBefore(app, options);
   const { objects, unused } = await listRetained(signers, revoked, before);
   const kept = Object.keys(objects).length;
-  const applied = options.flag('confirm') && kept > 0;
+  const applied = options.flag('apply') && kept > 0;
   if (applied) {
     const { cluster } = await app.anyConfig();
     await confirmApply(
@@ -81,7 +81,7 @@ function nameOf(revoked: string): string {
 }
 
 function nextStep({ revoked, kept, applied }: KeysRevoked, typed: Typed | undefined): Advice | undefined {
-  if (!applied) return kept === 0 ? undefined : sameCommand(typed, '--confirm');
+  if (!applied) return kept === 0 ? undefined : sameCommand(typed, '--apply');
   return revoked === UNSIGNED
     ? undefined
     : `remove ${revoked} from \`repository.keys.trusted\` on every machine`;

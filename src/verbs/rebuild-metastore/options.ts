@@ -1,4 +1,5 @@
 import { PLAN_OPTIONS } from '../../cli/app.ts';
+import { BY_ENGINE } from '../../cli/optionGroups.ts';
 
 export const rebuildMetastore = [
   {
@@ -30,32 +31,19 @@ export const rebuildMetastore = [
       ['--into <URL|DIR>', 'write to this MetaStore instead of the configured one', 'native'],
       [
         '--replication <COPIES>',
-        'Restate: the replication of logs that no register describes, such as "{node: 2}"',
+        'the replication of logs that no register describes, such as "{node: 2}"',
         'restate',
       ],
-      [
-        '--features <LIST>',
-        'Restate: the features of the cluster, or `none`, if no register survives',
-        'restate',
-      ],
-      ['--partitions <N>', 'Restate: the number of partitions, if no register survives', 'restate'],
-      [
-        '--without-silent',
-        'Restate: continue without the unreachable nodes, if most nodes are lost',
-        'restate',
-      ],
+      ['--features <LIST>', 'the features of the cluster, or `none`, if no register survives', 'restate'],
+      ['--partitions <N>', 'the number of partitions, if no register survives', 'restate'],
+      ['--without-silent', 'continue without the unreachable nodes, if most nodes are lost', 'restate'],
       [
         '--lost <NODE>',
-        'Restate: declare a node permanently lost, and give up the records that only it held',
+        'declare a node permanently lost, and give up the records that only it held',
         'repeat',
         'restate',
       ],
-      [
-        '--node <NAME=ID>',
-        'Restate: the id of a node, if no surviving data contains it',
-        'repeat',
-        'restate',
-      ],
+      ['--node <NAME=ID>', 'the id of a node, if no surviving data contains it', 'repeat', 'restate'],
       [
         '--check-entries <SECONDS>',
         'how long each server checks its entries for damage (default: 10; 0 skips the check)',
@@ -84,6 +72,7 @@ export const rebuildMetastore = [
       ],
       ...PLAN_OPTIONS,
     ],
+    optionGroups: BY_ENGINE,
     load: async () => (await import('./command.ts')).rebuildMetastoreCommand,
   },
 ] as const;

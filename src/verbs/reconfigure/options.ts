@@ -1,4 +1,5 @@
 import { PLAN_OPTIONS } from '../../cli/app.ts';
+import { BY_ENGINE } from '../../cli/optionGroups.ts';
 
 export const reconfigure = [
   {
@@ -26,13 +27,10 @@ export const reconfigure = [
         'native',
       ],
       ['--nodeset-size <N>', 'the number of servers to choose', 'native'],
-      [
-        '--replication <COPIES>',
-        'Restate: the replication of the new segment, such as "{node: 2}"',
-        'restate',
-      ],
+      ['--replication <COPIES>', 'the replication of the new segment, such as "{node: 2}"', 'restate'],
       ...PLAN_OPTIONS,
     ],
+    optionGroups: BY_ENGINE,
     load: async () => (await import('./command.ts')).reconfigureCommand,
   },
 ] as const;

@@ -1,4 +1,5 @@
 import { PLAN_OPTIONS } from '../../cli/app.ts';
+import { BY_ENGINE } from '../../cli/optionGroups.ts';
 
 export const repair = [
   {
@@ -18,43 +19,39 @@ export const repair = [
       ],
       [
         '--replication <COPIES>',
-        'Restate: the replication of logs and partitions, such as "{node: 2}" (default: ' +
+        'the replication of logs and partitions, such as "{node: 2}" (default: ' +
           'the most that the cluster has had or its nodes ask for)',
         'restate',
       ],
       [
         '--remove <A,…>',
-        'Restate: remove these nodes from the cluster; running nodes are drained and stopped first',
+        'remove these nodes from the cluster; running nodes are drained and stopped first',
         'repeat',
         'restate',
       ],
       [
         '--rejoin <A,…>',
-        'Restate: let these stopped nodes join again under their names, with empty directories',
+        'let these stopped nodes join again under their names, with empty directories',
         'repeat',
         'restate',
       ],
       [
         '--readmit <A,…>',
-        'Restate: start these nodes with their own data, after they were wrongly marked as having lost it',
+        'start these nodes with their own data, after they were wrongly marked as having lost it',
         'repeat',
         'restate',
       ],
-      [
-        '--restart <A,…>',
-        'Restate: restart these nodes, such as after freeing a full disk',
-        'repeat',
-        'restate',
-      ],
+      ['--restart <A,…>', 'restart these nodes, such as after freeing a full disk', 'repeat', 'restate'],
       [
         '--reset-partitions <A,…>',
-        "Restate: rebuild these nodes' partition stores from snapshots and logs",
+        "rebuild these nodes' partition stores from snapshots and logs",
         'repeat',
         'restate',
       ],
       ['--bandwidth <MIB>', 'copy at most this many MiB per second, or at a rate such as 50MB/s', 'native'],
       ...PLAN_OPTIONS,
     ],
+    optionGroups: BY_ENGINE,
     load: async () => (await import('./command.ts')).repairCommand,
   },
 ] as const;

@@ -26,18 +26,18 @@ export const restore = [
       ['--to <POINT>', '`latest`, the name or id of a restore point, or a time such as "10 minutes ago"'],
       [
         '--nearest-proven',
-        'Restate: restore the latest cut up to that time that is proven consistent',
+        'restore the latest cut up to that time that is proven consistent; also with --service',
         'restate',
       ],
       [
         '--accept-unproven <WHAT>',
-        'Restate: `cluster` accepts a cut that relies on the clocks of the old nodes',
+        '`cluster` accepts a cut that relies on the clocks of the old nodes',
         'repeat',
         'restate',
       ],
       [
         '--from <SOURCE>',
-        'the id of the native cluster whose history is restored; ' +
+        'the id of the native cluster whose history is restored, also with --as; ' +
           'on Restate, `repository` or `volumes` (default: the repository if the nodes are empty)',
       ],
       [
@@ -62,21 +62,26 @@ export const restore = [
       ],
       [
         '--accept-running <FINGERPRINT>',
-        'Restate: restore although this related cluster may still be running, or may be production',
+        'restore although this related cluster may still be running, or may be production',
         'repeat',
         'restate',
       ],
       [
         '--producers-stopped',
-        'Restate: confirm that the clients of the ingestion API are stopped until you rewind them',
+        'confirm that the clients of the ingestion API are stopped until you rewind them',
         'restate',
       ],
       [
         '--resume-subscriptions',
-        'Restate: resume the paused Kafka subscriptions, once their consumer groups are rewound',
+        'resume the paused Kafka subscriptions, once their consumer groups are rewound',
         'restate',
       ],
-      ['--lost <NODE>', 'Restate: a node for which there is no volume copy', 'repeat', 'restate'],
+      [
+        '--lost <NODE>',
+        'when restoring onto volumes: a node for which there is no volume copy',
+        'repeat',
+        'restate',
+      ],
       [
         '--accept-loss <LOG>',
         'give up entries of this log that are not in the repository either; with --to, also select a later moment in which it is incomplete',
@@ -84,6 +89,34 @@ export const restore = [
       ],
       ...OBJECT_OPTIONS,
       ...PLAN_OPTIONS,
+    ],
+    optionGroups: [
+      ['A whole cluster, with --to', ['--from', '--as-copy']],
+      ['Native: a whole cluster', ['--append-first', '--abandon']],
+      ['Native: the past of one log', ['--as']],
+      [
+        'Restate: a whole cluster',
+        ['--nearest-proven', '--accept-unproven', '--accept-running', '--producers-stopped', '--lost'],
+      ],
+      ['Restate: a staging copy', ['--map-deployment', '--map-kafka']],
+      ['Restate: after the restore of a cluster', ['--resume-subscriptions']],
+      [
+        'Restate: single objects in the running cluster',
+        [
+          '--service',
+          '--key',
+          '--keys-from',
+          '--scope',
+          '--handler',
+          '--deployment',
+          '--damaged-until',
+          '--undo',
+          '--skip-changed',
+          '--accept-overwrite',
+          '--show-values',
+          '--wait',
+        ],
+      ],
     ],
     load: async () => (await import('./command.ts')).restoreCommand,
   },

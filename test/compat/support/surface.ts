@@ -33,9 +33,9 @@ export type Shapes = Record<string, Shape>;
 export async function readCommands(build: Build, path: string[] = []): Promise<Surface['commands']> {
   const { stdout } = await build.must([0], [...path, '--help']);
   const section = (title: string) => new RegExp(`^${title}:\n((?: .*\n)+)`, 'm').exec(stdout)?.[1] ?? '';
-  const flags = [...section('Options').matchAll(/^ {2}(--[a-z-]+(?: [<[]\S+[>\]])?)/gm)].map(
-    ([, one]) => one ?? '',
-  );
+  // A command may list its options under several headings.
+  const ownHelp = stdout.replace(section('Global Options'), '');
+  const flags = [...ownHelp.matchAll(/^ {2}(--[a-z-]+(?: [<[]\S+[>\]])?)/gm)].map(([, one]) => one ?? '');
   // The program's own help lists the commands under one heading for each task. Earlier releases had a single
   // heading.
   const listed = path.length === 0 ? stdout.replace(section('Options'), '') : section('Commands');

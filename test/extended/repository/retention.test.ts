@@ -32,7 +32,7 @@ describeWith('s3', 'a repository with retention', () => {
     await run('backup', '--config', file);
     await run('reconfigure', '1', '--apply', '--yes', '--config', file);
     await run('backup', '--config', file);
-    const pruned = await run('backups', 'prune', '--keep', '1', '--confirm', '--yes', '--config', file);
+    const pruned = await run('backups', 'prune', '--keep', '1', '--apply', '--yes', '--config', file);
     expect(pruned.logs).toMatchObject([{ deleted: [] }]);
     expect(pruned.logs[0].kept).toBeGreaterThan(1);
     const listed = await run('backups', 'list', '--config', file);

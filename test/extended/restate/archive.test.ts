@@ -128,7 +128,7 @@ test.runIf(hasSnapshots)(
     const list = (): Promise<{ archive: ArchiveReport }> => sandbox.cli.json(0, 'backups', 'list');
     expect((await list()).archive.restorable).toMatchObject([{ history: 1 }, { history: 2 }]);
 
-    await sandbox.cli.json(0, 'backups', 'prune', '--older-than', '0', '--confirm', '--yes');
+    await sandbox.cli.json(0, 'backups', 'prune', '--older-than', '0', '--apply', '--yes');
     expect((await list()).archive).toMatchObject({
       histories: [{ number: 2 }],
       restorable: [{ history: 2 }],

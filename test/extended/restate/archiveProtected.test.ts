@@ -61,7 +61,7 @@ test.runIf(needs('s3'))('a prune leaves locked objects alone instead of failing'
   // The point's base and the new register set supersede those of the follower.
   await cli.must(0, 'restore-point', 'create', ...config);
   await cli.must(0, 'backup', '--data', ...config);
-  const prune = ['backups', 'prune', '--keep', '1', '--older-than', '0', '--confirm', '--yes', ...config];
+  const prune = ['backups', 'prune', '--keep', '1', '--older-than', '0', '--apply', '--yes', ...config];
   expect(await cli.json(0, ...prune)).toMatchObject({ restate: { deleted: [] } });
   await cli.json(0, 'backups', 'verify', '--data', ...config);
 });

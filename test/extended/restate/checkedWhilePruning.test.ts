@@ -18,7 +18,7 @@ async function followWhilePruning(cli: CliSandbox, pointFlags: readonly string[]
   const [config, root] = [cli.file('encrypted.yaml'), cli.file('encrypted')];
   const repository = { url: `file://${root}`, keys };
   await writeFile(config, stringify({ ...parse(await cli.text('vlog-dr.yaml')), repository }));
-  const schedule = ['--restore-points', '3s', '--keep-points', '2', '--keep-points-for', '4s'];
+  const schedule = ['--restore-points', '3s', '--keep-points', '2', '--retention', '4s'];
   const pruning = new DataFollowerProcess(config, ...CHECK_EVERYTHING, ...schedule);
   onTestFinished(async () => void (await pruning.stop('SIGKILL')));
   for (let count = 1; count <= 8; count += 1) await pruning.until('restorePoint', count);

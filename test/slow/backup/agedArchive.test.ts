@@ -52,7 +52,7 @@ test('an old signed and encrypted archive is catalogued, repaired, merged and pr
 
   for (const name of await listObjects()) await utimes(join(dir, name), 1, 1);
   await sandbox.here(0, ['backups', 'verify']);
-  await sandbox.here(0, ['backups', 'prune', '--data', '--confirm', '--yes']);
+  await sandbox.here(0, ['backups', 'prune', '--data', '--apply', '--yes']);
   expect(await countFrom(1)).toBe(0);
   await sandbox.here(0, ['backups', 'verify', '--data']);
   const { logs } = await sandbox.hereJson(0, 'backups', 'test-restore', '--point', 'latest');

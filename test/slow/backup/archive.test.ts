@@ -37,7 +37,7 @@ test('the commands for backups cover the signed and encrypted archive of a kille
     { from: '0', end: '3' },
   ]);
   expect(await restore('--point', empty)).toMatchObject([{ end: '0' }, { end: '0' }]);
-  await sandbox.here(0, ['backups', 'prune', '--data', '--keep', '1', '--confirm', '--yes']);
+  await sandbox.here(0, ['backups', 'prune', '--data', '--keep', '1', '--apply', '--yes']);
   expect(await sandbox.here(0, ['backups', 'verify', '--data'])).toContain('Restorable: any moment from');
   await sandbox.here(0, ['backup', '--data', '--stop-following']);
   await sandbox.here(0, ['log', 'append', '2'], 'd\n');

@@ -37,12 +37,12 @@ const prune = (code: number, ...flags: string[]) =>
   sandbox.json<BackupsPruneResult>(code, 'backups', 'prune', ...flags);
 
 test('a restarted follower uses the stored retention, and an option shortens it', async () => {
-  expect(await follow(2, '--keep-points', '1', '--keep-points-for', '30d')).toEqual([]);
+  expect(await follow(2, '--keep-points', '1', '--retention', '30d')).toEqual([]);
   expect(await follow(1)).toEqual([]);
   expect(await sandbox.json(0, 'backups', 'list')).toMatchObject({
     retention: { keepPoints: 1, keepPointsForMs: 30 * DAY },
   });
-  expect(await follow(2, '--keep-points-for', '1s')).not.toEqual([]);
+  expect(await follow(2, '--retention', '1s')).not.toEqual([]);
 });
 
 test('a prune on a machine whose clock is a year ahead deletes nothing extra', async () => {
@@ -55,7 +55,7 @@ test('a prune on a machine whose clock is a year ahead deletes nothing extra', a
 });
 
 test('a confirmed prune stores its options', async () => {
-  await prune(0, '--keep', '500', '--confirm', '--yes');
+  await prune(0, '--keep', '500', '--apply', '--yes');
   expect(await sandbox.json(0, 'backups', 'list')).toMatchObject({ retention: { keepSnapshots: 500 } });
 });
 
@@ -67,7 +67,7 @@ test('a prune says that it skips the entries while a restore point is damaged, a
 test('a prune says that it skips a log with a damaged snapshot, prunes the others, and exits with 3', async () => {
   await writeFile(join(`${sandbox.dir}.repo`, (await findKeys('/logs/2/')).at(-1) ?? ''), '{');
   const before = await findKeys('/logs/1/');
-  const { stdout } = await sandbox.must(3, 'backups', 'prune', '--keep', '1', '--confirm', '--yes');
+  const { stdout } = await sandbox.must(3, 'backups', 'prune', '--keep', '1', '--apply', '--yes');
   expect(stdout).toMatch(/SKIPPED log 2: .* is damaged/);
   expect((await findKeys('/logs/1/')).length).toBeLessThan(before.length);
 });

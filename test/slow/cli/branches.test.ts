@@ -68,9 +68,9 @@ test('backups verify reports damage in the replaced branch', async () => {
 });
 
 test('backups prune deletes the replaced branch only when an option expires it', async () => {
-  await backups('8', 'prune', '--confirm', '--yes');
+  await backups('8', 'prune', '--apply', '--yes');
   expect(await first.baseTimes()).toEqual([15, 45, 75]);
-  expect(await backups('8', 'prune', '--keep', '1', '--confirm', '--yes', '--json')).toMatchObject({
+  expect(await backups('8', 'prune', '--keep', '1', '--apply', '--yes', '--json')).toMatchObject({
     code: 0,
   });
   expect(await keysWith(first.repository, '/7/')).toEqual([]);

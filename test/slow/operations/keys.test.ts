@@ -60,14 +60,14 @@ test('keeps existing backups valid when a signing key is added and rotated, and 
   await configure({ trusted: [first.key], file: first.file });
   expect(await run(3, 'list')).toMatchObject({ isSigned: true, kept: 0 });
   expect(await run(0, 'revoke', 'unsigned')).toMatchObject({ applied: false, unused: [] });
-  const { kept } = await run(0, 'revoke', 'unsigned', '--confirm', '--yes');
+  const { kept } = await run(0, 'revoke', 'unsigned', '--apply', '--yes');
   expect(kept).toBeGreaterThan(5);
   expect(await run(0, 'list')).toMatchObject({ kept, unused: [] });
   await sandbox.must(0, 'sandbox', 'load', '--entries', '10', '--reconfigure-every', '5');
 
   const next = (await run(0, 'rotate')) as unknown as Made;
   await configure({ trusted: [first.key, next.key], file: next.file });
-  await run(0, 'revoke', first.key, '--confirm', '--yes');
+  await run(0, 'revoke', first.key, '--apply', '--yes');
   await configure({ trusted: [next.key], file: next.file });
   expect(await run(0, 'list')).toMatchObject({ keys: [{ key: next.key, role: 'writes' }], unused: [] });
   expect(await sandbox.json(0, 'backups', 'verify', '--data')).toMatchObject({ ok: true });

@@ -22,7 +22,7 @@ test('appends and backups work before the history is copied, and survive new key
 
   const { key, file } = await sandbox.json(0, 'keys', 'create');
   await lab.configure((config) => Object.assign(config.repository, { keys: { trusted: [key], file } }));
-  await lab.must('keys revoke unsigned --confirm --yes');
+  await lab.must('keys revoke unsigned --apply --yes');
   await backUpAndLose();
   await sandbox.must(0, 'restore', '--to', 'latest', '--append-first', '--apply', '--yes');
   expect(await lab.listObjects(/\.entries/)).toHaveLength(2);

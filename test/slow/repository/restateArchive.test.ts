@@ -132,7 +132,7 @@ describe.each<Protection>(['plain', 'signed', 'encrypted'])(
       for (const text of ['old', 'recent']) await bases.writeChunk(Buffer.from(text), sha256(text));
       const old = bases.chunkKey(sha256('old'));
       await utimes(await stored.findFile(old), 1, 1);
-      const { restate } = await stored.run('backups', 'prune', '--confirm', '--yes');
+      const { restate } = await stored.run('backups', 'prune', '--apply', '--yes');
       expect(restate.deleted.filter((key: string) => key.endsWith('.chunk'))).toEqual([old]);
       expect(await stored.findFile(old)).toBe('');
     });

@@ -86,7 +86,7 @@ describeWith('s3', 'without any copy of a volume', () => {
     expect(await cli.json(0, 'backups', 'verify', '--data')).toMatchObject({
       restate: { branches: [{ state: 'replaced', restorePoints: 1 }, { state: 'current' }] },
     });
-    await cli.must(0, 'backups', 'prune', '--keep', '1', '--confirm', '--yes');
+    await cli.must(0, 'backups', 'prune', '--keep', '1', '--apply', '--yes');
     await cli.must(0, 'restore-point', 'verify', 'p');
 
     // At a minute for each record, a few payments exceed the objective.

@@ -1,5 +1,6 @@
 import type { CommandSpec } from '../../../src/cli/app.ts';
 import type { OptionSpec } from '../../../src/cli/declarations.ts';
+import { groupOptions } from '../../../src/cli/optionGroups.ts';
 import { describeCommand, GLOBAL_OPTIONS } from '../../../src/cli/program.ts';
 import { COMMAND_TABLE } from '../../../src/commands.ts';
 import { anchor, code, codeBlock, list, page } from './markdown.ts';
@@ -54,6 +55,14 @@ function findSharedOptions(): Map<string, string> {
   return shared;
 }
 
+function listOptions(options: readonly OptionSpec[], isShared: (option: OptionSpec) => boolean): string {
+  const sharedFlags = options.filter(isShared).map(([flags]) => code(flags));
+  return list([
+    ...options.filter((option) => !isShared(option)).map(describeOption),
+    ...(sharedFlags.length > 0 ? [`[Shared](#shared-options): ${sharedFlags.join(', ')}`] : []),
+  ]);
+}
+
 function section(spec: CommandSpec, shared: ReadonlyMap<string, string>): string[] {
   const { path, args, options = [], examples = [] } = spec;
   const isShared = (option: OptionSpec) => shared.get(option[0]) === describeOption(option);
@@ -63,9 +72,9 @@ function section(spec: CommandSpec, shared: ReadonlyMap<string, string>): string
     `## ${path}`,
     args ? `Usage: ${code(`${path} ${args}`)}` : '',
     sharedFlags.includes(code('--apply')) ? description.replace(PLAN_ONLY, '') : description,
-    list([
-      ...options.filter((option) => !isShared(option)).map(describeOption),
-      ...(sharedFlags.length > 0 ? [`[Shared](#shared-options): ${sharedFlags.join(', ')}`] : []),
+    ...groupOptions(spec).flatMap((group) => [
+      group.heading === undefined ? '' : `**${group.heading}**`,
+      listOptions(group.options, isShared),
     ]),
     codeBlock('shell', examples),
   ];

@@ -24,7 +24,7 @@ const APPLICATION = new URL('./application.mjs', import.meta.url).pathname;
 const APPLY = ['--apply', '--yes'];
 const FOLLOW = [
   ...['backup', '--follow', '--data', '--metrics-port', '0', '--assess-every', '20', '--verify-every', '4s'],
-  ...['--restore-points', '15s', '--keep-points', '3', '--keep-points-for', '30s', '--test-restore', '5m'],
+  ...['--restore-points', '15s', '--keep-points', '3', '--retention', '30s', '--test-restore', '5m'],
 ];
 const PRUNE_EVERY_MS = 30_000;
 /** Until etcd has a leader again, the registers cannot be read. */
@@ -166,7 +166,7 @@ export class NativeSite implements SoakSite {
     if (!(await this.#follower.isHealthy())) return 'the follower is unhealthy';
     if (Date.now() - this.#prunedAt < PRUNE_EVERY_MS) return undefined;
     this.#prunedAt = Date.now();
-    await this.#cli.must(0, 'backups', 'prune', '--keep', '5', '--data', '--confirm', '--yes');
+    await this.#cli.must(0, 'backups', 'prune', '--keep', '5', '--data', '--apply', '--yes');
     return undefined;
   }
 

@@ -16,7 +16,7 @@ import { Watched } from './watched.ts';
 const APPLY = ['--apply', '--yes'];
 const FOLLOW = [
   ...['backup', '--follow', '--data', '--metrics-port', '0', '--assess-every', '20', '--verify-every', '8s'],
-  ...['--restore-points', '30s', '--keep-points', '2', '--keep-points-for', '1m', '--test-restore', '7m'],
+  ...['--restore-points', '30s', '--keep-points', '2', '--retention', '1m', '--test-restore', '7m'],
 ];
 const REPLICATE = ['standby', 'follow', '--metrics-port', '0', '--trim-every', '40s'];
 const PAY_EVERY_MS = 1_000;

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { DrError } from '../../../src/core/errors.ts';
 import type { Assessment } from '../../../src/core/findings/assessment.ts';
 import type { FindingCode } from '../../../src/core/findings/finding.ts';
-import { assertFits, fitting } from '../../../src/guide/choose.ts';
+import { assertFits, chooseForFinding, fitting } from '../../../src/guide/choose.ts';
 import { unmet } from '../../../src/guide/conditions.ts';
 import { summarize } from '../../../src/guide/summary.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
@@ -142,5 +142,34 @@ describe('the summary of the situation', () => {
     expect(told.wrong).toBe('The metadata store is gone.');
     expect(told.works).toBe('Log 1 takes no appends.');
     expect(told.doNot).toContain('`restatectl provision`');
+  });
+});
+
+describe('the playbook chosen for the code of a finding', () => {
+  const choose = (code: FindingCode, state: Assessment) => chooseForFinding(code, playbooks, state).id;
+
+  it('depends on the engine and on the state of the cluster', () => {
+    expect(choose('CLUSTER_LOST', seen(['CLUSTER_LOST']))).toBe('all-disks-lost');
+    expect(choose('CLUSTER_LOST', assessment({ findings: ['CLUSTER_LOST'] }))).toBe('restate-all-disks-lost');
+    const lost = { health: 'lost', findings: ['METASTORE_LOST'] } as const;
+    expect(choose('METASTORE_LOST', assessment(lost))).toBe('restate-metadata-lost');
+    expect(choose('METASTORE_LOST', assessment({ ...lost, kind: 'etcd' }))).toBe('restate-etcd-lost');
+  });
+
+  it('is refused if the finding is absent, or if another finding rules the playbook out', () => {
+    expect(() => choose('CLUSTER_LOST', seen([]))).toThrow('has no finding CLUSTER_LOST');
+    expect(() => choose('CLUSTER_LOST', seen(['CLUSTER_LOST', 'FORK']))).toThrow('No playbook for');
+  });
+
+  it('is a planned restore only if the finding names it', () => {
+    const down = assessment({
+      health: 'lost',
+      findings: ['METASTORE_UNREACHABLE', 'SERVER_UNREACHABLE'],
+      joined: 0,
+    });
+    expect(() => choose('SERVER_UNREACHABLE', down)).toThrow('No playbook for');
+    const empty = seen(['RESTORE_AVAILABLE']);
+    const findings = empty.findings.map((finding) => ({ ...finding, playbook: 'cluster-lost' }));
+    expect(choose('RESTORE_AVAILABLE', { ...empty, findings })).toBe('cluster-lost');
   });
 });

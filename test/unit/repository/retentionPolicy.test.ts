@@ -54,7 +54,7 @@ test('older backups without a stored retention are all kept until an option sets
     const follower = startFollower(sample, options, 9 * DAY);
     expect(await follower.read()).toMatchObject({ keepMs: Infinity });
     expect(await follower.read()).toMatchObject({ keepMs: Infinity });
-    expect(follower.warnings).toEqual([expect.stringContaining('--keep-points-for')]);
+    expect(follower.warnings).toEqual([expect.stringContaining('--retention')]);
   }
   expect(await startFollower(sample, { keepPointsForMs: DAY }, 9 * DAY).read()).toMatchObject({
     keepMs: DAY,

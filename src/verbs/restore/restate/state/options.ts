@@ -2,7 +2,7 @@
 export const OBJECT_OPTIONS = [
   [
     '--service <NAME>',
-    'Restate: restore the state of this virtual object or workflow in the running cluster',
+    'restore the state of this virtual object or workflow in the running cluster',
     'restate',
   ],
   ['--key <KEY>', 'with --service: restore only this object', 'repeat', 'restate'],
@@ -24,7 +24,7 @@ export const OBJECT_OPTIONS = [
     'restate',
   ],
   ['--damaged-until <MOMENT>', 'with --service: the damage was done up to this time', 'restate'],
-  ['--undo <RUN_ID>', 'Restate: put back the values that an earlier restore of objects replaced', 'restate'],
+  ['--undo <RUN_ID>', 'put back the values that an earlier restore of objects replaced', 'restate'],
   ['--skip-changed', 'leave the objects that have other changes than the damage as they are', 'restate'],
   [
     '--accept-overwrite <KEY>',
