@@ -7,7 +7,7 @@ import { applicationResultSchema } from '../../src/core/restate/application/appl
 import { type Chains, NODES, type Segment } from '../../src/core/restate/values.ts';
 import { RestateClient } from '../../src/engines/restate/client/client.ts';
 import { decodeNodes } from '../../src/engines/restate/format/decode.ts';
-import { METADATA_DIRECTORY } from '../../src/engines/restate/nodes/local.ts';
+import { METADATA_DIRECTORY } from '../../src/engines/restate/nodes/dataLayout.ts';
 import { GrpcRestateCluster } from '../../src/engines/restate/restateCluster.ts';
 import { type CheckResult, checkBank } from '../../src/lab/sandbox/restate/bank/check.ts';
 import { Bank } from '../../src/lab/sandbox/restate/bank/client.ts';

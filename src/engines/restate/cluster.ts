@@ -300,7 +300,7 @@ export interface NodeControl {
    * no records beyond the persisted tail.
    */
   stop(node: NodeLocation, how: 'in order' | 'at once'): Promise<void>;
-  /** Copies the stopped node's part of the built-in store, then moves it aside. Returns its new location. */
+  /** Moves the stopped node's part of the built-in store aside. Returns its new location. */
   setMetadataAside(node: NodeLocation, runId: string): Promise<string>;
   /**
    * Moves the state of the stopped node's partitions aside, so that it is rebuilt from their logs. Deletes

@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, TestRunner, test } fr
 import { parse } from 'yaml';
 import { commandsFor } from '../../../src/engines/hosts/printedCommands.ts';
 import { RestateClient } from '../../../src/engines/restate/client/client.ts';
-import { METADATA_DIRECTORY } from '../../../src/engines/restate/nodes/local.ts';
+import { METADATA_DIRECTORY } from '../../../src/engines/restate/nodes/dataLayout.ts';
 import { HttpApi } from '../../../src/lab/sandbox/restate/http.ts';
 import { type CliOptions, type CliResult, runCli } from '../../support/cli.ts';
 import { describeWith } from '../../support/programs.ts';

@@ -5,7 +5,7 @@ import { parse } from 'yaml';
 import { withheld } from '../../../src/core/restate/rebuild/atPoint.ts';
 import { CHAINS, SCHEMA } from '../../../src/core/restate/values.ts';
 import { emptySchema, SERVICE_CODECS } from '../../../src/engines/restate/format/schemaRegister.ts';
-import { METADATA_DIRECTORY } from '../../../src/engines/restate/nodes/local.ts';
+import { METADATA_DIRECTORY } from '../../../src/engines/restate/nodes/dataLayout.ts';
 import { skipWrites } from '../etcdSkippedWrites.ts';
 import { eventually } from '../restate.ts';
 import type { RestateCase, RestateLab } from './restateLab.ts';

@@ -7,6 +7,8 @@ import { isFileError } from '../../../system/durableFile.ts';
 
 export const CLUSTER_MARK = '.cluster-marker';
 export const LOG_STORE = 'log-store';
+/** The subdirectory that holds a node's part of the built-in metadata store. */
+export const METADATA_DIRECTORY = 'replicated-metadata-server';
 
 /**
  * The state of all partitions is in `db`, or with `worker.use-multi-db-layout` that of each one in `db-N`.
@@ -111,23 +113,6 @@ export async function findSeparateWal(nodeDir: string): Promise<string | undefin
     ? directory
     : undefined;
 }
-
-/** The files of a write-ahead log. Their directory may also hold others, such as `lost+found`. */
-export const WAL_FILE = /^\d+\.log$/;
-
-/**
- * Shell commands for the node's directory that rename the files of a separate write-ahead log to
- * `NAME.$run.old`. RocksDB refuses to create a database next to such files. The log's location is recorded
- * only in the log-store, so they must run before that is moved. A directory with a `CURRENT` file is a
- * database of its own, such as the original of a copied node.
- */
-export const SET_WAL_ASIDE = [
-  `options=$(ls ${LOG_STORE} 2>/dev/null | grep "^OPTIONS-[0-9]*$" | sort -t- -k2 -n | tail -n 1)`,
-  `wal=$([ -z "$options" ] || sed -n "s|^ *wal_dir=/|/|p" "${LOG_STORE}/$options")`,
-  '[ -z "$wal" ] || [ -e "$wal/CURRENT" ] || for f in "$wal"/[0-9]*.log; do old=$f.$run.old; ' +
-    'while [ -e "$old" ]; do old=$old.old; done; [ ! -e "$f" ] || mv "$f" "$old" || exit; done',
-  '[ ! -d "$wal" ] || sync "$wal" 2>/dev/null || sync',
-].join('; ');
 
 async function readOptions(database: string): Promise<string | undefined> {
   const newest = (await listOrEmpty(database))

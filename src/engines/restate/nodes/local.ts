@@ -1,26 +1,18 @@
-import { cp, mkdir, realpath, rename, rm } from 'node:fs/promises';
+import { realpath } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { DrError, PortError } from '../../../core/errors.ts';
-import { exists, syncDirectory } from '../../../system/durableFile.ts';
 import { LocalProcesses } from '../../../system/localProcesses.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { isProgram, programInPath } from '../../../system/processes.ts';
 import { pollUntil } from '../../../system/retry.ts';
+import { requireSuccess, runProgram } from '../../hosts/program.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
-import {
-  findSeparateWal,
-  listOrEmpty,
-  listPartitionStores,
-  nodeDirectory,
-  ownDirectory,
-  WAL_FILE,
-} from './dataLayout.ts';
+import { nodeDirectory, ownDirectory } from './dataLayout.ts';
 import { connectTo, findLockHolder } from './localEvidence.ts';
 import { readMarker } from './marker.ts';
+import * as scripts from './scripts.ts';
 
-/** The subdirectory that holds a node's part of the built-in metadata store. */
-export const METADATA_DIRECTORY = 'replicated-metadata-server';
 const STARTING = { forMs: 60_000, everyMs: 20 };
 const GRACE_MS = 15_000;
 
@@ -60,47 +52,17 @@ export class LocalNodeControl implements NodeControl {
       });
   }
 
-  /**
-   *   1. Copy the directory, and give the copy its final name only when it is complete.
-   *   2. Delete the original. A crash in between leaves a complete copy, and the next run resumes at this
-   *      step.
-   */
   async setMetadataAside(node: NodeLocation, runId: string): Promise<string> {
-    const metadata = join(await nodeDirectory(dataDirOf(node), node.name), METADATA_DIRECTORY);
-    const aside = `${metadata}.${runId}.old`;
-    if (!(await exists(metadata))) return aside;
-    if (!(await exists(aside))) {
-      await rm(`${aside}.part`, { recursive: true, force: true });
-      await cp(metadata, `${aside}.part`, { recursive: true });
-      await rename(`${aside}.part`, aside);
-      await syncDirectory(dirname(aside));
-    }
-    await rm(metadata, { recursive: true });
-    await syncDirectory(dirname(metadata));
-    return aside;
+    return await scripts.setMetadataAside(runLocally, await findDirectory(node), runId);
   }
 
   async setPartitionsAside(node: NodeLocation, runId: string): Promise<void> {
-    const nodeDir = await nodeDirectory(dataDirOf(node), node.name);
-    for (const store of await listPartitionStores(nodeDir)) {
-      const aside = `${store}.${runId}.old`;
-      if (!(await exists(aside))) await rename(store, aside);
-    }
-    await syncDirectory(nodeDir);
+    await scripts.setPartitionsAside(runLocally, await findDirectory(node), runId);
   }
 
   async setDataAside(node: NodeLocation, runId: string): Promise<void> {
-    const nodeDir = ownDirectory(dataDirOf(node), node.name);
-    const names = (await listOrEmpty(nodeDir)).filter(
-      (name) => !name.endsWith('.old') && name !== 'lost+found',
-    );
-    if (names.length === 0) return;
-    await setWalAside(nodeDir, runId);
-    const aside = join(nodeDir, `data.${runId}.old`);
-    await mkdir(aside, { recursive: true });
-    for (const name of names) await rename(join(nodeDir, name), join(aside, name));
-    await syncDirectory(aside);
-    await syncDirectory(nodeDir);
+    const dataDir = ownDirectory(dataDirOf(node), node.name);
+    await scripts.setDataAside(runLocally, { dataDir, name: node.name }, runId);
   }
 
   async start(node: NodeLocation): Promise<void> {
@@ -126,17 +88,13 @@ export class LocalNodeControl implements NodeControl {
   }
 }
 
-/** Does on this machine what `SET_WAL_ASIDE` does on others. */
-async function setWalAside(nodeDir: string, runId: string): Promise<void> {
-  const wal = await findSeparateWal(nodeDir);
-  if (wal === undefined || (await exists(join(wal, 'CURRENT')))) return;
-  const names = (await listOrEmpty(wal)).filter((name) => WAL_FILE.test(name));
-  for (const name of names) {
-    let aside = join(wal, `${name}.${runId}.old`);
-    while (await exists(aside)) aside += '.old';
-    await rename(join(wal, name), aside);
-  }
-  if (names.length > 0) await syncDirectory(wal);
+async function runLocally(script: string): Promise<string> {
+  return requireSuccess('sh', await runProgram(['sh', '-c', script]));
+}
+
+async function findDirectory(node: NodeLocation): Promise<scripts.RemoteDirectory> {
+  const dataDir = await nodeDirectory(dataDirOf(node), node.name);
+  return { dataDir, name: basename(dataDir) };
 }
 
 function dataDirOf({ name, dataDir }: NodeLocation): string {

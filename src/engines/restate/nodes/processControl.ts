@@ -6,10 +6,10 @@ import type { Runtime } from '../../../system/ports.ts';
 import { commandsFor, type HostCommands } from '../../hosts/printedCommands.ts';
 import { waitFor } from '../../hosts/wait.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
-import { CLUSTER_MARK, ownDirectory, PARTITION_STORE_PATTERNS, SET_WAL_ASIDE } from './dataLayout.ts';
-import { METADATA_DIRECTORY } from './local.ts';
+import { METADATA_DIRECTORY, ownDirectory } from './dataLayout.ts';
 import { readMarker } from './marker.ts';
 import type { NodeWatch } from './nodeWatch.ts';
+import { moveAllData, moveMetadata, movePartitions } from './setAside.ts';
 
 /** An operator needs time to read the instructions and reach the hosts. */
 const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };
@@ -51,24 +51,18 @@ export class OperatorNodeControl implements NodeControl {
 
   async setMetadataAside(node: NodeLocation, runId: string): Promise<string> {
     const aside = `${METADATA_DIRECTORY}.${runId}.old`;
-    const script = `{ [ ! -e ${METADATA_DIRECTORY} ] || [ -e ${aside} ] || mv ${METADATA_DIRECTORY} ${aside}; }`;
+    const script = `{ ${moveMetadata({ runId, newData: 'leave' })}; }`;
     return join(this.#setAside(node, script, 'its copy of the metadata store'), aside);
   }
 
   async setPartitionsAside(node: NodeLocation, runId: string): Promise<void> {
-    const move = `[ ! -e "$d" ] || [ -e "$d.${runId}.old" ] || mv "$d" "$d.${runId}.old" || exit`;
+    const loop = movePartitions({ runId, newData: 'leave' });
     // Use `sh`, which keeps a pattern that matches nothing. zsh would fail on it.
-    const loop = `for d in ${PARTITION_STORE_PATTERNS}; do case "$d" in *.old) ;; *) ${move};; esac; done`;
     this.#setAside(node, shellText(['sh', '-c', loop]), 'its partition state');
   }
 
   async setDataAside(node: NodeLocation, runId: string): Promise<void> {
-    const [aside, partial] = [`data.${runId}.old`, `data.${runId}.partial.old`];
-    const move = `[ ! -e "$d" ] || mv "$d" ${partial}/ || exit`;
-    const loop = `for d in * ${CLUSTER_MARK}; do case "$d" in *.old|lost+found) ;; *) ${move};; esac; done`;
-    // If the operator runs the script twice, it must finish an interrupted move, but leave the new node's
-    // data.
-    const script = `[ ! -e ${aside} ] || exit 0; run=${runId}; ${SET_WAL_ASIDE}; mkdir -p ${partial} && ${loop} && mv ${partial} ${aside}`;
+    const script = moveAllData({ runId, newData: 'leave' });
     this.#setAside(node, shellText(['sh', '-c', script]), 'all its old data');
   }
 

@@ -7,16 +7,16 @@ import type { OfflineMarker } from '../../../core/restate/evidence.ts';
 import {
   CLUSTER_MARK,
   LOG_STORE,
+  METADATA_DIRECTORY,
   ownDirectory,
   PARTITION_STORE_PATTERNS,
-  SET_WAL_ASIDE,
 } from './dataLayout.ts';
-import { METADATA_DIRECTORY } from './local.ts';
 import { readMarker } from './marker.ts';
+import { moveAllData, moveMetadata, movePartitions } from './setAside.ts';
 
 /**
- * The POSIX shell scripts that read and change a node's directory on another machine. Names and paths enter
- * them only as quoted variable assignments.
+ * The POSIX shell scripts that read and change a node's directory on this machine or another. Names and paths
+ * enter them only as quoted words.
  */
 
 export type RunScript = (script: string) => Promise<string>;
@@ -30,12 +30,7 @@ export interface RemoteDirectory {
 const FUNCTIONS = `
 is_node() { [ -e "$1/${CLUSTER_MARK}" ] || [ -e "$1/${LOG_STORE}" ]; }
 enter() { if is_node "$given"; then cd "$given"; else cd "$own"; fi; }
-flush() { sync . 2>/dev/null || sync; }
-move_aside() {
-  aside="$1.$run.old"; n=1
-  while [ -e "$aside" ]; do n=$((n + 1)); aside="$1.$run.$n.old"; done
-  mv "$1" "$aside"
-}`;
+flush() { sync . "$@" 2>/dev/null || sync; }`;
 
 const DONE = 'vlog-dr done';
 
@@ -60,7 +55,7 @@ export async function setMetadataAside(
   node: RemoteDirectory,
   runId: string,
 ): Promise<string> {
-  const body = `enter; [ ! -e ${METADATA_DIRECTORY} ] || move_aside ${METADATA_DIRECTORY}; flush`;
+  const body = `enter; ${moveMetadata({ runId, newData: 'move' })}; flush`;
   await runIn(run, node, body, runId);
   return posix.join(ownDirectory(node.dataDir, node.name), `${METADATA_DIRECTORY}.${runId}.old`);
 }
@@ -70,11 +65,7 @@ export async function setPartitionsAside(
   node: RemoteDirectory,
   runId: string,
 ): Promise<void> {
-  const body = `enter
-for d in ${PARTITION_STORE_PATTERNS}; do
-  case "$d" in *.old) ;; *) [ ! -e "$d" ] || move_aside "$d" ;; esac
-done
-flush`;
+  const body = `enter; ${movePartitions({ runId, newData: 'move' })}; flush`;
   await runIn(run, node, body, runId);
 }
 
@@ -84,14 +75,8 @@ flush`;
 export async function setDataAside(run: RunScript, node: RemoteDirectory, runId: string): Promise<void> {
   const body = `if is_node "$given" || [ -e "$own" ]; then
   enter
-  ${SET_WAL_ASIDE}
-  for d in * .[!.]*; do
-    case "$d" in *.old | lost+found) continue ;; esac
-    [ -e "$d" ] || [ -L "$d" ] || continue
-    mkdir -p "data.$run.old"
-    if [ -e "data.$run.old/$d" ]; then move_aside "./$d"; else mv "./$d" "data.$run.old/"; fi
-  done
-  flush
+  ${moveAllData({ runId, newData: 'move' })}
+  [ ! -d "data.$run.old" ] || flush "data.$run.old"
 fi`;
   await runIn(run, node, body, runId);
 }

@@ -2,7 +2,7 @@ import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
 import { usageError } from '../../../core/errors.ts';
-import { METADATA_DIRECTORY } from '../../../engines/restate/nodes/local.ts';
+import { METADATA_DIRECTORY } from '../../../engines/restate/nodes/dataLayout.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { freePorts } from '../../../system/network.ts';
 import type { Clock } from '../../../system/ports.ts';

@@ -1,8 +1,10 @@
 import { execFileSync } from 'node:child_process';
-import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
 import { LocalNodeControl } from '../../../../src/engines/restate/nodes/local.ts';
 import { readMarker } from '../../../../src/engines/restate/nodes/marker.ts';
 import { OperatorNodeControl } from '../../../../src/engines/restate/nodes/processControl.ts';
@@ -138,4 +140,47 @@ test.each(RUNNERS)('%s leaves the log of the node from which a directory was cop
   });
   await open().setDataAside({ name: 'n2', address: 'http://n2', dataDir: dir }, 'RUN');
   expect((await readdir(join(dir, 'n1/log-store'))).sort()).toEqual(['000004.log', 'CURRENT']);
+});
+
+const MOVES = [
+  ['setMetadataAside', 'replicated-metadata-server/file'],
+  ['setPartitionsAside', 'db/file'],
+  ['setDataAside', '.cluster-marker'],
+  ['setDataAside', 'log-store/file'],
+] as const;
+
+/** Sets a file aside, writes it again as a restarted node would, and repeats the move in the same run. */
+async function moveTwice(control: NodeControl, method: (typeof MOVES)[number][0], file: string) {
+  await mkdir(join(dir, 'n2/log-store'), { recursive: true });
+  for (const text of ['first', 'second']) {
+    await write({ [`n2/${file}`]: text });
+    await control[method]({ name: 'n2', address: 'http://n2', dataDir: dir }, 'RUN');
+  }
+}
+
+async function readAllFiles(): Promise<string[]> {
+  const entries = await readdir(dir, { recursive: true, withFileTypes: true });
+  const paths = entries.filter((entry) => entry.isFile()).map((file) => join(file.parentPath, file.name));
+  return (await Promise.all(paths.map((path) => readFile(path, 'utf8')))).sort();
+}
+
+const [[, openLocal], [, openPrinted]] = RUNNERS;
+
+test.each(MOVES)('%s moves %s to a free name if the target exists', async (method, file) => {
+  await moveTwice(openLocal(), method, file);
+  expect(await readAllFiles()).toEqual(['first', 'second']);
+  expect(existsSync(join(dir, 'n2', file))).toBe(false);
+});
+
+test.each(MOVES)('the printed command of %s leaves a new %s if it is pasted again', async (method, file) => {
+  await moveTwice(openPrinted(), method, file);
+  expect(await readAllFiles()).toEqual(['first', 'second']);
+  expect(await readFile(join(dir, 'n2', file), 'utf8')).toBe('second');
+});
+
+test('the printed command overwrites nothing when it finishes an interrupted move', async () => {
+  await write({ 'n2/data.RUN.partial.old/.cluster-marker': 'first', 'n2/.cluster-marker': 'second' });
+  await openPrinted().setDataAside({ name: 'n2', address: 'http://n2', dataDir: dir }, 'RUN');
+  expect(await readAllFiles()).toEqual(['first', 'second']);
+  expect(existsSync(join(dir, 'n2/.cluster-marker'))).toBe(false);
 });
