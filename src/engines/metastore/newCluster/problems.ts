@@ -13,14 +13,19 @@ export function describeHostProblems(made: NewMetaStore): string[] {
     ...hostStates.map((host) => describeRisk(made, host)),
     ...hostStates.map((host) => describeUnchanged(made, host)),
     ...describeUnconfigured(made),
-    ...survivors.map(
-      ({ name, otherKeys, isNotRestored }) =>
-        isNotRestored &&
-        `${name} holds ${plural(otherKeys, 'key')} of other applications, but is not restored, because the ` +
-          `MetaStore has other data. To restore it instead, stop all members and add ` +
-          `\`${shellText(['--replace', made.members.map((member) => member.name).join(',')])}\`.`,
-    ),
+    ...survivors.filter(({ isNotRestored }) => isNotRestored).map((one) => describeNotRestored(made, one)),
     postponed.length > 0 && describePostponed(postponed),
+  );
+}
+
+function describeNotRestored(
+  { members }: NewMetaStore,
+  { name, otherKeys }: NewMetaStore['survivors'][number],
+): string {
+  const replaceAll = shellText(['--replace', members.map((member) => member.name).join(',')]);
+  return (
+    `${name} holds ${plural(otherKeys, 'key')} of other applications, but is not restored, because the ` +
+    `MetaStore has other data. To restore it instead, stop all members and add \`${replaceAll}\`.`
   );
 }
 
@@ -35,9 +40,10 @@ export function describePostponed(names: readonly string[]): string {
 export function listUninspected({ hostStates = [], hosts = [] }: NewMetaStore): string[] {
   const isUnchecked = (name: string) =>
     hosts.some((host) => host.name === name && host.state === 'unchecked');
-  return hostStates.flatMap(({ name, state, oldData }) =>
-    state === 'not inspected' && oldData === 'unexpected' && isUnchecked(name) ? name : [],
-  );
+  return hostStates
+    .filter(({ state, oldData }) => state === 'not inspected' && oldData === 'unexpected')
+    .map(({ name }) => name)
+    .filter(isUnchecked);
 }
 
 function askForData(made: NewMetaStore): string | undefined {
@@ -53,7 +59,9 @@ function askForData(made: NewMetaStore): string | undefined {
 
 /** The copies that the operator may have, if the plan has found no data on the members' hosts. */
 export function listMissingCopies(made: NewMetaStore, isRefilled = false): MissingInput[] {
-  if ((made.start !== 'empty' && !isRefilled) || made.hosts === undefined) return [];
+  const lacksOldData = made.start === 'empty' || isRefilled;
+  if (!lacksOldData) return [];
+  if (made.hosts === undefined) return [];
   const ifOmitted = 'Without a copy, the data of other applications is lost.';
   return listOf(
     listUninspected(made).length > 0 && {
@@ -92,26 +100,66 @@ function describeRisk(made: NewMetaStore, host: PlannedHost): string | undefined
   }
 }
 
-function describeUnchanged(made: NewMetaStore, { name, state, oldData, isListed }: PlannedHost) {
+/** Why a plan leaves a host as it is, although the operator may expect a change. */
+type UnchangedReason =
+  | 'still serves'
+  | 'uncontrolled'
+  | 'uncontrolled, data unused'
+  | 'unreachable'
+  | 'not serving';
+
+/** Returns `undefined` if the host is changed, or needs no explanation. */
+function findUnchangedReason(made: NewMetaStore, host: PlannedHost): UnchangedReason | undefined {
   const { start, replace = [], postponed = [], hosts = [], members } = made;
-  if (oldData !== undefined) return undefined;
-  if (state === 'voter')
-    return replace.includes(name) && `${name} is not replaced, because it serves the MetaStore.`;
-  const { through, obstacle } = hosts.find((host) => host.name === name) ?? {};
-  if (obstacle !== undefined && (start !== 'running' || postponed.includes(name)))
-    return listOf(
-      `Cannot control ${name} through ${through}: ${obstacle}.`,
-      start !== 'running' && state !== 'old data' && 'Any data on its host is not used.',
-    ).join(' ');
-  if (!isListed || state === 'learner' || postponed.includes(name)) return undefined;
+  const { name, state } = host;
+  if (host.oldData !== undefined) return undefined;
+  if (state === 'voter') return replace.includes(name) ? 'still serves' : undefined;
+
+  const hasObstacle = hosts.find((one) => one.name === name)?.obstacle !== undefined;
+  const blocksNewCluster = hasObstacle && start !== 'running';
+  if (blocksNewCluster) return state === 'old data' ? 'uncontrolled' : 'uncontrolled, data unused';
+  if (postponed.includes(name)) return hasObstacle ? 'uncontrolled' : undefined;
+
+  const shouldVote = host.isListed && state !== 'learner';
+  if (!shouldVote) return undefined;
   const member = members.find((one) => one.name === name);
   // A caveat of the plan describes such a member.
   if (member?.isDiverged) return undefined;
+  return member?.state === 'silent' ? 'unreachable' : 'not serving';
+}
+
+function describeUnchanged(made: NewMetaStore, host: PlannedHost): string | undefined {
+  const { name } = host;
+  switch (findUnchangedReason(made, host)) {
+    case undefined:
+      return undefined;
+    case 'still serves':
+      return `${name} is not replaced, because it serves the MetaStore.`;
+    case 'uncontrolled':
+      return describeObstacle(made, name);
+    case 'uncontrolled, data unused':
+      return `${describeObstacle(made, name)} Any data on its host is not used.`;
+    case 'unreachable':
+      return describeAbsentMember(made, name, 'is unreachable');
+    case 'not serving':
+      return describeAbsentMember(made, name, 'does not serve the MetaStore');
+  }
+}
+
+function describeObstacle({ hosts = [] }: NewMetaStore, name: string): string {
+  const host = hosts.find((one) => one.name === name);
+  return `Cannot control ${name} through ${host?.through}: ${host?.obstacle}.`;
+}
+
+function describeAbsentMember(made: NewMetaStore, name: string, symptom: string): string {
+  const { members, engine, postponed = [] } = made;
+  const member = members.find((one) => one.name === name);
+  const blocksAdditions = postponed.length > 0 && engine !== 'zookeeper';
   return listOf(
-    `${name} at ${member?.clientUrl} ${member?.state === 'silent' ? 'is unreachable' : 'does not serve the MetaStore'}.`,
+    `${name} at ${member?.clientUrl} ${symptom}.`,
     'The other members have a majority.',
     `Start it, or add \`${shellText(['--replace', name])}\` if its data is lost.`,
-    postponed.length > 0 && made.engine !== 'zookeeper' && 'Until then, etcd accepts no new member.',
+    blocksAdditions && 'Until then, etcd accepts no new member.',
   ).join(' ');
 }
 

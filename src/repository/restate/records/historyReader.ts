@@ -41,6 +41,9 @@ export interface IndexedSpan extends TimedSpan {
 }
 
 type Part = RunSlice | IndexedSpan;
+type LoadedPiece =
+  | { readonly state: 'intact'; readonly parts: readonly Part[] }
+  | { readonly state: 'unreadable'; readonly damage: ArchiveProblem };
 type ChunkFilter = (chunk: TimedSpan) => boolean;
 
 const PARALLEL_CHECKS = 4;
@@ -122,10 +125,7 @@ export class HistoryReader {
       const count = slices.some((slice) => 'index' in slice) ? INDEXES_AHEAD : 1;
       for (const lsn of predictReads(await this.#listPieces(logId), { from: next, to }, count))
         void request(lsn);
-      for (const slice of slices)
-        yield 'index' in slice
-          ? { ...slice, from: start, index: slice.index.filter(({ lsn }) => lsn >= start) }
-          : decodeRun(slice).slice(Math.max(0, Number(start - slice.from)), Number(to - slice.from));
+      for (const slice of slices) yield openPart(slice, { from: start, to });
     }
   }
 
@@ -168,14 +168,16 @@ export class HistoryReader {
     const pieces = (await this.#listPieces(logId)).filter(({ from, to }) => from < span.to && to > span.from);
     const checked = await TaskPool.each(pieces, PARALLEL_CHECKS, async (piece) => {
       const found = await this.#load(logId, piece);
-      return { piece, damage: 'problem' in found ? found : undefined };
+      return { piece, damage: found.state === 'unreadable' ? found.damage : undefined };
     });
-    const intact = checked.flatMap(({ piece, damage }) => (damage === undefined ? [piece] : []));
-    const damaged = checked.flatMap(({ piece, damage }): ArchiveProblem[] => {
-      if (damage === undefined) return [];
+    const intact = checked.filter(({ damage }) => damage === undefined).map(({ piece }) => piece);
+    const damaged: ArchiveProblem[] = [];
+    for (const { piece, damage } of checked) {
+      if (damage === undefined) continue;
+      const losesRecords = without(piece, intact).length > 0;
       const { records: _, ...harmless } = damage;
-      return [without(piece, intact).length > 0 ? damage : harmless];
-    });
+      damaged.push(losesRecords ? damage : harmless);
+    }
     const missing = without(span, pieces).map((hole) => this.#missing(logId, hole));
     return [...damaged, ...missing].sort((a, b) =>
       ascending(a.records?.from ?? span.to, b.records?.from ?? span.to),
@@ -208,26 +210,34 @@ export class HistoryReader {
     const pieces = await this.#listPieces(logId);
     let damage: ArchiveProblem | undefined;
     for (const piece of findHolders(pieces, from)) {
-      const found = await this.#load(logId, piece, piece.to <= to && maySkim(piece));
-      if (!('problem' in found)) return found.filter((slice) => slice.to > from && slice.from < to);
-      damage ??= found;
+      const skims = piece.to <= to && maySkim(piece);
+      const found = await this.#load(logId, piece, skims);
+      if (found.state === 'intact') return found.parts.filter((part) => part.to > from && part.from < to);
+      damage ??= found.damage;
     }
+    if (damage !== undefined) throw new ArchiveDamage(damage);
     const resumesAt = pieces.find((piece) => piece.from > from)?.from ?? to;
-    throw new ArchiveDamage(damage ?? this.#missing(logId, { from, to: resumesAt }));
+    throw new ArchiveDamage(this.#missing(logId, { from, to: resumesAt }));
   }
 
-  async #load(logId: number, piece: Piece, skims = false): Promise<Part[] | ArchiveProblem> {
-    if (!('key' in piece)) return sliceRun(piece, SLICE_BYTES);
+  async #load(logId: number, piece: Piece, skims = false): Promise<LoadedPiece> {
+    const isChunk = 'key' in piece;
+    if (!isChunk) return { state: 'intact', parts: sliceRun(piece, SLICE_BYTES) };
     const { key, from, to } = piece;
-    const records = { logId, from, to };
-    const found = await (skims ? skimChunk : readRecordObject)(this.#repository, key);
-    if (found === undefined) return { key, state: 'missing', problem: 'It no longer exists.', records };
-    if (!found.ok) return { key, state: 'damaged', problem: found.problem, records };
+    const unreadable = (state: ArchiveProblem['state'], problem: string): LoadedPiece => ({
+      state: 'unreadable',
+      damage: { key, state, problem, records: { logId, from, to } },
+    });
+    const download = skims ? skimChunk : readRecordObject;
+    const found = await download(this.#repository, key);
+    if (found === undefined) return unreadable('missing', 'It no longer exists.');
+    if (!found.ok) return unreadable('damaged', found.problem);
     const { runs, index } = found.value;
     const [run] = runs;
-    if (run?.logId === logId && run.from === from && run.to === to)
-      return index === undefined ? sliceRun(run, SLICE_BYTES) : [{ ...piece, index }];
-    return { key, state: 'damaged', problem: 'It does not hold the records that its key states.', records };
+    const matchesKey = run?.logId === logId && run.from === from && run.to === to;
+    if (!matchesKey) return unreadable('damaged', 'It does not hold the records that its key states.');
+    if (index !== undefined) return { state: 'intact', parts: [{ ...piece, index }] };
+    return { state: 'intact', parts: sliceRun(run, SLICE_BYTES) };
   }
 
   #missing(logId: number, { from, to }: Span): ArchiveProblem {
@@ -242,6 +252,13 @@ export function toMissingRecords(keys: HistoryKeys, { logId, from, to }: LogGap)
     problem: `No object holds records ${from} to ${to - 1n} of log ${logId}.`,
     records: { logId, from, to },
   };
+}
+
+/** Returns the records or facts of a part that lie in the span. An indexed part never ends after the span. */
+function openPart(part: Part, { from, to }: Span): readonly ArchivedRecord[] | IndexedSpan {
+  if ('index' in part) return { ...part, from, index: part.index.filter(({ lsn }) => lsn >= from) };
+  const skipped = Math.max(0, Number(from - part.from));
+  return decodeRun(part).slice(skipped, Number(to - part.from));
 }
 
 /** The pieces with this record. The one that reaches furthest comes first. */

@@ -56,6 +56,21 @@ export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersA
   };
 }
 
+/** Whether the cluster is started with its logs held, before the final registers are written. */
+type InspectionNeed = 'never' | 'if needed' | 'always';
+
+function judgeInspection(plan: Draft<RegistersPlan>): InspectionNeed {
+  if (!givesUpNodes(plan)) return 'never';
+  if (plan.inspection === undefined) return 'if needed';
+  // Fillers can be stored only on nodes that have joined, so a store that does not serve always needs the
+  // inspection.
+  return plan.store.state === 'serves' ? 'if needed' : 'always';
+}
+
+function givesUpNodes({ stated }: Draft<RegistersPlan>): boolean {
+  return stated.lost !== undefined;
+}
+
 /**
  * Writes the registers into the cluster's existing store. If nodes are given up, the cluster may be inspected
  * first.
@@ -64,59 +79,82 @@ function inPlaceSteps(
   plan: Draft<RegistersPlan>,
   saved: StepResult<SavedRebuild>,
 ): Steps<RegistersApplyInput> {
-  const givesUpNodes = plan.stated.lost !== undefined;
-  // Fillers can be stored only on nodes that have joined, so a store that does not serve always needs the
-  // inspection.
-  const mustInspect = plan.inspection !== undefined && plan.store.state !== 'serves';
-  const holding = new StepResult<SavedRebuild>(savedStepSchema);
-  const inspection = inspectionSteps(plan, saved, holding);
-  // An inspection ends by replacing the plan in `saved`, so only `holding` shows afterwards that it took place.
-  const wasInspected = (): boolean => holding.optional !== undefined;
-  const isInspected = (): boolean => wasInspected() || saved.value.plan.inspection !== undefined;
-  const inspectOrPrepare = mustInspect
-    ? inspection
-    : [...ifNeeded(isInspected, inspection), ...ifNeeded(() => !wasInspected(), prepareStoreSteps(plan))];
+  const { steps: preparation, wasInspected } = inspectOrPrepare(plan, saved);
   const isRestarted = (name: string): boolean =>
     saved.value.plan.nodes.some((node) => node.name === name && node.restart);
-  const survivors = names(liveNodes(plan).map(({ name }) => name));
-  const fillers = plan.logs.reduce((sum, log) => sum + (log.fillers?.count ?? 0n), 0n);
   return [
-    ...(givesUpNodes ? liveNodes(plan) : []).map(
-      ({ name, address }): Step<RegistersApplyInput> => ({
-        name: `flush ${name}`,
-        summary: `Flush the partition state of ${survivors} to disk.`,
-        describe:
-          `Flush the applied partition state of ${name} to disk. ` +
-          'The node will be restarted, and the records that its partitions would replay may be lost.',
-        run: ({ cluster }) => cluster.flushPartitions(address),
-      }),
-    ),
-    ...(givesUpNodes ? inspectOrPrepare : prepareStoreSteps(plan)),
+    ...flushSteps(plan),
+    ...preparation,
     ...fillSteps(saved, {
-      describe: plan.inspection
-        ? 'Write the registers that end the logs and let the partitions elect leaders.'
-        : describeFill(plan),
-      ...(!plan.inspection && { summary: summarizeFill(plan) }),
+      ...describeFinalFill(plan),
       describeArchived: describeArchived(plan),
-      describeFillers:
-        givesUpNodes || fillers > 0n
-          ? `Store about ${fillers} records that have no effect after the ends of the shortened logs. ` +
-            "They advance each partition's sequence numbers, " +
-            'so that other partitions do not drop its new messages as duplicates.'
-          : undefined,
+      describeFillers: describeFillers(plan),
       // Disable the lost nodes only after the restart. An inspected partition reads its old loglet up to the
       // seal that held the log. If the lost nodes were already disabled, the partition could repair that
       // loglet and read past the log's new end.
       postponed: () => (wasInspected() ? NODES : undefined),
     }),
     ...restartSteps(plan, ' as written', whyRestarted(plan), isRestarted),
-    givesUpNodes && {
+    givesUpNodes(plan) && {
       name: 'disable the lost nodes',
       describe: 'Disable the lost nodes in the nodes configuration.',
       isNeeded: wasInspected,
       run: (input) => disableLostNodes(withSaved(input, saved)),
     },
   ];
+}
+
+interface Preparation {
+  readonly steps: Steps<RegistersApplyInput>;
+  readonly wasInspected: () => boolean;
+}
+
+/** The store is prepared once: as part of the inspection if there is one, and otherwise on its own. */
+function inspectOrPrepare(plan: Draft<RegistersPlan>, saved: StepResult<SavedRebuild>): Preparation {
+  const holding = new StepResult<SavedRebuild>(savedStepSchema);
+  // An inspection ends by replacing the plan in `saved`, so only `holding` shows afterwards that it took place.
+  const wasInspected = (): boolean => holding.optional !== undefined;
+  switch (judgeInspection(plan)) {
+    case 'never':
+      return { steps: prepareStoreSteps(plan), wasInspected };
+    case 'always':
+      return { steps: inspectionSteps(plan, saved, holding), wasInspected };
+    case 'if needed': {
+      const isInspected = (): boolean => wasInspected() || saved.value.plan.inspection !== undefined;
+      const inspect = ifNeeded(isInspected, inspectionSteps(plan, saved, holding));
+      const prepare = ifNeeded(() => !wasInspected(), prepareStoreSteps(plan));
+      return { steps: [...inspect, ...prepare], wasInspected };
+    }
+  }
+}
+
+function flushSteps(plan: Draft<RegistersPlan>): Step<RegistersApplyInput>[] {
+  if (!givesUpNodes(plan)) return [];
+  const survivors = names(liveNodes(plan).map(({ name }) => name));
+  return liveNodes(plan).map(({ name, address }) => ({
+    name: `flush ${name}`,
+    summary: `Flush the partition state of ${survivors} to disk.`,
+    describe:
+      `Flush the applied partition state of ${name} to disk. ` +
+      'The node will be restarted, and the records that its partitions would replay may be lost.',
+    run: ({ cluster }) => cluster.flushPartitions(address),
+  }));
+}
+
+function describeFinalFill(plan: Draft<RegistersPlan>): { describe: string; summary?: string } {
+  if (plan.inspection === undefined) return { describe: describeFill(plan), summary: summarizeFill(plan) };
+  return { describe: 'Write the registers that end the logs and let the partitions elect leaders.' };
+}
+
+function describeFillers(plan: Draft<RegistersPlan>): string | undefined {
+  const fillers = plan.logs.reduce((sum, log) => sum + (log.fillers?.count ?? 0n), 0n);
+  const mayNeedFillers = givesUpNodes(plan) || fillers > 0n;
+  if (!mayNeedFillers) return undefined;
+  return (
+    `Store about ${fillers} records that have no effect after the ends of the shortened logs. ` +
+    "They advance each partition's sequence numbers, " +
+    'so that other partitions do not drop its new messages as duplicates.'
+  );
 }
 
 function describeArchived({ logs }: Draft<RegistersPlan>): string | undefined {
@@ -130,8 +168,8 @@ function describeArchived({ logs }: Draft<RegistersPlan>): string | undefined {
   );
 }
 
-function whyRestarted({ stated, releasesHeldLogs }: Draft<RegistersPlan>): string {
-  return stated.lost !== undefined || releasesHeldLogs
+function whyRestarted(plan: Draft<RegistersPlan>): string {
+  return givesUpNodes(plan) || plan.releasesHeldLogs
     ? 'to resume the partitions with the logs in their current state'
     : 'to replace any leader that does not answer calls with one that has a higher epoch';
 }
@@ -154,7 +192,8 @@ function inspectionSteps(
   // A controller remembers the leaders that it has chosen, even if elections are frozen. All survivors must
   // therefore be down at the same time, unless moving their parts of the store aside has already ensured
   // that.
-  const stopped = liveNodes(plan).every(({ setAside }) => setAside) ? [] : liveNodes(plan);
+  const wereAllDown = liveNodes(plan).every(({ setAside }) => setAside);
+  const stopped = wereAllDown ? [] : liveNodes(plan);
   const partitions = plan.inspection?.partitions ?? [];
   const preparing = prepareStoreSteps(plan);
   const summary = 'Restart the surviving nodes with their logs held, to see what they have applied.';
@@ -268,8 +307,9 @@ async function copySurvivors({ admin, made, journal }: NewEtcdApply): Promise<vo
     // This survivor was unreadable at planning time, so the plan does not depend on it.
     if (engine === undefined) continue;
     const found = await admin.read({ origin, name }, { runId: journal.runId });
-    const version = found.registers.get(CHAINS)?.version;
-    if (version === registers[CHAINS] && found.registers.size === Object.keys(registers).length) continue;
+    const hasSameChains = found.registers.get(CHAINS)?.version === registers[CHAINS];
+    const hasSameCount = found.registers.size === Object.keys(registers).length;
+    if (hasSameChains && hasSameCount) continue;
     throw refusal('E_PLAN_OUT_OF_DATE', {
       message:
         `The registers in ${name} have changed since the plan was made, ` +

@@ -1,5 +1,6 @@
 import { usageError } from '../../../../core/errors.ts';
 import type { Call } from '../../../../core/restate/objects/objectCalls.ts';
+import type { Change } from '../../../../core/restate/objects/objectHistory.ts';
 import { describeChange } from '../../../../core/restate/objects/objectSchemas.ts';
 import {
   findState,
@@ -43,8 +44,9 @@ export async function readEarlierRun(
     `The plan of run ${runId}`,
     planJson,
   ).plan;
-  const listResults = (step: string) =>
-    records.flatMap((one) => (one.type === 'done' && one.step === step ? [one.result] : []));
+  const finished = records.filter((record) => record.type === 'done');
+  const listResults = (name: string) =>
+    finished.filter(({ step }) => step === name).map(({ result }) => result);
   const outcomes = listResults(STEPS.readBack).flatMap((result) => outcomesSchema.parse(result));
   const unwritten = outcomes.filter(({ outcome }) => outcome === 'changed' || outcome === 'rejected');
   return {
@@ -63,45 +65,82 @@ interface SinceRun extends Pick<Changes, 'replayed'> {
   readonly isComplete: boolean;
 }
 
+/** What has become of one write of the earlier run. */
+type WriteState =
+  | { readonly kind: 'not written' }
+  /** The write still waits behind a running handler. */
+  | { readonly kind: 'pending' }
+  /** The object has the state that it had before the run. */
+  | { readonly kind: 'unchanged' }
+  | {
+      readonly kind: 'differs';
+      readonly status: Candidate['status'];
+      readonly laterChanges: readonly Change[];
+    };
+
+function classifyWrite(
+  write: EarlierRun['replacements'][number],
+  { notWritten }: EarlierRun,
+  { current, replayed, isComplete }: SinceRun,
+): WriteState {
+  const label = labelObject(write.id);
+  const before = hashState(write.before);
+  const after = hashState(write.after);
+  const found = hashState(findState(current, label));
+  const history = replayed.get(label);
+  const changes = history?.changes ?? [];
+  const writeIndex = changes.findIndex(({ version, replaced }) => version === after && replaced === before);
+  const isInHistory = writeIndex >= 0;
+  const isHistoryComplete = isComplete && !history?.hasUnknownWriter;
+
+  // A replay that lacks some writes can apply an edit that Restate ignored, so the run's report decides.
+  const wasWritten = isHistoryComplete ? isInHistory : !notWritten.has(label);
+  if (!wasWritten) return { kind: 'not written' };
+
+  if (found === before) {
+    const isPending = isInHistory && judgeWrite({ before, after, found }, history) === 'pending';
+    return { kind: isPending ? 'pending' : 'unchanged' };
+  }
+
+  const laterChanges = isInHistory ? changes.slice(writeIndex + 1) : [];
+  const isChangedAgain = found !== after || laterChanges.length > 0;
+  if (isChangedAgain) return { kind: 'differs', status: 'changed again', laterChanges };
+  return { kind: 'differs', status: isHistoryComplete ? 'damaged' : 'unexplained', laterChanges };
+}
+
 /** An object can be put back without a consent only if the run's write is its last change. Pure. */
-export function compareWithRun(
-  { replacements, notWritten }: EarlierRun,
-  { current, replayed, openCalls, isComplete }: SinceRun,
-): ValuedCandidates {
+export function compareWithRun(run: EarlierRun, since: SinceRun): ValuedCandidates {
   const leftOut = { unchanged: 0, undamaged: 0, created: 0 };
   const candidates: Candidate[] = [];
   const differences: ObjectDifference[] = [];
   const pending: ObjectId[] = [];
-  const running = listRunningWorkflows(openCalls);
-  for (const write of replacements) {
+  const running = listRunningWorkflows(since.openCalls);
+  for (const write of run.replacements) {
     const { id } = write;
-    const label = labelObject(id);
-    const difference = { id, from: write.before, to: findState(current, label) };
-    const [before, after, found] = [
-      hashState(write.before),
-      hashState(write.after),
-      hashState(difference.to),
-    ];
-    const history = replayed.get(label);
-    const { changes = [], hasUnknownWriter = false } = history ?? {};
-    const own = changes.findIndex(({ version, replaced }) => version === after && replaced === before);
-    const isKnown = isComplete && !hasUnknownWriter;
-    // A replay that lacks some writes can apply an edit that Restate ignored, so the run's report decides.
-    if (isKnown ? own < 0 : notWritten.has(label)) leftOut.undamaged += 1;
-    else if (found !== before) {
-      const others = own < 0 ? [] : changes.slice(own + 1);
-      const isChanged = found !== after || others.length > 0;
-      const status = isKnown ? 'damaged' : 'unexplained';
-      differences.push(difference);
-      candidates.push({
-        ...describeStates(difference, running),
-        status: isChanged ? 'changed again' : status,
-        ...(others[0] && { other: describeChange(others[0]) }),
-        otherChanges: others.length,
-        wasBusy: false,
-      });
-    } else if (own >= 0 && judgeWrite({ before, after, found }, history) === 'pending') pending.push(id);
-    else leftOut.unchanged += 1;
+    const state = classifyWrite(write, run, since);
+    switch (state.kind) {
+      case 'not written':
+        leftOut.undamaged += 1;
+        break;
+      case 'pending':
+        pending.push(id);
+        break;
+      case 'unchanged':
+        leftOut.unchanged += 1;
+        break;
+      case 'differs': {
+        const difference = { id, from: write.before, to: findState(since.current, labelObject(id)) };
+        const [nextChange] = state.laterChanges;
+        differences.push(difference);
+        candidates.push({
+          ...describeStates(difference, running),
+          status: state.status,
+          ...(nextChange && { other: describeChange(nextChange) }),
+          otherChanges: state.laterChanges.length,
+          wasBusy: false,
+        });
+      }
+    }
   }
   const unresolved = listOf(
     pending.length > 0 &&
