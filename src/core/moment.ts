@@ -52,6 +52,20 @@ export function parseTime(text: string): number | undefined {
   throw notAMoment('--to', text);
 }
 
+/** The parsed value of `restore --to`. `at` is the latest time that may be restored. */
+export type Selector =
+  | { readonly kind: 'latest' | 'time'; readonly text: string; readonly at: number }
+  | { readonly kind: 'point'; readonly text: string };
+
+export const LATEST: Selector = { kind: 'latest', text: 'latest', at: Infinity };
+
+/** A relative time must have been made absolute before. */
+export function parseSelector(text: string): Selector {
+  if (text === LATEST.text) return LATEST;
+  const at = parseTime(text);
+  return at === undefined ? { kind: 'point', text } : { kind: 'time', text, at };
+}
+
 export function notAMoment(flag: string, text: string): DrError {
   const problem = `${flag} takes a restore point or ${MOMENT_FORMS}, not ${JSON.stringify(text)}.`;
   return usageError(`${problem} ${explainZone(text) ?? ''}`.trimEnd());

@@ -3,7 +3,7 @@ import { type DrError, refusal } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { type IncompleteMoment, offerIncomplete } from '../../../core/incompleteMoment.ts';
 import type { ClusterProgress } from '../../../core/lineage.ts';
-import { formatTime, parseTime } from '../../../core/moment.ts';
+import { formatTime, LATEST, parseSelector, type Selector } from '../../../core/moment.ts';
 import { logsText, plural } from '../../../core/text.ts';
 import type { LaterEntries } from '../../../repository/native/succession.ts';
 import { listGrowth, listLaterEntries } from '../../../repository/native/succession.ts';
@@ -53,12 +53,14 @@ export async function findPointToRestore(
   const destination = { ...details, clusterId: target };
   const histories = await ClusterHistories.read(points.repository, destination);
   const choices = await listChoices(histories, destination);
-  const complete = await chooseCut(histories, destination, choices, wanted);
+  const selector = parseSelector(wanted);
+  const complete = await chooseCut(histories, destination, choices, selector);
   const { history, newer } = complete;
-  const isNewerWanted = newer && (newer.at === parseTime(wanted) || takesIncomplete(newer.incomplete));
+  const namesNewer = selector.kind === 'time' && selector.at === newer?.at;
+  const isNewerWanted = newer && (namesNewer || takesIncomplete(newer.incomplete));
   const found: Found = isNewerWanted ? { history, cut: newer } : complete;
   const leftBehind = await listLeftBehind(histories, found.cut);
-  const objection = wanted === 'latest' ? findLaterEntries(found, leftBehind) : undefined;
+  const objection = selector.kind === 'latest' ? findLaterEntries(found, leftBehind) : undefined;
   if (objection !== undefined) throw objection;
   return {
     ...(await openCut(points.repository, found.cut)),
@@ -89,7 +91,7 @@ export async function previewLatest(
 ): Promise<Preview | undefined> {
   const histories = await ClusterHistories.read(points.repository, destination);
   const { offered } = await listChoices(histories, destination);
-  const all = await findInEach(histories, offered, 'latest');
+  const all = await findInEach(histories, offered, LATEST);
   const [found] = all.toSorted((a, b) => b.cut.at - a.cut.at);
   if (found === undefined) return undefined;
   const objection =
@@ -103,31 +105,32 @@ async function chooseCut(
   histories: ClusterHistories,
   destination: Destination,
   choices: Choices,
-  wanted: string,
+  selector: Selector,
 ): Promise<Found> {
   const { from, isLost } = destination;
   const { points } = histories;
   const offered = from === undefined ? choices.offered : [await findNamedHistory(histories, choices, from)];
-  const all = await findInEach(histories, offered, wanted);
-  const at = parseTime(wanted);
+  const all = await findInEach(histories, offered, selector);
   // Even a time before the histories diverged needs a choice, because the restore records which one it continues.
-  const possible = wanted === 'latest' || at !== undefined ? offered : all.map(({ history }) => history);
-  if (possible.length > 1) throw await ambiguous(histories, wanted, possible);
+  const possible = selector.kind === 'point' ? all.map(({ history }) => history) : offered;
+  if (possible.length > 1) throw await ambiguous(histories, selector.text, possible);
   if (all[0] !== undefined) return all[0];
-  if (at !== undefined) throw tooEarly(points, at, await describeNamesakes(histories, destination, choices));
-  if (wanted === 'latest' && (isLost || offered.length > 0)) throw unknownPoint(points.repository, wanted);
-  const cut = requireNative(await points.find(wanted, from && offered[0]));
+  if (selector.kind === 'time')
+    throw tooEarly(points, selector.at, await describeNamesakes(histories, destination, choices));
+  if (selector.kind === 'latest' && (isLost || offered.length > 0))
+    throw unknownPoint(points.repository, selector.text);
+  const cut = requireNative(await points.find(selector.text, from && offered[0]));
   return { history: cut.cluster.id, cut };
 }
 
 async function findInEach(
   histories: ClusterHistories,
   clusters: readonly ClusterId[],
-  wanted: string,
+  selector: Selector,
 ): Promise<Found[]> {
   const found: Found[] = [];
   for (const history of clusters) {
-    const { cut, newer } = await findInHistory(histories, history, wanted);
+    const { cut, newer } = await findInHistory(histories, history, selector);
     if (cut !== undefined) found.push({ history, cut, newer });
     else if (newer !== undefined) found.push({ history, cut: newer });
   }
@@ -138,17 +141,19 @@ async function findInEach(
 async function findInHistory(
   { points, lineage }: ClusterHistories,
   newest: ClusterId,
-  wanted: string,
+  selector: Selector,
 ): Promise<{ readonly cut: StoredCut | undefined; readonly newer: IncompleteCut | undefined }> {
   let newer: IncompleteCut | undefined;
   const damage: string[] = [];
   const withDamage = (cut: StoredCut | undefined): StoredCut | undefined =>
     cut && { ...cut, damage: [...(cut.damage ?? []), ...damage] };
-  const at = wanted === 'latest' ? Infinity : parseTime(wanted);
+  const at = selector.kind === 'point' ? undefined : selector.at;
   const clusters = new Set([newest]);
   for (const cluster of clusters) {
     const cut =
-      at === undefined ? await findNamed(points, cluster, wanted) : await findNewestCut(points, cluster, at);
+      at === undefined
+        ? await findNamed(points, cluster, selector.text)
+        : await findNewestCut(points, cluster, at);
     if (at !== undefined && newer === undefined) {
       const found = await findIncompleteCut(points, cluster, cut, at);
       newer = found.cut;
@@ -159,7 +164,7 @@ async function findInHistory(
     // Until its first moment, a cluster is known to hold only what it was restored with.
     const wasInUse =
       at !== undefined && restore.isFinished && at >= Math.max(restore.restoredAt, restore.point.at);
-    if (wasInUse || wanted === restore.point.id)
+    if (wasInUse || selector.text === restore.point.id)
       return { cut: withDamage(await findExactCut(points, restore.source, restore.point)), newer };
     clusters.add(restore.replaces[0]?.clusterId ?? restore.source);
   }

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../../core/compare.ts';
 import { type DrError, ignoreDrError, refusal } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
-import { formatTime, parseTime } from '../../../core/moment.ts';
+import { formatTime, parseSelector } from '../../../core/moment.ts';
 import type { Selection } from '../../../core/restate/objects/selection.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
@@ -38,8 +38,8 @@ export async function selectMoment(
   wanted: string,
   options: SelectOptions,
 ): Promise<Selected> {
-  const time = wanted === 'latest' ? Infinity : parseTime(wanted);
-  if (time !== undefined) return await selectTime(connection, time, options);
+  const selector = parseSelector(wanted);
+  if (selector.kind !== 'point') return await selectTime(connection, selector.at, options);
   const point = await findPoint(connection, wanted);
   if (point === undefined) throw unknownMoment(connection, wanted);
   return await selectPoint(connection, point, options);
