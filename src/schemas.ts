@@ -44,13 +44,13 @@ import {
   sandboxVerbSchema,
 } from './lab/sandbox/results.ts';
 import { plannedResult } from './plans/plan.ts';
-import { admitResultSchema } from './verbs/admit/plan.ts';
+import { admitResultSchema } from './verbs/admit/draft.ts';
 import type { App } from './verbs/app.ts';
 import { backupResultSchema } from './verbs/backup/results.ts';
 import { pointTestedSchema } from './verbs/backups/testPoint.ts';
 import { restateTestedSchema } from './verbs/backups/testRestate.ts';
-import { emptyNodesResultSchema } from './verbs/empty-nodes/plan.ts';
-import { fenceResultSchema } from './verbs/fence/plan.ts';
+import { emptyNodesResultSchema } from './verbs/empty-nodes/draft.ts';
+import { fenceResultSchema } from './verbs/fence/draft.ts';
 import { forceNewClusterResultSchema } from './verbs/force-new-cluster/schema.ts';
 import { historyDiffSchema, historyQuerySchema, historyShowSchema } from './verbs/history/results.ts';
 import { initResultSchema } from './verbs/init/write.ts';
@@ -68,13 +68,13 @@ import {
 } from './verbs/log/results.ts';
 import { rebuildResultSchema } from './verbs/rebuild-metastore/native/schema.ts';
 import { registersPlanSchema } from './verbs/rebuild-metastore/restate/schema.ts';
-import { reconfigureResultSchema } from './verbs/reconfigure/plan.ts';
+import { reconfigureResultSchema } from './verbs/reconfigure/draft.ts';
 import { repairResultSchema } from './verbs/repair/native/plan.ts';
-import { restateRepairResultSchema } from './verbs/repair/restate/plan.ts';
-import { restoreResultSchema } from './verbs/restore/native/log/plan.ts';
-import { restoreAsResultSchema } from './verbs/restore/native/past/plan.ts';
+import { restateRepairResultSchema } from './verbs/repair/restate/draft.ts';
+import { restoreResultSchema } from './verbs/restore/native/log/draft.ts';
+import { restoreAsResultSchema } from './verbs/restore/native/past/draft.ts';
 import { restorePointResultSchema } from './verbs/restore/native/point/plan.ts';
-import { restoreClusterResultSchema } from './verbs/restore/restate/repository/plan.ts';
+import { restoreClusterResultSchema } from './verbs/restore/restate/repository/draft.ts';
 import { restoreStateResultSchema } from './verbs/restore/restate/state/schema.ts';
 import { resumedSubscriptionsSchema } from './verbs/restore/restate/subscriptions.ts';
 import {
@@ -84,11 +84,11 @@ import {
   pointsListSchema,
   pointsVerifiedSchema,
 } from './verbs/restore-point/results.ts';
-import { retireResultSchema } from './verbs/retire/plan.ts';
+import { retireResultSchema } from './verbs/retire/draft.ts';
 import { runResultSchema, runsResultSchema } from './verbs/runs/command.ts';
 import { severalLogsResultDocumentSchema } from './verbs/savedPlans.ts';
-import { sealResultSchema } from './verbs/seal/native/plan.ts';
-import { endLogPlanSchema } from './verbs/seal/restate/plan.ts';
+import { sealResultSchema } from './verbs/seal/native/draft.ts';
+import { endLogPlanSchema } from './verbs/seal/restate/draft.ts';
 import { abandonResultSchema, promoteResultSchema, standbyStatusSchema } from './verbs/standby/schema.ts';
 
 /** `rebuild-metastore` and `force-new-cluster` of a Restate cluster. */

@@ -97,8 +97,8 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * A plan is a pure function of the observation. Everything that it imports, directly or indirectly, must be
- * in these paths.
+ * The draft of a plan is a pure function of the observation. Everything that it imports, directly or
+ * indirectly, must be in these paths.
  */
 const PURE = [
   'src/core/',
@@ -269,8 +269,12 @@ test('only core/findings creates findings', () => {
   expect(creators.filter((file) => !file.startsWith('src/core/findings/'))).toEqual([]);
 });
 
-test('plans depend only on pure modules', () => {
-  const plans = files.filter((file) => /^src\/verbs\/.*(P|\/p)lan\.ts$/.test(file));
+test('the drafts of plans depend only on pure modules', () => {
+  // A `plan.ts` beside a `draft.ts` adds the steps, which have effects. Any other one holds the draft itself.
+  const addsSteps = (file: string) => file.endsWith('/plan.ts') && texts.has(join(dirname(file), 'draft.ts'));
+  const plans = files.filter(
+    (file) => /^src\/verbs\/.*(Plan|\/plan|\/draft)\.ts$/.test(file) && !addsSteps(file),
+  );
   expect(plans.length).toBeGreaterThan(0);
   const reached = plans.flatMap((plan) => [...closure(plan)].map((file) => [plan, file] as const));
   expect(

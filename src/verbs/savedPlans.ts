@@ -4,27 +4,27 @@ import { ignoreDrError } from '../core/errors.ts';
 import { decodeSavedPlan, type SavedPlan } from '../plans/file.ts';
 import type { PlanKind } from '../plans/flow.ts';
 import { plannedResult } from '../plans/plan.ts';
-import { admitPlanSchema } from './admit/plan.ts';
+import { admitPlanSchema } from './admit/draft.ts';
 import type { App } from './app.ts';
 import { upgradePlan } from './earlierPlans.ts';
-import { emptyNodesPlanSchema } from './empty-nodes/plan.ts';
-import { fencePlanSchema } from './fence/plan.ts';
+import { emptyNodesPlanSchema } from './empty-nodes/draft.ts';
+import { fencePlanSchema } from './fence/draft.ts';
 import { forceNewClusterPlanSchema } from './force-new-cluster/schema.ts';
 import { dismissPlanSchema } from './log/dismissal.ts';
 import { planSchema } from './rebuild-metastore/native/schema.ts';
 import { registersPlanSchema } from './rebuild-metastore/restate/schema.ts';
-import { reconfigurePlanSchema } from './reconfigure/plan.ts';
+import { reconfigurePlanSchema } from './reconfigure/draft.ts';
 import { repairPlanSchema } from './repair/native/plan.ts';
-import { restateRepairPlanSchema } from './repair/restate/plan.ts';
-import { restorePlanSchema } from './restore/native/log/plan.ts';
-import { restoreAsPlanSchema } from './restore/native/past/plan.ts';
+import { restateRepairPlanSchema } from './repair/restate/draft.ts';
+import { restorePlanSchema } from './restore/native/log/draft.ts';
+import { restoreAsPlanSchema } from './restore/native/past/draft.ts';
 import { restorePointPlanSchema } from './restore/native/point/plan.ts';
-import { restoreClusterPlanSchema } from './restore/restate/repository/plan.ts';
+import { restoreClusterPlanSchema } from './restore/restate/repository/draft.ts';
 import { restoreStatePlanSchema } from './restore/restate/state/schema.ts';
-import { restoreRegistersPlanSchema } from './restore/restate/volumes/plan.ts';
-import { retirePlanSchema } from './retire/plan.ts';
-import { sealPlanSchema } from './seal/native/plan.ts';
-import { endLogPlanSchema } from './seal/restate/plan.ts';
+import { restoreRegistersPlanSchema } from './restore/restate/volumes/draft.ts';
+import { retirePlanSchema } from './retire/draft.ts';
+import { sealPlanSchema } from './seal/native/draft.ts';
+import { endLogPlanSchema } from './seal/restate/draft.ts';
 import { type LogVerb, severalLogsKind } from './severalLogs.ts';
 import { type LogPlan, severalLogsResultSchema, severalLogsShape } from './severalLogsPlan.ts';
 import { abandonPlanSchema, promotePlanSchema } from './standby/schema.ts';
@@ -82,27 +82,27 @@ export function decodePlanFile(name: string, text: string): SavedPlan<AnyPlan> {
 
 /** Every kind of plan, loaded on demand. `apply FILE` and `runs resume` do not know the kind in advance. */
 const KINDS: Kinds = {
-  'rebuild-metastore': async () => (await import('./rebuild-metastore/native/apply.ts')).rebuildKind,
-  seal: async () => (await import('./seal/native/apply.ts')).sealKind,
+  'rebuild-metastore': async () => (await import('./rebuild-metastore/native/plan.ts')).rebuildKind,
+  seal: async () => (await import('./seal/native/plan.ts')).sealKind,
   reconfigure: async () => (await import('./reconfigure/command.ts')).reconfigureKind,
   fence: async () => (await import('./fence/command.ts')).fenceKind,
   admit: async () => (await import('./admit/command.ts')).admitKind,
   retire: async () => (await import('./retire/command.ts')).retireKind,
-  'force-new-cluster': async () => (await import('./force-new-cluster/apply.ts')).forceNewClusterKind,
+  'force-new-cluster': async () => (await import('./force-new-cluster/plan.ts')).forceNewClusterKind,
   'rebuild-registers': async () => (await import('./rebuild-metastore/restate/command.ts')).registersKind,
-  'end-log': async () => (await import('./seal/restate/apply.ts')).endLogKind,
+  'end-log': async () => (await import('./seal/restate/plan.ts')).endLogKind,
   'restore-point': async () => (await import('./restore/native/point/apply.ts')).restorePointKind,
-  'restore-as': async () => (await import('./restore/native/past/apply.ts')).restoreAsKind,
-  'restore-registers': async () => (await import('./restore/restate/volumes/apply.ts')).restoreRegistersKind,
-  'restore-cluster': async () => (await import('./restore/restate/repository/apply.ts')).restoreClusterKind,
-  'restore-state': async () => (await import('./restore/restate/state/apply.ts')).restoreStateKind,
-  restore: async () => (await import('./restore/native/log/apply.ts')).restoreKind,
+  'restore-as': async () => (await import('./restore/native/past/plan.ts')).restoreAsKind,
+  'restore-registers': async () => (await import('./restore/restate/volumes/plan.ts')).restoreRegistersKind,
+  'restore-cluster': async () => (await import('./restore/restate/repository/plan.ts')).restoreClusterKind,
+  'restore-state': async () => (await import('./restore/restate/state/plan.ts')).restoreStateKind,
+  restore: async () => (await import('./restore/native/log/plan.ts')).restoreKind,
   dismiss: async () => (await import('./log/command.ts')).dismissKind,
   repair: async () => (await import('./repair/native/apply.ts')).repairKind,
-  'restate-repair': async () => (await import('./repair/restate/apply.ts')).restateRepairKind,
+  'restate-repair': async () => (await import('./repair/restate/plan.ts')).restateRepairKind,
   'promote-standby': async () => (await import('./standby/apply.ts')).promoteKind,
   'abandon-promotion': async () => (await import('./standby/abandon.ts')).abandonKind,
-  'empty-nodes': async () => (await import('./empty-nodes/apply.ts')).emptyNodesKind,
+  'empty-nodes': async () => (await import('./empty-nodes/plan.ts')).emptyNodesKind,
 };
 
 /**

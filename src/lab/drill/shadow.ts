@@ -7,7 +7,7 @@ import { folded, names, plural } from '../../core/text.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe/observe.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
-import { planRebuild } from '../../verbs/rebuild-metastore/native/apply.ts';
+import { planRebuild } from '../../verbs/rebuild-metastore/native/plan.ts';
 import type { RebuildPlan } from '../../verbs/rebuild-metastore/native/schema.ts';
 
 /**

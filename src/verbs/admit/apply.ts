@@ -11,7 +11,7 @@ import { observe } from '../../engines/native/observe/observe.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
 import { recordLog } from '../../log/client/recordLog.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { applier, checkStep, type Procedure, planner } from '../../plans/steps.ts';
+import { applier, checkStep, type Procedure } from '../../plans/steps.ts';
 import { isNotMade } from '../../repository/backends/file.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Applying } from '../planTarget.ts';
@@ -22,7 +22,7 @@ import {
   listStores,
   type PlannedStore,
   selectNewServers,
-} from './plan.ts';
+} from './draft.ts';
 
 /**
  * Gives each store its first generation. A store's identity is part of the plan, so another disk is refused.
@@ -106,8 +106,6 @@ async function recordLogs(cluster: Cluster, server: ServerId): Promise<void> {
         '`vlog-dr reconfigure --all --apply` records them.',
     );
 }
-
-export const planAdmit = planner(draftAdmit, admitSteps);
 
 /** Observes the cluster for the admission of the named servers, or of all new ones if none is named. */
 export async function observeAdmit(cluster: Cluster, ...named: ServerId[]): Promise<AdmitPlanInput> {

@@ -8,8 +8,9 @@ import { finishPlan, refuseByDecision } from '../../plans/flow.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import type { App } from '../app.ts';
 import type { NativePlanKind } from '../planTarget.ts';
-import { admitSteps, applyAdmit, observeAdmit, planAdmit } from './apply.ts';
-import { type AdmitPlan, listStores } from './plan.ts';
+import { admitSteps, applyAdmit, observeAdmit } from './apply.ts';
+import { type AdmitPlan, listStores } from './draft.ts';
+import { planAdmit } from './plan.ts';
 
 /** `admit SERVER…`: new or re-formatted stores join at the highest generation of the cluster. */
 export const admitCommand: Command<App, 'admit'> = async (app, names, options) => {

@@ -1,1 +1,1 @@
-export { planAdmit } from './apply.ts';
+export { planAdmit } from './plan.ts';

@@ -1,29 +1,21 @@
-import { nextCommand } from '../../core/commandLine.ts';
-import { missingFlags } from '../../core/consent.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, ignorePortError, refusal } from '../../core/errors.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
-import { listed, listOf, momentText } from '../../core/text.ts';
 import { setDataAsideStep, startNodeStep, stopNodeStep } from '../../engines/restate/nodes/steps.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
-import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { type Procedure, planner, runProcedure, summarized } from '../../plans/steps.ts';
-import { actionsText, titleOf } from '../../plans/text.ts';
+import { type Procedure, summarized } from '../../plans/steps.ts';
 import { pollUntil } from '../../system/retry.ts';
-import type { RestateApplying, RestatePlanKind } from '../planTarget.ts';
+import type { RestateApplying } from '../planTarget.ts';
+import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode } from './draft.ts';
 import { observeForEmptying } from './observe.ts';
-import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode } from './plan.ts';
 
 type Emptying = RestateApplying<EmptyNodesPlan>;
-
-const RESTORE = nextCommand('restore', '--to', 'latest');
 
 /**
  * All nodes are stopped before any is emptied. Otherwise an emptied node would join the ones that still run.
  */
-function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): Procedure<Emptying, string> {
+export function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): Procedure<Emptying, string> {
   const all = nodes.map(({ name }) => name).join(', ');
   const moving = (name: string) => `Move all data of ${name} into a subdirectory, without deleting it.`;
   return {
@@ -99,64 +91,3 @@ async function assertStayEmpty({ cluster, clock, plan }: Emptying): Promise<void
         'Then run `vlog-dr empty-nodes` again.',
   });
 }
-
-function describeNode({ cluster }: EmptyNodesPlan, node: PlannedNode): string {
-  const { name, address, fingerprint, mayHoldNewWork, mayHoldOldRecords } = node;
-  const contents =
-    fingerprint === cluster.id
-      ? 'data of this cluster'
-      : listOf(
-          `another cluster (fingerprint ${fingerprint})`,
-          mayHoldNewWork ? 'which may have accepted calls' : 'in which no service was registered',
-          mayHoldOldRecords && 'and possibly records of this cluster',
-        ).join(', ');
-  return `  ${name} at ${address}: ${contents}`;
-}
-
-function emptyNodesText(plan: EmptyNodesPlan): string {
-  const { nodes, dataUntil, problems, decision } = plan;
-  const missing = missingFlags(plan);
-  return listOf(
-    titleOf(plan, `empty the nodes for a ${plan.isForStandby ? 'standby' : 'restore'}`),
-    dataUntil !== undefined && `The repository has the data of this cluster up to ${momentText(dataUntil)}.`,
-    ...nodes.map((node) => describeNode(plan, node)),
-    ...problems.map((problem) => `ATTENTION: ${problem}`),
-    missing.length > 0 && `Requires: ${missing.join(' ')}`,
-    ...actionsText(plan),
-    decision === 'nothing to do' && 'No reachable node holds data.',
-  ).join('\n');
-}
-
-export const planEmptyNodes = planner(draftEmptyNodes, emptyNodesSteps);
-
-export const emptyNodesKind: RestatePlanKind<EmptyNodesPlan> = {
-  steps: emptyNodesSteps,
-  text: emptyNodesText,
-  next: (plan, typed) => (plan.decision === 'nothing to do' ? RESTORE : nextByDecision(plan, typed)),
-  refuseUnlessApplicable: (plan) =>
-    plan.needs.length === 0
-      ? refuseByDecision(plan, 'E_NOT_RESTORABLE')
-      : refuseByDecision(
-          { ...plan, problems: ['The data of a node is moved aside only if you name it.', ...plan.problems] },
-          'E_CONSENT_MISSING',
-          (missing) => `Add ${missing.join(' ')}.`,
-        ),
-  apply: async (plan, context) => {
-    const setAsideAs = await runProcedure(emptyNodesSteps(plan), { ...context, plan });
-    const names = listed(plan.nodes.map(({ name }) => name));
-    return {
-      results: { setAsideAs },
-      text: listOf(
-        // Only a restart shows whether the operator has run the printed commands.
-        plan.startsNodes || context.processControl.controlledBy === 'tool'
-          ? `Emptied: ${names}. The data of each node is now in its subdirectory ${setAsideAs}.`
-          : `Run the commands above, which move the data of ${names} into the subdirectory ${setAsideAs}.`,
-        !plan.startsNodes &&
-          'The nodes are stopped. ' +
-            'Give them an empty metadata store and `auto-provision = false`, and start them.',
-      ).join('\n'),
-      next: plan.isForStandby ? nextCommand('standby follow') : RESTORE,
-      exit: plan.startsNodes ? EXIT.done : EXIT.attention,
-    };
-  },
-};

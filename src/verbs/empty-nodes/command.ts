@@ -2,8 +2,8 @@ import type { Command } from '../../cli/app.ts';
 import { usageError } from '../../core/errors.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
-import { emptyNodesKind, planEmptyNodes } from './apply.ts';
 import { observeForEmptying } from './observe.ts';
+import { emptyNodesKind, planEmptyNodes } from './plan.ts';
 
 /** `empty-nodes`: prepares Restate nodes that hold data for a restore from the repository. */
 export const emptyNodesCommand: Command<App, 'empty-nodes'> = async (app, _, options) => {

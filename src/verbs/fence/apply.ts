@@ -6,10 +6,10 @@ import { observe } from '../../engines/native/observe/observe.ts';
 import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
 import { sealOn } from '../../log/loglets/stores.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { applier, type Procedure, planner } from '../../plans/steps.ts';
+import { applier, type Procedure } from '../../plans/steps.ts';
 import { stepResult } from '../../runs/step.ts';
 import type { Applying } from '../planTarget.ts';
-import { draftFence, type FencePlan, type FenceResult, serversStepSchema } from './plan.ts';
+import { draftFence, type FencePlan, type FenceResult, serversStepSchema } from './draft.ts';
 
 /**
  * Fencing is the first step. After it, the old control plane cannot change anything on the fenced servers, so
@@ -66,7 +66,7 @@ async function adopt(cluster: Cluster, plan: FencePlan, behind: readonly ServerI
  * with since.
  */
 async function setAside(cluster: Cluster, plan: FencePlan): Promise<ServerId[]> {
-  const now = planFence({ observation: await observe(cluster), clusterName: plan.cluster.name });
+  const now = draftFence({ observation: await observe(cluster), clusterName: plan.cluster.name });
   const sealedOn = new Set<ServerId>();
   for (const { logletId, open } of now.quarantine) {
     const replies = await sealOn(cluster.logServers, open, { generation: plan.generation, logletId });
@@ -74,5 +74,3 @@ async function setAside(cluster: Cluster, plan: FencePlan): Promise<ServerId[]> 
   }
   return [...sealedOn].sort();
 }
-
-export const planFence = planner(draftFence, fenceSteps);

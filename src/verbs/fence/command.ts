@@ -14,8 +14,9 @@ import { endingText, titleOf } from '../../plans/text.ts';
 import { rest } from '../../system/retry.ts';
 import type { App } from '../app.ts';
 import type { NativePlanKind } from '../planTarget.ts';
-import { applyFence, fenceSteps, planFence } from './apply.ts';
-import type { FencePlan, FenceResult } from './plan.ts';
+import { applyFence, fenceSteps } from './apply.ts';
+import type { FencePlan, FenceResult } from './draft.ts';
+import { planFence } from './plan.ts';
 
 /**
  * `fence`: moves servers that returned after a recovery to its generation, before any client can use them.

@@ -1,1 +1,1 @@
-export { planFence } from './apply.ts';
+export { planFence } from './plan.ts';

@@ -1,11 +1,8 @@
 import { canonicalJson } from '../../core/canonical.ts';
-import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, refusal } from '../../core/errors.ts';
 import type { ChainEvidence } from '../../core/evidence.ts';
 import type { LogResult } from '../../core/reconstruct/rebuild.ts';
 import type { MetaStoreAdmin } from '../../engines/metastore/admin.ts';
-import { adviseKeepingData } from '../../engines/metastore/newCluster/advice.ts';
-import { leavesWork } from '../../engines/metastore/newCluster/plan.ts';
 import {
   copyStep,
   membersThatServe,
@@ -18,30 +15,19 @@ import type { Cluster } from '../../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../../engines/native/observe/observe.ts';
 import { proveRegisters } from '../../engines/native/registers/rebuild.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
-import { type ApplyResult, nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { recapRebuild } from '../../plans/recap.ts';
-import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
+import type { Procedure } from '../../plans/steps.ts';
 import { StepResult, stepResult } from '../../runs/step.ts';
-import type { NativePlanKind } from '../planTarget.ts';
-import {
-  adviseBringingBack,
-  applyRebuild,
-  exitOfRebuild,
-  planRebuild,
-  rebuildSteps,
-  refuseUnlessApplicable,
-  requirementsWithRebuild,
-} from '../rebuild-metastore/index.ts';
-import { draftForceNewCluster, type ForceNewClusterInput, identifyRegisters } from './plan.ts';
+import { applyRebuild, rebuildSteps } from '../rebuild-metastore/index.ts';
+import { identifyRegisters } from './draft.ts';
 import { type ForceNewClusterPlan, healthSchema, logResultsSchema, survivorChainsSchema } from './schema.ts';
-import { type ForcedCluster, forcedText, forceNewClusterText } from './text.ts';
+import type { ForcedCluster } from './text.ts';
 
 /**
  * A killed run can be resumed. A new run finds the earlier run's work either as evidence or as a serving
  * cluster.
  */
-function forceNewClusterSteps(
+export function forceNewClusterSteps(
   plan: Draft<ForceNewClusterPlan>,
 ): Procedure<ForceNewClusterApply, ForcedCluster> {
   const [chains, members] = [new StepResult<ChainEvidence[]>(survivorChainsSchema), stepResult(healthSchema)];
@@ -144,47 +130,3 @@ interface ForceNewClusterApply extends NewClusterRun<MetaStore> {
   readonly plan: ForceNewClusterPlan;
   readonly extra: ExtraEvidence;
 }
-
-export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
-  recap: ({ rebuild }) => recapRebuild(rebuild.logs),
-  steps: forceNewClusterSteps,
-  text: (plan, { isVerbose }) => forceNewClusterText(plan, isVerbose),
-  hidesEvidence: true,
-  requirements: requirementsWithRebuild,
-  // `needs` also has the consents of the logs that are left out, which must wait for their servers.
-  next: (plan, typed) => nextByDecision({ ...plan, needs: requirementsWithRebuild(plan).consents }, typed),
-  wayWithoutLoss: (plan, typed) =>
-    adviseKeepingData(plan, plan.given, typed.command) ?? adviseBringingBack(plan.rebuild, typed),
-  exitCode: chooseExit,
-  refuseUnlessApplicable: (plan) => {
-    refuseUnlessApplicable(plan.rebuild);
-    refuseByDecision(plan);
-  },
-  apply: async (plan, { cluster, journal, extra, metaStoreAdmin }): Promise<ApplyResult> => {
-    const admin = await metaStoreAdmin();
-    const input = { cluster, journal, extra, admin, plan, made: plan, reporter: cluster.reporter };
-    const forced = await runProcedure(forceNewClusterSteps(plan), input);
-    const { logs: results, members: health, moved, durationMs } = forced;
-    const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
-    return {
-      results: { results, health, moved, durationMs },
-      text: forcedText(plan, forced),
-      next: '`vlog-dr verify`, and `vlog-dr fence` when unreachable LogServers return.',
-      exit: isWhole && !leavesWork(plan) ? EXIT.done : EXIT.attention,
-    };
-  },
-};
-
-/**
- * A returned old member or an unproven log gives `attention` rather than a refusal, because only a plan was
- * requested.
- */
-function chooseExit(plan: ForceNewClusterPlan): ExitCode {
-  const isClear = plan.problems.length === 0 && exitOfRebuild(plan.rebuild) === EXIT.done;
-  return isClear ? EXIT.done : EXIT.attention;
-}
-
-export const planForceNewCluster = planner(
-  (input: ForceNewClusterInput) => draftForceNewCluster(input, planRebuild),
-  forceNewClusterSteps,
-);

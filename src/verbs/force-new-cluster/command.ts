@@ -17,8 +17,8 @@ import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
 import { openEvidence } from '../openEvidence.ts';
 import { consentFrom, planNewEtcd, rebuildRegisters } from '../rebuild-metastore/index.ts';
-import { forceNewClusterKind, planForceNewCluster } from './apply.ts';
 import { observeRemains, type Remains } from './observe.ts';
+import { forceNewClusterKind, planForceNewCluster } from './plan.ts';
 
 /** `force-new-cluster`: replaces a MetaStore that has lost its majority, using a survivor and the loglets. */
 export const forceNewClusterCommand: Command<App, 'force-new-cluster'> = async (app, _, options) => {

@@ -18,7 +18,7 @@ import type { MetaStore } from '../../log/metaStore.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
 import { openEvidence } from '../openEvidence.ts';
-import { planRebuild, rebuildKind } from './native/apply.ts';
+import { planRebuild, rebuildKind } from './native/plan.ts';
 import type { RebuildPlan } from './native/schema.ts';
 import { rebuildRegisters } from './restate/command.ts';
 

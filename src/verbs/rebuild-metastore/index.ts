@@ -1,10 +1,11 @@
 export { consentFrom } from './command.ts';
 export { adviseBringingBack } from './native/advice.ts';
-export { applyRebuild, planRebuild, rebuildSteps } from './native/apply.ts';
-export { isRebuildNeeded, type PlanInput } from './native/plan.ts';
+export { applyRebuild, rebuildSteps } from './native/apply.ts';
+export { isRebuildNeeded, type PlanInput } from './native/draft.ts';
+export { planRebuild } from './native/plan.ts';
 export { exitOfRebuild, refuseUnlessApplicable } from './native/refusals.ts';
 export { requirementsWithRebuild } from './native/requirements.ts';
 export type { RebuildPlan } from './native/schema.ts';
 export { rebuildLines, resultLines } from './native/text.ts';
 export { rebuildRegisters } from './restate/command.ts';
-export { planNewEtcd } from './restate/plan.ts';
+export { planNewEtcd } from './restate/draft.ts';

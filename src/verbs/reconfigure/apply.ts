@@ -10,18 +10,17 @@ import { probeServers } from '../../log/client/reconfigure/provision.ts';
 import { type Reconfiguration, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { recordLog } from '../../log/client/recordLog.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { applier, checkStep, type Procedure, planner } from '../../plans/steps.ts';
+import { applier, checkStep, type Procedure } from '../../plans/steps.ts';
 import { stepResult } from '../../runs/step.ts';
 import type { Applying } from '../planTarget.ts';
 import {
-  draftReconfigure,
   matchesRequest,
   needsIntermediate,
   type ReconfiguredStep,
   type ReconfigurePlan,
   type ReconfigureResult,
   reconfiguredStepSchema,
-} from './plan.ts';
+} from './draft.ts';
 
 /**
  * When a killed run is resumed, it finds its own loglet or another client's already installed, and completes
@@ -116,5 +115,3 @@ function toStepResult({ outcome, chain }: Reconfiguration): ReconfiguredStep {
   const { version, segments } = chain;
   return { outcome, version, segments: segments.length, logletId, start, ...toPlacement(last) };
 }
-
-export const planReconfigure = planner(draftReconfigure, reconfigureSteps);

@@ -20,8 +20,9 @@ import { endingText, titleOf } from '../../plans/text.ts';
 import type { App } from '../app.ts';
 import { endLog } from '../seal/index.ts';
 import { type LogVerb, planForLogs, requireLogNames } from '../severalLogs.ts';
-import { applyReconfigure, planReconfigure, reconfigureSteps } from './apply.ts';
-import { matchesRequest, type ReconfigurePlan, type ReconfigureResult } from './plan.ts';
+import { applyReconfigure, reconfigureSteps } from './apply.ts';
+import { matchesRequest, type ReconfigurePlan, type ReconfigureResult } from './draft.ts';
+import { planReconfigure } from './plan.ts';
 
 /**
  * `reconfigure LOG`: seals the last loglet and continues the log in a new one, on given or chosen servers.

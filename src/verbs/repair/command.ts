@@ -13,7 +13,7 @@ import { findShortLoglets } from '../../engines/restate/observe/shortLoglets.ts'
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
 import { planRepair, repairKind } from './native/apply.ts';
-import { planCopies, restateRepairKind } from './restate/apply.ts';
+import { planCopies, restateRepairKind } from './restate/plan.ts';
 
 /** `repair`: restores missing and damaged copies from intact ones. */
 export const repairCommand: Command<App, 'repair'> = async (app, _, options) => {

@@ -12,10 +12,16 @@ import { assertCurrent } from '../../engines/native/registers/currentRegister.ts
 import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
 import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { applier, checkStep, type Procedure, planner } from '../../plans/steps.ts';
+import { applier, checkStep, type Procedure } from '../../plans/steps.ts';
 import type { Step } from '../../runs/step.ts';
 import type { Applying } from '../planTarget.ts';
-import { draftRetire, losesMore, type RetireConsent, type RetirePlan, type RetirePlanInput } from './plan.ts';
+import {
+  draftRetire,
+  losesMore,
+  type RetireConsent,
+  type RetirePlan,
+  type RetirePlanInput,
+} from './draft.ts';
 
 /**
  * Takes a server out of service (protocol §3). The store is retired before the chains record it. Otherwise, a
@@ -76,7 +82,7 @@ async function assertHolds(
   const acceptLoss = listSubjects(plan.given, 'accept-loss') as Set<LogId>;
   const consent = { acceptLoss, destroyed: plan.destroyed };
   const observed = await observeRetire(cluster, plan.server, consent);
-  const now = planRetire({ ...observed, ...(staying && { staying }) });
+  const now = draftRetire({ ...observed, ...(staying && { staying }) });
   const holds = now.decision !== 'refuse' && now.stores.join() === plan.stores.join();
   if (holds && !losesMore(now, plan)) return observed.observation;
   throw refusal('E_PLAN_OUT_OF_DATE', {
@@ -157,8 +163,6 @@ async function record(cluster: Cluster, plan: RetirePlan, logId: LogId): Promise
     hint: 'Resume the run.',
   });
 }
-
-export const planRetire = planner(draftRetire, retireSteps);
 
 /**
  * Observes the cluster for `planRetire`. A server that was removed from the configuration can still be named,

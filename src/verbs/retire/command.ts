@@ -9,8 +9,9 @@ import { finishPlan, refuseByDecision } from '../../plans/flow.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import type { App } from '../app.ts';
 import type { NativePlanKind } from '../planTarget.ts';
-import { applyRetire, observeRetire, planRetire, retireSteps } from './apply.ts';
-import type { RetirePlan } from './plan.ts';
+import { applyRetire, observeRetire, retireSteps } from './apply.ts';
+import type { RetirePlan } from './draft.ts';
+import { planRetire } from './plan.ts';
 
 /** `retire SERVER`: takes a server out of service so that later verdicts stay provable. */
 export const retireCommand: Command<App, 'retire'> = async (app, [server = ''], options) => {

@@ -10,9 +10,9 @@ import { observeEnd } from '../../engines/restate/observe/logEnd.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
 import { planForLogs, requireLogNames } from '../severalLogs.ts';
-import { planSeal, sealKind } from './native/apply.ts';
-import { endLogKind, planEndLog } from './restate/apply.ts';
-import type { EndLogPlanInput } from './restate/plan.ts';
+import { planSeal, sealKind } from './native/plan.ts';
+import type { EndLogPlanInput } from './restate/draft.ts';
+import { endLogKind, planEndLog } from './restate/plan.ts';
 
 /** `seal LOG`: seals the last loglet, or another one, with the surviving servers. */
 export const sealCommand: Command<App, 'seal'> = async (app, names, options) => {

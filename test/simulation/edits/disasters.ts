@@ -3,7 +3,7 @@ import { recoveryId, type ServerId, type StoreId, serverId } from '../../../src/
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
-import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
+import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/plan.ts';
 import type { RebuildPlan } from '../../../src/verbs/rebuild-metastore/native/schema.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { start, wipe } from '../faults.ts';

@@ -1,7 +1,7 @@
 import type { Observation, ObservedServer } from '../../../src/core/evidence.ts';
 import { type LogletId, recoveryId, type ServerId, storeId } from '../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
-import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
+import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/plan.ts';
 import type { RebuildPlan } from '../../../src/verbs/rebuild-metastore/native/schema.ts';
 import { findExcuse, findOmitted, type Truth } from '../oracle/provenLoss.ts';
 import type { MixedCluster } from './cluster.ts';

@@ -4,7 +4,7 @@ import { runChecks } from '../../../src/core/findings/native/findings.ts';
 import { planRedundancy } from '../../../src/core/findings/native/redundancy.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
-import { draftRebuild } from '../../../src/verbs/rebuild-metastore/native/plan.ts';
+import { draftRebuild } from '../../../src/verbs/rebuild-metastore/native/draft.ts';
 import { countWork } from '../../support/countWork.ts';
 import { generation, healthyWorld, type World } from '../../support/evidence.ts';
 import { look } from '../../unit/core/findings/look.ts';

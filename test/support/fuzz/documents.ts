@@ -41,11 +41,13 @@ import {
   savedConfigSchema,
 } from '../../../src/repository/native/snapshots/format.ts';
 import { decodeJournal, encodeLine } from '../../../src/runs/store.ts';
-import { observeAdmit, planAdmit } from '../../../src/verbs/admit/apply.ts';
-import { planFence } from '../../../src/verbs/fence/apply.ts';
+import { observeAdmit } from '../../../src/verbs/admit/apply.ts';
+import { planAdmit } from '../../../src/verbs/admit/plan.ts';
+import { planFence } from '../../../src/verbs/fence/plan.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { planRepair } from '../../../src/verbs/repair/native/apply.ts';
-import { observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
+import { observeRetire } from '../../../src/verbs/retire/apply.ts';
+import { planRetire } from '../../../src/verbs/retire/plan.ts';
 import type { AnyPlan } from '../../../src/verbs/savedPlans.ts';
 import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../cluster.ts';

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { serverId } from '../../../src/core/ids.ts';
-import { applyAdmit, observeAdmit, planAdmit } from '../../../src/verbs/admit/apply.ts';
-import { type AdmitPlan, admitPlanSchema, listStores } from '../../../src/verbs/admit/plan.ts';
+import { applyAdmit, observeAdmit } from '../../../src/verbs/admit/apply.ts';
+import { type AdmitPlan, admitPlanSchema, listStores } from '../../../src/verbs/admit/draft.ts';
+import { planAdmit } from '../../../src/verbs/admit/plan.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { memoryJournal } from '../../support/memoryJournal.ts';
 import { operationsOn } from '../../support/recovery.ts';

@@ -6,7 +6,8 @@ import type { ServerId } from '../../../src/core/ids.ts';
 import { logId } from '../../../src/core/ids.ts';
 import { proveRegisters } from '../../../src/engines/native/registers/rebuild.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
-import { observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
+import { observeRetire } from '../../../src/verbs/retire/apply.ts';
+import { planRetire } from '../../../src/verbs/retire/plan.ts';
 import { CLUSTER_ID, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 

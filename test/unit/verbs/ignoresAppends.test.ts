@@ -3,7 +3,7 @@ import { recoveryId } from '../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { strandLog } from '../../../src/lab/sandbox/disasters.ts';
-import { isRebuildNeeded } from '../../../src/verbs/rebuild-metastore/native/plan.ts';
+import { isRebuildNeeded } from '../../../src/verbs/rebuild-metastore/native/draft.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { operationsOn } from '../../support/recovery.ts';

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { typedIn } from '../../../src/cli/typed.ts';
 import { adviceText } from '../../../src/core/text.ts';
 import type { PlannedHost } from '../../../src/engines/metastore/newCluster/schema.ts';
-import { forceNewClusterKind } from '../../../src/verbs/force-new-cluster/apply.ts';
+import { forceNewClusterKind } from '../../../src/verbs/force-new-cluster/plan.ts';
 import type { ForceNewClusterPlan } from '../../../src/verbs/force-new-cluster/schema.ts';
 
 const NAMES = ['m1', 'm2', 'm3'];

@@ -4,7 +4,7 @@ import type { Chain } from '../../../src/core/chain.ts';
 import { logId, type ServerId } from '../../../src/core/ids.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { nextForRebuild } from '../../../src/verbs/rebuild-metastore/native/advice.ts';
-import { rebuildKind } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
+import { rebuildKind } from '../../../src/verbs/rebuild-metastore/native/plan.ts';
 import { restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { CLUSTER_ID, payloads, TestCluster, texts, type World } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';

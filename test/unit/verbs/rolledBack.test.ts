@@ -14,7 +14,8 @@ import { EncryptedRepository } from '../../../src/repository/signed/encryptedRep
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
-import { applyRestore, observeAndPlan } from '../../../src/verbs/restore/native/log/apply.ts';
+import { applyRestore } from '../../../src/verbs/restore/native/log/apply.ts';
+import { observeAndPlan } from '../../../src/verbs/restore/native/log/plan.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { LOG, payloads, texts } from '../../support/cluster.ts';
 import { followAdvice, openFindings, runCommand } from '../../support/followAdvice.ts';

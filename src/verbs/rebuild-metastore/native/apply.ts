@@ -1,6 +1,5 @@
 import { lastSegment } from '../../../core/chain.ts';
 import { chainSchema } from '../../../core/codec/shapes.ts';
-import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, messageOf, NOTHING_CHANGED } from '../../../core/errors.ts';
 import { describeGeneration, greatestGeneration } from '../../../core/generation.ts';
 import { type LogId, recoveryId } from '../../../core/ids.ts';
@@ -27,7 +26,6 @@ import {
   assertCanContinue,
   claimGeneration,
   LOGS_REBUILT_AT_A_TIME,
-  proveRegisters,
   raiseFence,
   withBatchedReplies,
 } from '../../../engines/native/registers/rebuild.ts';
@@ -43,45 +41,17 @@ import {
   setAsideLoglets,
   writeOtherSide,
 } from '../../../engines/native/registers/restoreRegister.ts';
-import type { ApplyResult } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { recapRebuild } from '../../../plans/recap.ts';
-import { checkStep, forLog, type Procedure, planner, runProcedure } from '../../../plans/steps.ts';
+import { checkStep, completePlan, forLog, type Procedure, runProcedure } from '../../../plans/steps.ts';
 import { isResumed } from '../../../runs/journal.ts';
 import { type Step, StepResult, type Steps, stepResult } from '../../../runs/step.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import type { Applying, NativePlanKind } from '../../planTarget.ts';
-import { adviseBringingBack, nextForRebuild } from './advice.ts';
-import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
-import { exitOfRebuild, outOfDate, refuseUnlessApplicable } from './refusals.ts';
-import { rebuildRequirements } from './requirements.ts';
+import type { Applying } from '../../planTarget.ts';
+import { draftRebuild, fingerprintOf, type PlanInput } from './draft.ts';
+import { outOfDate, refuseUnlessApplicable } from './refusals.ts';
 import { extendedStepSchema, planSchema, type RebuildPlan } from './schema.ts';
-import { nextAfterRebuild, rebuildText, restoredText } from './text.ts';
 
 export type ApplyInput = RebuildInput & Applying<RebuildPlan>;
-
-export const rebuildKind: NativePlanKind<RebuildPlan> = {
-  recap: ({ logs }) => recapRebuild(logs),
-  steps: rebuildSteps,
-  text: (plan, { isVerbose }) => rebuildText(plan, isVerbose),
-  hidesEvidence: true,
-  requirements: rebuildRequirements,
-  next: nextForRebuild,
-  wayWithoutLoss: adviseBringingBack,
-  exitCode: exitOfRebuild,
-  refuseUnlessApplicable,
-  apply: async (plan, parts): Promise<ApplyResult> => {
-    await proveRegisters(plan, parts.into);
-    const results = await applyRebuild({ ...parts, plan });
-    const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
-    return {
-      results: { results },
-      text: restoredText(plan, results),
-      next: nextAfterRebuild(plan),
-      exit: isWhole ? exitOfRebuild(plan) : EXIT.attention,
-    };
-  },
-};
 
 /**
  * Applies a reviewed plan (protocol §5). The order matters:
@@ -187,7 +157,7 @@ async function planAgain(
   now: Pick<PlanInput, 'generation' | 'stood' | 'renew'>,
 ): Promise<RebuildPlan> {
   const file = plan.logs.find(({ setAsideIn }) => setAsideIn !== undefined)?.setAsideIn;
-  return planRebuild({
+  const draft = draftRebuild({
     observation: await observe(cluster, extra, into),
     clusterName: plan.cluster.name,
     consent: readConsent(plan),
@@ -196,6 +166,7 @@ async function planAgain(
     ...now,
     ...(file !== undefined && { setAsideDir: file.slice(0, file.lastIndexOf('/')) }),
   });
+  return completePlan(draft, rebuildSteps);
 }
 
 async function planBehindFence(input: ApplyInput): Promise<RebuildPlan> {
@@ -244,8 +215,6 @@ async function restoreEach(
     throw error;
   }
 }
-
-export const planRebuild = planner(draftRebuild, rebuildSteps);
 
 /**
  * The steps for one log, which run after the fence. Each step checks again the facts that it relies on:

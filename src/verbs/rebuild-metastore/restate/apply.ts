@@ -18,10 +18,9 @@ import { assertAllReachable, awaitJoined, fillStore } from '../../../engines/res
 import { holdLogs } from '../../../engines/restate/registers/patch.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { completePlan, ifNeeded, type Procedure, runSteps } from '../../../plans/steps.ts';
+import { ifNeeded, type Procedure, runSteps } from '../../../plans/steps.ts';
 import { type Step, StepResult, type Steps } from '../../../runs/step.ts';
 import { silentReporter } from '../../../system/ports.ts';
-import { draftRegisters, type RegistersPlanInput } from './plan.ts';
 import type { SavedInput } from './replan.ts';
 import { type RegistersApplyInput, replanAndSave, type SavedRebuild, withSaved } from './replan.ts';
 import { type NewEtcd, type RegistersPlan, savedStepSchema } from './schema.ts';
@@ -172,11 +171,6 @@ function whyRestarted(plan: Draft<RegistersPlan>): string {
   return givesUpNodes(plan) || plan.releasesHeldLogs
     ? 'to resume the partitions with the logs in their current state'
     : 'to replace any leader that does not answer calls with one that has a higher epoch';
-}
-
-export function planRegisters(input: RegistersPlanInput) {
-  const { plan, values } = draftRegisters(input);
-  return { plan: completePlan(plan, registersSteps), values };
 }
 
 /**

@@ -15,7 +15,7 @@ import type { Reporter } from '../../../system/ports.ts';
 import { releasedUnknownCode } from '../../earlierPlans.ts';
 import type { RestateApplying } from '../../planTarget.ts';
 import type { RegistersConsent } from './consent.ts';
-import { draftRegisters, planNewEtcd } from './plan.ts';
+import { draftRegisters, planNewEtcd } from './draft.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 /**

@@ -23,7 +23,7 @@ import { freezeElections } from '../../../engines/restate/registers/patch.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Procedure } from '../../../plans/steps.ts';
 import { type Step, type StepResult, type Steps, stepResult } from '../../../runs/step.ts';
-import { draftRegisters } from './plan.ts';
+import { draftRegisters } from './draft.ts';
 import {
   type RegistersApplyInput,
   readConsent,

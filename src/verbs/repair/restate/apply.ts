@@ -1,7 +1,5 @@
 import { z } from 'zod';
-import { nextCommand } from '../../../core/commandLine.ts';
-import { EXIT } from '../../../core/errorCatalogue.ts';
-import { DrError, refusal } from '../../../core/errors.ts';
+import { DrError } from '../../../core/errors.ts';
 import { type CopiesResult, copiesResultSchema } from '../../../core/restate/logs/copies.ts';
 import { objectToReadmission } from '../../../core/restate/nodes/readmission.ts';
 import { formatReplication, NODES, toNodeId } from '../../../core/restate/values.ts';
@@ -24,23 +22,21 @@ import {
 } from '../../../engines/restate/observe/copies.ts';
 import { repairLoglets } from '../../../engines/restate/observe/shortLoglets.ts';
 import { patchRegister, RETRYING } from '../../../engines/restate/registers/patch.ts';
-import { nextByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { type Procedure, planner, runProcedure } from '../../../plans/steps.ts';
-import { endingText, titleOf } from '../../../plans/text.ts';
+import type { Procedure } from '../../../plans/steps.ts';
 import { type Step, StepResult, stepResult } from '../../../runs/step.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
-import type { RestateApplying, RestatePlanKind } from '../../planTarget.ts';
+import type { RestateApplying } from '../../planTarget.ts';
+import type { RestateRepairPlan } from './draft.ts';
 import { type NodeProcess, objectToLoss } from './nodeChanges.ts';
-import { draftCopies, type RestateRepairPlan } from './plan.ts';
 
 const TRIMMING =
   ' Records that had a copy on a departing node are trimmed once a snapshot covers them, ' +
   'because a new replica would wait forever for a record that is gone. ' +
   'Earlier restore points can then no longer be restored.';
 
-interface Repaired {
+export interface Repaired {
   readonly copies: readonly CopiesResult[];
   readonly unresolved: readonly string[];
 }
@@ -50,7 +46,7 @@ interface Repaired {
  * the log from the beginning and stops at the first missing record. Only restarts come earlier, because a
  * node whose disk has failed cannot take a snapshot.
  */
-function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, Repaired> {
+export function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, Repaired> {
   const { replace, gone, partitions, snapshots, replication, skipsCopies, shortLoglets } = plan;
   const { remove = [], drain = [], rejoin = [], readmit = [], restart = [], resetPartitions = [] } = plan;
   const copies = new StepResult<readonly CopiesResult[]>(copiesResultSchema.array());
@@ -139,66 +135,6 @@ function snapshotStep(partitionId: number, advancesLog: boolean): Step<RepairInp
     },
   };
 }
-
-function describeResult(plan: RestateRepairPlan, { copies, unresolved }: Repaired): string {
-  const { remove = [], rejoin = [], readmit = [], restart = [], resetPartitions = [] } = plan;
-  const started = [...readmit, ...restart, ...resetPartitions, ...rejoin].map(({ name }) => name);
-  const removed = remove.map(({ name }) => name).filter((name) => !started.includes(name));
-  const short = copies.filter(({ isWhole }) => !isWhole);
-  return listOf(
-    started.length > 0 && `Started and joined: ${started.join(', ')}.`,
-    removed.length > 0 &&
-      `Removed from the cluster: ${removed.join(', ')}. A node can join under such a name only ` +
-        'with an empty directory. If none will, delete it from the configuration.',
-    plan.skipsCopies &&
-      plan.replace.length > 0 &&
-      'Too few nodes are left for the copies. Start more nodes, and run `vlog-dr repair` again.',
-    !plan.skipsCopies &&
-      `${copies.length - short.length} of ${copies.length} partitions and their logs ` +
-        `have ${formatReplication(plan.replication)}.`,
-    ...short.map(({ partition, problems }) => `  WARN partition ${partition}: ${problems.join(' ')}`),
-    plan.shortLoglets && unresolved.length === 0 && 'The under-replicated records are repaired.',
-    ...unresolved.map((problem) => `WARN: ${problem}`),
-  ).join('\n');
-}
-
-export const restateRepairKind: RestatePlanKind<RestateRepairPlan> = {
-  steps: repairSteps,
-  text: (plan) => {
-    const goal = plan.skipsCopies
-      ? `changes to nodes${plan.shortLoglets ? ' or their records' : ''}`
-      : `${formatReplication(plan.replication)} for every log and partition`;
-    return [titleOf(plan, goal), ...endingText(plan, { hasUnresolved: plan.problems.length > 0 })].join('\n');
-  },
-  next: (plan, typed) =>
-    plan.decision === 'refuse'
-      ? `resolve this problem, and plan again. ${plan.problems[0]}`
-      : nextByDecision(plan, typed),
-  exitCode: ({ decision, problems }) =>
-    decision !== 'apply' && problems.length > 0 ? EXIT.attention : EXIT.done,
-  refuseUnlessApplicable: ({ decision, problems }) => {
-    if (decision !== 'refuse') return;
-    const message = problems.join(' ');
-    throw refusal('E_STILL_NEEDED', { message, hint: 'Resolve the problems above, and plan again.' });
-  },
-  apply: async (plan, parts) => {
-    const { reporter } = parts.connection;
-    const { copies, unresolved } = await runProcedure(repairSteps(plan), { ...parts, plan, reporter });
-    const isShort =
-      unresolved.length > 0 ||
-      copies.some(({ isWhole }) => !isWhole) ||
-      (plan.skipsCopies === true && plan.replace.length > 0);
-    const usual = isShort || plan.skipsCopies ? 'assess' : 'backup';
-    return {
-      results: { copies, unresolved },
-      text: describeResult(plan, { copies, unresolved }),
-      next: nextCommand(plan.shortLoglets && !isShort ? 'verify' : usual),
-      exit: isShort ? EXIT.attention : EXIT.done,
-    };
-  },
-};
-
-export const planCopies = planner(draftCopies, repairSteps);
 
 export type RepairInput = RestateApplying<RestateRepairPlan> & { readonly reporter: Reporter };
 type NamedNode = RestateRepairPlan['replace'][number];

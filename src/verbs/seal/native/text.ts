@@ -3,7 +3,7 @@ import { settleText } from '../../../core/reconstruct/text.ts';
 import { type Gap, placeText, type SealStep } from '../../../core/seal.ts';
 import { inflect, listOf, names } from '../../../core/text.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
-import type { SealPlan } from './plan.ts';
+import type { SealPlan } from './draft.ts';
 
 /** Formats a seal plan for the operator to review. */
 export function sealText(plan: SealPlan): string {

@@ -6,7 +6,7 @@ import { copiesIn } from '../../../core/restate/logs/endLog.ts';
 import { formatReplication } from '../../../core/restate/values.ts';
 import { type Advice, adviceText } from '../../../core/text.ts';
 import { nextByDecision } from '../../../plans/flow.ts';
-import type { EndLogPlan } from './plan.ts';
+import type { EndLogPlan } from './draft.ts';
 
 /** No consent lifts a refusal of this plan, so the advice leads to another plan, which it does not apply. */
 export function adviseAfterEndLog(plan: EndLogPlan, typed: Typed): Advice | undefined {

@@ -1,164 +1,73 @@
-import { z } from 'zod';
-import { type Frozen, logIdSchema, positionSchema, serverIdSchema } from '../../../core/codec/common.ts';
-import { logId as asLogId } from '../../../core/ids.ts';
-import { canExtend } from '../../../core/restate/logs/endLog.ts';
-import { logletName } from '../../../core/restate/logs/loglets.ts';
-import {
-  type ClusterNode,
-  formatReplication,
-  type Replication,
-  toNodeId,
-  toServerId,
-} from '../../../core/restate/values.ts';
-import { anyOfText, listOf } from '../../../core/text.ts';
-import type { EndLogState } from '../../../engines/restate/observe/logEnd.ts';
-import type { Draft } from '../../../plans/plan.ts';
-import { replicationSchema, restateHead } from '../../restatePlanHead.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
+import { refusal } from '../../../core/errors.ts';
+import type { LogTail } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import { formatReplication } from '../../../core/restate/values.ts';
+import { anyOfText, listOf, names } from '../../../core/text.ts';
+import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
+import { refuseByDecision } from '../../../plans/flow.ts';
+import { planner, runProcedure } from '../../../plans/steps.ts';
+import { endingText, titleOf } from '../../../plans/text.ts';
+import type { RestatePlanKind } from '../../planTarget.ts';
+import { adviseAfterEndLog } from './advice.ts';
+import { endLogSteps } from './apply.ts';
+import { draftEndLog, type EndLogPlan } from './draft.ts';
 
-export const endLogPlanSchema = z.strictObject({
-  ...restateHead,
-  kind: z.literal('end-log'),
-  command: z.enum(['seal', 'reconfigure']),
-  logId: logIdSchema,
-  store: z.strictObject({ state: z.enum(['serves', 'empty', 'lost']), detail: z.string().exactOptional() }),
-  last: z.strictObject({
-    index: z.number().int().min(0),
-    logletId: z.string(),
-    start: positionSchema,
-    /** Whether the chain already marks the log as sealed, with no segment after the mark. */
-    sealedInChain: z.boolean(),
-    nodeset: z.array(serverIdSchema),
-    replication: z.string(),
-    responders: z.array(serverIdSchema),
-    silent: z.array(serverIdSchema),
-    /** `with risk`: there is an f-majority only if nodes that lost data are counted. */
-    majority: z.enum(['yes', 'with risk', 'no']),
-    wouldSettle: z.array(z.array(serverIdSchema)),
-  }),
-  extension: z
-    .strictObject({
-      nodeset: z.array(serverIdSchema),
-      replication: replicationSchema,
-      sequencer: serverIdSchema,
-      /**
-       * Whether the settings are changed, because they require more copies than the remaining nodes can hold.
-       */
-      changesSettings: z.boolean(),
-    })
-    .exactOptional(),
-});
-export type EndLogPlan = Frozen<z.infer<typeof endLogPlanSchema>>;
+export const planEndLog = planner(draftEndLog, endLogSteps);
 
-/** The result of a step, as stored in the journal. */
-export const endedStepSchema = z.object({ lsn: positionSchema });
+export const endLogKind: RestatePlanKind<EndLogPlan> = {
+  steps: endLogSteps,
+  text: endLogText,
+  next: adviseAfterEndLog,
+  refuseUnlessApplicable: (plan) => {
+    if (plan.decision === 'refuse' && plan.store.state !== 'serves')
+      throw refusal('E_METASTORE_UNAVAILABLE', {
+        message: plan.problems.join(' '),
+        hint: 'Run `vlog-dr rebuild-metastore`, then run this command again.',
+      });
+    refuseByDecision(plan, 'E_UNSEALABLE');
+  },
+  apply: async (plan, parts) => {
+    const result = await runProcedure(endLogSteps(plan), { ...parts, plan });
+    const isDone = plan.command === 'seal' || result.writable;
+    return {
+      results: { result },
+      text: endedText(plan, result),
+      exit: isDone ? EXIT.done : EXIT.attention,
+    };
+  },
+};
 
-export interface EndLogRequest {
-  readonly replication?: Replication;
-  /** If given, the new segment uses exactly these nodes. */
-  readonly servers?: readonly string[];
-}
-
-export interface EndLogPlanInput {
-  readonly command: EndLogPlan['command'];
-  readonly cluster: { readonly name: string };
-  readonly state: EndLogState;
-  readonly request: EndLogRequest;
-}
-
-/** Plans to seal a Restate log and, for `reconfigure`, to continue it in a new segment. Pure. */
-export function draftEndLog(input: EndLogPlanInput): Draft<EndLogPlan> {
-  const { state, command, cluster } = input;
-  const { logId, end, last, segments } = state;
-  const extension = command === 'reconfigure' ? extensionIn(input) : undefined;
-  const problems = findProblems(input, extension);
-  const isMarked = segments.at(-1)?.kind === 'sealed';
-  return {
-    schemaVersion: 1,
-    kind: 'end-log',
-    command,
-    cluster: { id: state.fingerprint.toString(), name: cluster.name },
-    logId: asLogId(String(logId)),
-    store: state.store,
-    last: {
-      index: last.index,
-      logletId: logletName(last.logletId),
-      start: last.base,
-      sealedInChain: isMarked,
-      nodeset: last.nodeset.map(toServerId),
-      replication: formatReplication(last.replication),
-      responders: last.nodeset.filter((id) => state.answering.has(id)).map(toServerId),
-      silent: [...end.silent],
-      majority: end.majority,
-      wouldSettle: end.wouldSettle.map((set) => [...set]),
-    },
-    ...(extension !== undefined && { extension }),
-    needs: [],
-    given: [],
-    assumptions: [],
-    problems,
-    decision: problems.length > 0 ? 'refuse' : isMarked && command === 'seal' ? 'nothing to do' : 'apply',
+/** Formats a plan to seal or reconfigure a Restate log for the operator to review. */
+function endLogText(plan: EndLogPlan): string {
+  const { last, extension, store } = plan;
+  const majority = {
+    yes: 'an f-majority',
+    'with risk': 'an f-majority only with nodes that lost data',
+    no: 'NO f-majority',
   };
-}
-
-function extensionIn(input: EndLogPlanInput): EndLogPlan['extension'] {
-  const { state, request } = input;
-  const wanted = (node: ClusterNode) =>
-    request.servers === undefined ||
-    request.servers.includes(node.name) ||
-    request.servers.includes(`N${node.id}`);
-  const nodeset = state.nodes
-    .filter((node) => node.roles.includes('log-server') && node.storageState === 'read-write' && wanted(node))
-    .map(({ id }) => id)
-    .filter((id) => state.answering.has(id));
-  const usual = state.chains.defaultReplication ?? state.last.replication;
-  const leader = state.partition?.leader?.id;
-  const sequencer = leader !== undefined && state.answering.has(leader) ? leader : nodeset[0];
-  if (sequencer === undefined) return undefined;
-  // Restate immediately seals a segment that has fewer copies than its settings require.
-  const isTooMuch = !canExtend(usual, nodeset, state.nodes);
-  return {
-    nodeset: nodeset.map(toServerId),
-    replication: request.replication ?? usual,
-    sequencer: toServerId(sequencer),
-    changesSettings: request.replication !== undefined && isTooMuch,
-  };
-}
-
-/** Any problem in this list causes the plan to be refused. */
-function findProblems(input: EndLogPlanInput, extension: EndLogPlan['extension']): string[] {
-  const { state, command, request } = input;
-  const { end, store, last, nodes } = state;
-  const { nodeset = [], replication = {} } = extension ?? {};
-  const taken = nodes.filter(({ id }) => nodeset.includes(toServerId(id)));
-  const without = (request.servers ?? []).filter(
-    (name) => !taken.some((node) => node.name === name || toServerId(node.id) === name),
-  );
-  const isExtended = command === 'reconfigure';
+  const unreachable = last.silent.length > 0 ? ` Unreachable: ${names(last.silent)}.` : '';
   return listOf(
-    store.state !== 'serves' &&
-      'The metadata store ' +
-        `${store.state === 'empty' ? 'is empty' : `is not serving (${store.detail ?? 'no answer'})`}. ` +
-        'Restate seals the log-servers first and writes the chain second, ' +
-        `so sealing now would stop log ${state.logId} from accepting records until the store is back. ` +
-        'Run `vlog-dr rebuild-metastore` first.',
-    end.majority === 'no' &&
-      `Without ${end.silent.join(', ')}, loglet ${logletName(last.logletId)} has no ` +
-        'reachable f-majority, so some acknowledged records may exist only on those nodes. ' +
-        `To resolve this, bring back any of these: ${anyOfText(end.wouldSettle)}. ` +
-        'If they are permanently lost, `vlog-dr rebuild-metastore --without-silent` makes ' +
-        'one plan for all logs, and shows what is lost.',
-    isExtended &&
-      nodeset.length === 0 &&
-      'No log-server that could store the new segment is reachable. Start one, or specify other servers.',
-    isExtended &&
-      nodeset.length > 0 &&
-      without.length > 0 &&
-      `${without.join(', ')} cannot store the new segment: ` +
-        'no log-server with that name is reachable and accepts records.',
-    isExtended &&
-      nodeset.length > 0 &&
-      !canExtend(replication, nodeset.map(toNodeId), nodes) &&
-      `${nodeset.join(', ')} cannot hold ${formatReplication(replication)}: start more log-servers, ` +
-        'or lower the replication with `--replication`.',
-  );
+    titleOf(plan, `${plan.command} log ${plan.logId}`),
+    `Its last loglet is ${last.logletId}, segment ${last.index}, ` +
+      `from ${last.start} on, on ${names(last.nodeset)} ${last.replication}` +
+      `${last.sealedInChain ? '; the chain marks it as sealed' : ''}.`,
+    `Answering: ${names(last.responders)}: ${majority[last.majority]}.${unreachable}`,
+    last.wouldSettle.length > 0 && `To resolve this, bring back any of these: ${anyOfText(last.wouldSettle)}`,
+    extension !== undefined &&
+      `The log will continue on ${names(extension.nodeset)} with ` +
+        `${formatReplication(extension.replication)}.`,
+    `Metadata store: ${store.state === 'serves' ? 'serves' : 'NOT SERVING'}`,
+    ...endingText(plan),
+  ).join('\n');
+}
+
+function endedText(plan: EndLogPlan, { tail, writable, ...why }: LogTail): string {
+  if (plan.command === 'seal')
+    return (
+      `Log ${plan.logId} was sealed at ${tail ?? 'the position recorded in the chain'}. ` +
+      'It continues in a new segment with its next record.'
+    );
+  return writable
+    ? `Log ${plan.logId} accepts records again; its tail is ${tail}.`
+    : `Log ${plan.logId} ${describeUnconfirmed(why, 'ACCEPTS NO RECORDS yet')}.`;
 }

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { recoveryId } from '../../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
 import { judgeStores } from '../../../../src/core/siblingCheck.ts';
-import { draftRebuild } from '../../../../src/verbs/rebuild-metastore/native/plan.ts';
+import { draftRebuild } from '../../../../src/verbs/rebuild-metastore/native/draft.ts';
 import {
   FENCEABLE,
   generation,

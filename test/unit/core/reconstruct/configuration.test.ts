@@ -4,7 +4,7 @@ import type { Observation } from '../../../../src/core/evidence.ts';
 import { logId, recoveryId, serverId } from '../../../../src/core/ids.ts';
 import { listServers } from '../../../../src/core/knownServers.ts';
 import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
-import { draftRebuild } from '../../../../src/verbs/rebuild-metastore/native/plan.ts';
+import { draftRebuild } from '../../../../src/verbs/rebuild-metastore/native/draft.ts';
 import { ALL, healthyWorld, rule, World } from '../../../support/evidence.ts';
 
 function plan(observation: Observation) {

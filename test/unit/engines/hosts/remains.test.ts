@@ -10,7 +10,7 @@ import {
 import { RejectedCopy } from '../../../../src/engines/metastore/privateProcess.ts';
 import { observeEtcd } from '../../../../src/engines/metastore/restateRemains.ts';
 import { nameClusters } from '../../../../src/log/metastore/etcd/clusterNames.ts';
-import { planNewEtcd } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
+import { planNewEtcd } from '../../../../src/verbs/rebuild-metastore/restate/draft.ts';
 
 /** `version` is that of the only register, or 0 if there is none. */
 type Data = { version: number; otherKeys: number };

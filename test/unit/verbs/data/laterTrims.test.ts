@@ -4,7 +4,8 @@ import { backupData } from '../../../../src/engines/native/backup/backupData.ts'
 import { observe } from '../../../../src/engines/native/observe/observe.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
-import { applyRestore, observeAndPlan } from '../../../../src/verbs/restore/native/log/apply.ts';
+import { applyRestore } from '../../../../src/verbs/restore/native/log/apply.ts';
+import { observeAndPlan } from '../../../../src/verbs/restore/native/log/plan.ts';
 import { LOG, payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../../support/recovery.ts';
 import { newJournal, replaceDisk } from '../../../support/repairs.ts';

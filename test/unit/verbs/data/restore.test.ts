@@ -18,7 +18,8 @@ import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots
 import type { Repository } from '../../../../src/repository/repository.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
-import { applyRestore, observeAndPlan } from '../../../../src/verbs/restore/native/log/apply.ts';
+import { applyRestore } from '../../../../src/verbs/restore/native/log/apply.ts';
+import { observeAndPlan } from '../../../../src/verbs/restore/native/log/plan.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, texts } from '../../../support/cluster.ts';
 import { around, Killed, Life } from '../../../support/faults.ts';
 import { memoryJournal } from '../../../support/memoryJournal.ts';

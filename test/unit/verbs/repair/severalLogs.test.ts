@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { logId, serverId } from '../../../../src/core/ids.ts';
 import { observeCluster } from '../../../../src/engines/native/observe/clusterState.ts';
-import { applyAdmit, observeAdmit, planAdmit } from '../../../../src/verbs/admit/apply.ts';
+import { applyAdmit, observeAdmit } from '../../../../src/verbs/admit/apply.ts';
+import { planAdmit } from '../../../../src/verbs/admit/plan.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../../support/cluster.ts';

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import type { Typed } from '../../../../src/cli/typed.ts';
+import type { Typed } from '../../../../src/cli/app.ts';
 import type { Selection } from '../../../../src/core/restate/objects/selection.ts';
 import {
   planRestoreCluster,
   restoreClusterKind,
-} from '../../../../src/verbs/restore/restate/repository/apply.ts';
+} from '../../../../src/verbs/restore/restate/repository/plan.ts';
 
 const selection: Selection = {
   at: 100,

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { CopiesState } from '../../../../src/core/restate/logs/copies.ts';
 import { copiesOf, newSegments, thinLogs, withoutThin } from '../../../../src/core/restate/logs/copies.ts';
 import type { Segment } from '../../../../src/core/restate/values.ts';
-import { planCopies } from '../../../../src/verbs/repair/restate/apply.ts';
+import { planCopies } from '../../../../src/verbs/repair/restate/plan.ts';
 import { node, segment } from '../../../support/restate/evidence.ts';
 
 const ONE = { node: 1 };

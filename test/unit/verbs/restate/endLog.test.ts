@@ -3,8 +3,8 @@ import { typedIn } from '../../../../src/cli/typed.ts';
 import { endOfLog } from '../../../../src/core/restate/logs/endLog.ts';
 import { toServerId } from '../../../../src/core/restate/values.ts';
 import type { EndLogState } from '../../../../src/engines/restate/observe/logEnd.ts';
-import { endLogKind, planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
-import type { EndLogRequest } from '../../../../src/verbs/seal/restate/plan.ts';
+import type { EndLogRequest } from '../../../../src/verbs/seal/restate/draft.ts';
+import { endLogKind, planEndLog } from '../../../../src/verbs/seal/restate/plan.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 
 const nodes = [node(1), node(2), node(3)];

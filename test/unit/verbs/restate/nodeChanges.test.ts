@@ -5,8 +5,8 @@ import { NODES, type StorageState } from '../../../../src/core/restate/values.ts
 import { decodeNodes } from '../../../../src/engines/restate/format/decode.ts';
 import { removeNodes } from '../../../../src/engines/restate/format/encode.ts';
 import { decodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import { planCopies } from '../../../../src/verbs/repair/restate/apply.ts';
-import type { RepairRequest } from '../../../../src/verbs/repair/restate/plan.ts';
+import type { RepairRequest } from '../../../../src/verbs/repair/restate/draft.ts';
+import { planCopies } from '../../../../src/verbs/repair/restate/plan.ts';
 import { node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { registersOfThree } from '../../../support/restate/standingCluster.ts';
 

@@ -12,7 +12,7 @@ import { observeRestate } from '../../../../src/engines/restate/observe/observe.
 import type { RegisterStore } from '../../../../src/log/registerStore.ts';
 import { runProcedure } from '../../../../src/plans/steps.ts';
 import { StepResult } from '../../../../src/runs/step.ts';
-import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
+import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
 import { replanAndSave, type SavedInput } from '../../../../src/verbs/rebuild-metastore/restate/replan.ts';
 import { savedStepSchema } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
 import { fillSteps } from '../../../../src/verbs/rebuild-metastore/restate/write.ts';

@@ -11,7 +11,7 @@ import {
   encodePartitionTable,
 } from '../../../../src/engines/restate/format/encode.ts';
 import { observeEnd } from '../../../../src/engines/restate/observe/logEnd.ts';
-import { planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
+import { planEndLog } from '../../../../src/verbs/seal/restate/plan.ts';
 import { verifyRestate } from '../../../../src/verbs/verify/command.ts';
 import { realClock } from '../../../support/realClock.ts';
 import { REPLICATION, segment } from '../../../support/restate/evidence.ts';

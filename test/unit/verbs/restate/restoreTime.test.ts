@@ -9,8 +9,8 @@ import { addMeasurement, readMeasurements } from '../../../../src/repository/res
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import type { RestatePlanKind } from '../../../../src/verbs/planTarget.ts';
+import type { RestoreClusterPlan } from '../../../../src/verbs/restore/restate/repository/draft.ts';
 import { RestoreTimer } from '../../../../src/verbs/restore/restate/repository/measure.ts';
-import type { RestoreClusterPlan } from '../../../../src/verbs/restore/restate/repository/plan.ts';
 import { World } from '../../../model/world.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { memoryJournal } from '../../../support/memoryJournal.ts';

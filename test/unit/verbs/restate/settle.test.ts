@@ -8,7 +8,7 @@ import { observeRestate } from '../../../../src/engines/restate/observe/observe.
 import type { RegisterStore } from '../../../../src/log/registerStore.ts';
 import { runProcedure } from '../../../../src/plans/steps.ts';
 import { StepResult } from '../../../../src/runs/step.ts';
-import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
+import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
 import { savedStepSchema } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
 import { settleSteps } from '../../../../src/verbs/rebuild-metastore/restate/settle.ts';
 import { memoryJournal } from '../../../support/memoryJournal.ts';

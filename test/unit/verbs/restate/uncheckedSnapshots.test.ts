@@ -3,7 +3,7 @@ import { PortError } from '../../../../src/core/errors.ts';
 import { PARTITIONS } from '../../../../src/core/restate/values.ts';
 import { encodePartitionTable } from '../../../../src/engines/restate/format/encode.ts';
 import { examineCopies } from '../../../../src/engines/restate/observe/copies.ts';
-import { planCopies } from '../../../../src/verbs/repair/restate/apply.ts';
+import { planCopies } from '../../../../src/verbs/repair/restate/plan.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { REPLICATION } from '../../../support/restate/evidence.ts';
 import { hurriedClock } from '../../../support/restate/faultyBroker.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { typedIn } from '../../../../src/cli/typed.ts';
 import { registersKind } from '../../../../src/verbs/rebuild-metastore/restate/command.ts';
-import { restoreClusterKind } from '../../../../src/verbs/restore/restate/repository/apply.ts';
+import { restoreClusterKind } from '../../../../src/verbs/restore/restate/repository/plan.ts';
 import { promoteKind } from '../../../../src/verbs/standby/apply.ts';
 
 const START = 'start n2 with its data, and assess again.';

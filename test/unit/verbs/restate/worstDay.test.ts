@@ -7,11 +7,11 @@ import type { RestateContext } from '../../../../src/engines/restate/context.ts'
 import { observeForRebuild } from '../../../../src/engines/restate/observe/backedUp.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
-import { emptyNodesKind, planEmptyNodes } from '../../../../src/verbs/empty-nodes/apply.ts';
+import type { EmptyNodesPlan } from '../../../../src/verbs/empty-nodes/draft.ts';
+import { emptyNodesPlanSchema } from '../../../../src/verbs/empty-nodes/draft.ts';
 import { observeForEmptying } from '../../../../src/verbs/empty-nodes/observe.ts';
-import type { EmptyNodesPlan } from '../../../../src/verbs/empty-nodes/plan.ts';
-import { emptyNodesPlanSchema } from '../../../../src/verbs/empty-nodes/plan.ts';
-import { draftRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
+import { emptyNodesKind, planEmptyNodes } from '../../../../src/verbs/empty-nodes/plan.ts';
+import { draftRegisters } from '../../../../src/verbs/rebuild-metastore/restate/draft.ts';
 import { everywhere, evidence, FINGERPRINT, found, segment } from '../../../support/restate/evidence.ts';
 import {
   BACKED_UP_AT,

@@ -5,8 +5,8 @@ import { createNativePoint } from '../../../../src/engines/native/backup/createP
 import { assertCurrent } from '../../../../src/engines/native/registers/currentRegister.ts';
 import { encodePlanFile } from '../../../../src/plans/file.ts';
 import { readOrigin } from '../../../../src/repository/native/origins.ts';
-import { planRestoreAs, restoreAsKind } from '../../../../src/verbs/restore/native/past/apply.ts';
 import { observePast } from '../../../../src/verbs/restore/native/past/observe.ts';
+import { planRestoreAs, restoreAsKind } from '../../../../src/verbs/restore/native/past/plan.ts';
 import { decodePlanFile } from '../../../../src/verbs/savedPlans.ts';
 import { CLUSTER_ID, LOG, texts } from '../../../support/cluster.ts';
 import { Life } from '../../../support/faults.ts';

@@ -10,7 +10,7 @@ import {
   describeStates,
   describeUnfinishedDamage,
 } from '../../../../src/verbs/restore/restate/state/candidates.ts';
-import { draftRestoreState, type StateRequest } from '../../../../src/verbs/restore/restate/state/plan.ts';
+import { draftRestoreState, type StateRequest } from '../../../../src/verbs/restore/restate/state/draft.ts';
 import { runMain } from '../../../support/inProcess.ts';
 
 describe('the objects of a restore', () => {

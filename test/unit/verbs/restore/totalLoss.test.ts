@@ -8,7 +8,8 @@ import { resolveRelativeTime } from '../../../../src/engines/native/load/cuts.ts
 import { openLaterEntries } from '../../../../src/engines/native/load/laterEntries.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
-import { applyRestore, observeAndPlan } from '../../../../src/verbs/restore/native/log/apply.ts';
+import { applyRestore } from '../../../../src/verbs/restore/native/log/apply.ts';
+import { observeAndPlan } from '../../../../src/verbs/restore/native/log/plan.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { Killed, Life } from '../../../support/faults.ts';
 import { applied, planned } from '../../../support/recovery.ts';

@@ -1,212 +1,175 @@
-import { z } from 'zod';
-import { positionsIn, union, within, without } from '../../../../core/archive.ts';
-import type { Chain } from '../../../../core/chain.ts';
-import {
-  digestSchema,
-  type Frozen,
-  generationSchema,
-  logIdSchema,
-  spanSchema,
-  versionSchema,
-} from '../../../../core/codec/common.ts';
-import { type AcceptedLoss, planConsents } from '../../../../core/consent.ts';
-import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.ts';
-import { type RestoredSegment, restoredSegmentSchema } from '../../../../core/restoredSegment.ts';
-import { endAfterLoss } from '../../../../core/tail.ts';
-import { inflect, listOf, plural, ranges } from '../../../../core/text.ts';
-import type { SegmentInNeed } from '../../../../engines/native/load/observeLog.ts';
-import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
-import { unsignedAssumption } from '../../../../plans/text.ts';
+import type { Output } from '../../../../cli/app.ts';
+import { nextCommand } from '../../../../core/commandLine.ts';
+import type { AcceptedLoss } from '../../../../core/consent.ts';
+import { EXIT } from '../../../../core/errorCatalogue.ts';
+import { refusal } from '../../../../core/errors.ts';
+import { deriveState } from '../../../../core/findings/native/clusterState.ts';
+import { barred, runChecks } from '../../../../core/findings/native/findings.ts';
+import type { LogId } from '../../../../core/ids.ts';
+import { joined } from '../../../../core/reconstruct/segments.ts';
+import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
+import { describeRestoreAs } from '../../../../core/restorePoint.ts';
+import { intervals, listOf, plural } from '../../../../core/text.ts';
+import { type DataBackup, requireArchive, requireRegister } from '../../../../engines/native/cluster.ts';
+import { assertRestoreFits } from '../../../../engines/native/load/installArchives.ts';
+import { findFinalLoglets, findSegmentsInNeed } from '../../../../engines/native/load/observeLog.ts';
+import { withArchivesRead } from '../../../../engines/native/observe/archives.ts';
+import { observeCluster } from '../../../../engines/native/observe/clusterState.ts';
+import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
+import { refuseByDecision } from '../../../../plans/flow.ts';
+import { shortRanges } from '../../../../plans/recap.ts';
+import { planner } from '../../../../plans/steps.ts';
+import { endingText, MOST_IN_FULL, titleOf } from '../../../../plans/text.ts';
+import { repositoryIdentity } from '../../../../repository/identity.ts';
+import { withoutProbes } from '../../../../repository/limited.ts';
+import { viewWithBatches } from '../../../../repository/native/moments/batchedEntries.ts';
+import type { NativePlanKind } from '../../../planTarget.ts';
+import { applyRestore, restoreSteps } from './apply.ts';
+import { draftRestore, type RestorePlan } from './draft.ts';
 
-/** `restore LOG`: makes the segments that no server can supply readable from the repository. */
-export const restorePlanSchema = z.strictObject({
-  ...planHead,
-  kind: z.literal('restore'),
-  logId: logIdSchema,
-  /** The version of the chain that the plan is based on. */
-  version: versionSchema,
-  generation: generationSchema,
-  repository: z.strictObject({ url: z.string(), repositoryId: z.string() }),
-  /** `whole`: all missing positions are restored. `partial`: the positions in `left` stay missing. */
-  verdict: z.enum(['whole', 'partial', 'nothing held']),
-  segments: z.array(restoredSegmentSchema),
-});
+const planRestore = planner(draftRestore, restoreSteps);
 
-export type RestorePlan = Frozen<z.infer<typeof restorePlanSchema>>;
+export const restoreKind: NativePlanKind<RestorePlan> = {
+  recap: ({ verdict, segments }) => {
+    const left = segments.flatMap((segment) => segment.left);
+    const last = segments.find(({ place }) => place === 'last');
+    return listOf(
+      `Verdict: ${VERDICTS[verdict]}`,
+      left.length > 0 && `Loss: positions ${shortRanges(left)} are not restored.`,
+      last !== undefined && `Loss: entries from position ${last.end} on may be missing.`,
+    );
+  },
+  steps: restoreSteps,
+  text: restoreText,
+  exitCode: ({ decision, verdict }) =>
+    decision === 'nothing to do' || (decision === 'apply' && verdict === 'whole')
+      ? EXIT.done
+      : EXIT.attention,
+  refuseUnlessApplicable: (plan) =>
+    refuseByDecision(plan, plan.verdict === 'nothing held' ? 'E_POSITIONS_LOST' : 'E_CONSENT_MISSING'),
+  apply: async (plan, { cluster, journal }) => {
+    const done = await applyRestore({ cluster, archive: requireArchive(cluster), plan, journal });
+    const restored = plan.segments.flatMap(({ held }) => held);
+    const lost = plan.segments.flatMap(({ left }) => left);
+    const isWhole = plan.verdict === 'whole';
+    return {
+      results: { result: { logId: plan.logId, ...done, restored, lost } },
+      text: listOf(
+        `${isWhole ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(restored)} from ` +
+          `${plan.repository.url}, since version ${done.version}.`,
+        lost.length > 0 && `RECORDED: ${intervals(lost)} may be missing.`,
+        done.extended && 'The log continues in a new loglet.',
+        'Keep the repository until a repair has copied these entries to the LogServers.',
+      ).join('\n'),
+      next: nextCommand('repair'),
+      exit: isWhole ? EXIT.done : EXIT.attention,
+    };
+  },
+};
 
-/** The results of steps, as stored in the journal. */
-export const manifestStepSchema = z.object({ digest: digestSchema });
-export const restoredStepSchema = z.object({ version: versionSchema });
-export const restoreResultSchema = plannedResult(restorePlanSchema.shape, {
-  result: z.object({
-    logId: logIdSchema,
-    version: versionSchema,
-    restored: z.array(spanSchema),
-    lost: z.array(spanSchema),
-    /** Whether the last loglet was ended, so that the log continues in a new one. */
-    extended: z.boolean(),
-  }),
-});
-
-interface RestorePlanInput {
-  readonly cluster: { readonly id: ClusterId; readonly name: string };
-  readonly chain: Chain;
-  readonly repository: { readonly url: string; readonly repositoryId: string };
-  readonly isSigned: boolean;
-  readonly segments: readonly SegmentInNeed[];
-  /**
-   * The reason why the log cannot continue in a new loglet. It is set only if the last loglet would have to
-   * be ended.
-   */
-  readonly noPlace: string | undefined;
-  /** The loglets whose end can no longer move. */
-  readonly final: ReadonlySet<LogletId>;
-  /** Problems that block the restore regardless of what the repository holds. */
-  readonly barred: readonly string[];
-  readonly acceptLoss: AcceptedLoss;
+/** Formats a restore plan for the operator to review. */
+function restoreText(plan: RestorePlan, { isVerbose }: Output): string {
+  const isShort = !isVerbose && plan.segments.length > MOST_IN_FULL;
+  return [
+    titleOf(plan, `restore log ${plan.logId} from ${plan.repository.url}`),
+    ...(isShort ? summarizeSegments(plan.segments) : plan.segments.flatMap(segmentText)),
+    plan.segments.length === 0
+      ? `Every position from the trim point on can be read. ${describeRestoreAs(plan.logId)}`
+      : describeVerdict(plan),
+    ...endingText(plan),
+  ].join('\n');
 }
 
-/**
- * Plans which segments will be read from the repository (protocol §9). This is safe because only determined
- * entries are ever backed up, so an object holds the same entries as its loglet. Entries are restored only
- * below an end that is final, or that this restore makes final. Pure.
- */
-export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
-  const { cluster, chain, repository, noPlace, final, barred, acceptLoss } = input;
-  const { logId } = chain;
-  const segments = input.segments.map((need) => restored(chain, need));
-  const canGoOn = noPlace === undefined;
-  const helped = segments.filter((one) => isHelped(one) && (one.place === 'ended' || canGoOn));
-  const endsLast = helped.some(({ place }) => place === 'last');
-  const problems = [
-    ...barred,
-    ...input.segments.filter(({ differs }) => differs !== undefined).map(describeDifference),
-    ...(segments.some(isHelped) || segments.length === 0 ? [] : [nothingHeld(logId, segments)]),
-    ...(helped.length === 0 && noPlace !== undefined ? [noPlace] : []),
-    ...helped
-      .filter(({ place, logletId }) => place === 'ended' && !final.has(logletId) && !endsLast)
-      .map(
-        ({ index }) =>
-          `The end of segment ${index} is not final yet: run \`vlog-dr reconfigure ${logId}\` first.`,
-      ),
-  ];
-  const losing = helped.filter(({ left, place }) => left.length > 0 || place === 'last');
-  const { needs, given } = planConsents(
-    [problems.length === 0 && losing.length > 0 && { kind: 'accept-loss', subject: logId }],
-    () => acceptLoss.has(logId),
-  );
-  // The ended segments are restored without waiting for a last one that cannot be restored yet.
-  const deferred = !canGoOn && segments.find((one) => one.place === 'last' && isHelped(one));
-  const isRefused = problems.length > 0 || given.length < needs.length;
-  return {
-    schemaVersion: 1,
-    kind: 'restore',
-    cluster,
-    decision: segments.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
-    problems: listOf(
-      ...problems,
-      ...(problems.length > 0 ? [] : losing.map(describeLoss)),
-      ...segments.filter(({ damaged }) => damaged.length > 0).map(describeDamage),
-      deferred &&
-        `The last segment, ${deferred.index}, is not restored now, ` +
-          `because the log could not continue afterwards. ${noPlace}`,
-    ),
-    needs,
-    given,
-    assumptions: listAssumptions(helped, input),
-    logId,
-    version: chain.version,
-    generation: chain.generation,
-    repository,
-    verdict: helped.length === 0 ? 'nothing held' : losing.length > 0 ? 'partial' : 'whole',
-    segments: problems.length > 0 ? segments : helped,
-  };
-}
-
-function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
-  const { segment, place, from, objects, bytes, objectsRead, damaged, silent } = need;
-  const end = segment.end ?? chooseEnd(chain, need);
-  const wanted = { from, to: end };
-  const held = from < end ? within(wanted, need.held) : [];
-  // In the last loglet, the positions between the reachable servers' tail and the end of the backup are
-  // missing too.
-  const reached = need.reached !== undefined && need.reached > from ? need.reached : from;
-  const beyond = place === 'last' && reached < end ? [{ from: reached, to: end }] : [];
-  const missing = union([...need.missing, ...beyond].flatMap((gap) => within(gap, [wanted])));
-  const left = missing.flatMap((gap) => without(gap, held));
-  const { index, logletId, start } = segment;
-  const read = { objects, bytes, objectsRead, damaged };
-  return { index, logletId, start, end, place, missing, held, left, ...read, silent: silent.toSorted() };
-}
-
-/**
- * Chooses the end of the last loglet, after every entry that a reachable server or the repository holds.
- * Entries in the repository were committed, so the log must not continue below them. An end that is already
- * recorded is kept.
- */
-function chooseEnd(chain: Chain, { segment, held, reached }: SegmentInNeed): Position {
-  if (segment.loss !== undefined) return segment.loss.from;
-  return endAfterLoss(reached ?? segment.start, chain.trimPoint, ...held.map(({ to }) => to));
-}
-
-function isHelped({ missing, held }: RestoredSegment): boolean {
-  return missing.some((gap) => within(gap, held).length > 0);
-}
-
-function nothingHeld(logId: LogId, segments: readonly RestoredSegment[]): string {
-  const missing = union(segments.flatMap((segment) => segment.missing));
-  const where = segments.map(({ index }) => index).join(', ');
-  const isLost = segments.every(({ place, silent }) => place === 'ended' && silent.length === 0);
-  const continueLog = ` If no old disk has them either, run \`vlog-dr verify --apply --accept-loss ${logId}\`.`;
-  return (
-    `The repository holds none of the missing entries of segment ${where}: ` +
-    `${ranges(missing) || 'their number is unknown'}.${isLost ? continueLog : ''}`
-  );
-}
-
-function describeLoss({ index, place, left, end, silent }: RestoredSegment): string {
-  const gaps = left.length > 0 ? [`positions ${ranges(left)} (exclusive) were not backed up`] : [];
-  const open =
-    place === 'last'
-      ? [`it is unknown which entries were acknowledged after the last backup, starting at position ${end}`]
-      : [];
-  const who =
-    silent.length > 0
-      ? ` ${silent.join(', ')} may still have them: if possible, ` +
-        'bring one of these servers back instead of continuing.'
-      : '';
-  return `In segment ${index}, ${[...gaps, ...open].join(', and ')}.${who}`;
-}
-
-function describeDifference({ segment, differs }: SegmentInNeed): string {
-  return (
-    `Two objects in the repository hold different entries at position ${differs} of ` +
-    `segment ${segment.index}. One of them is forged, and vlog-dr cannot determine which. ` +
-    'Bring back a server of the segment, or delete the object that was not written by a backup.'
-  );
-}
-
-function describeDamage({ index, damaged }: RestoredSegment): string {
-  return (
-    `In segment ${index}, ${plural(damaged.length, 'object')} ${inflect(damaged.length, 'is', 'are')} damaged or missing, ` +
-    `and cannot be used: ${damaged.join(', ')}.`
-  );
-}
-
-function listAssumptions(
-  helped: readonly RestoredSegment[],
-  { repository: { url }, isSigned }: RestorePlanInput,
-): string[] {
-  if (helped.length === 0) return [];
-  const positions = positionsIn(helped.flatMap(({ held }) => held));
-  const last = helped.find(({ place }) => place === 'last');
+function summarizeSegments(segments: readonly RestoredSegment[]): string[] {
+  const spans = (part: 'missing' | 'held' | 'left') => joined(segments.flatMap((segment) => segment[part]));
+  const [missing, held, left] = [spans('missing'), spans('held'), spans('left')];
+  const last = segments.find(({ place }) => place === 'last');
   return listOf(
-    `The ${positions} restored entries remain in ${url} until \`vlog-dr repair\` has copied them to the ` +
-      'LogServers. Until then, no other copy exists.',
-    ...unsignedAssumption({ isSigned }),
-    last !== undefined &&
-      last.silent.length > 0 &&
-      `${last.silent.join(', ')} are permanently cut off. ` +
-        'If one of them served clients that still have the old chain, the log would fork.',
+    `${plural(segments.length, 'segment')}${last ? `; the last one will be ended at ${last.end}` : ''}`,
+    missing.length > 0 && `  not on any reachable server: ${intervals(missing)}`,
+    `  in the repository, ${describeCheck(segments)}: ${intervals(held) || 'nothing'}`,
+    left.length > 0 && `  LOST unless an unreachable server returns: ${intervals(left)}`,
   );
+}
+
+function segmentText(segment: RestoredSegment): string[] {
+  const { index, logletId, start, end, place, missing, held, left, objects, bytes } = segment;
+  const range = place === 'last' ? `${start} on, to be ended at ${end}` : `${start} to ${end}`;
+  return listOf(
+    `  ${index}  ${range}  ${logletId}`,
+    `     not on any reachable server: ${intervals(missing) || 'all of its entries'}`,
+    `     in the repository, ${describeCheck([segment])}: ${intervals(held) || 'nothing'} ` +
+      `(${plural(objects, 'object')}, ${plural(bytes, 'byte')})`,
+    left.length > 0 && `     LOST unless an unreachable server returns: ${intervals(left)}`,
+  );
+}
+
+function describeCheck(segments: readonly RestoredSegment[]): string {
+  const isDownloaded = segments.every(({ notDownloaded }) => notDownloaded === undefined);
+  return isDownloaded ? 'every byte checked' : "according to the store's checksums";
+}
+
+function describeVerdict({ verdict, segments }: RestorePlan): string {
+  const isPostponed = verdict === 'nothing held' && segments.some(({ held }) => held.length > 0);
+  return isPostponed
+    ? 'NOT NOW: the repository holds missing entries, but this plan cannot restore them.'
+    : VERDICTS[verdict];
+}
+
+const VERDICTS = {
+  whole: 'COMPLETE: the repository holds everything that is missing.',
+  partial: 'PARTIAL: the repository does not hold everything that is missing.',
+  'nothing held': 'NONE of the missing entries are in the repository.',
+} as const;
+
+/** Observes the log, its servers and the repository, and plans the restore. Changes nothing. */
+export async function observeAndPlan(
+  { cluster, archive }: DataBackup,
+  logId: LogId,
+  acceptLoss: AcceptedLoss,
+): Promise<RestorePlan> {
+  const register = await requireRegister(cluster, logId);
+  // The register decides where the chain ends, so the plan does not depend on a fence in the repository.
+  const snapshots = cluster.snapshots?.through(withoutProbes);
+  const observed = await observeCluster({ ...cluster, archive, ...(snapshots && { snapshots }) });
+  const observation = await withArchivesRead(archive, observed.observation, (one) => one.logId === logId);
+  const state = deriveState({ ...observed, observation });
+  const findings = runChecks(state).filter((one) => one.logId === undefined || one.logId === logId);
+  const log = state.logs.find((one) => one.logId === logId);
+  if (log === undefined) throw refusal('E_UNKNOWN_LOG', { message: `There is no log ${logId}.` });
+  const { url, signed } = archive.repository;
+  const repositoryId = await repositoryIdentity(archive.repository);
+  if (repositoryId === undefined)
+    throw refusal('E_CONFIG', {
+      message: `${url} was never used as a repository, and is empty.`,
+      hint: 'Check the address of the repository.',
+    });
+  const segments = await findSegmentsInNeed(
+    await viewWithBatches(archive, logId),
+    { ...log, register },
+    cluster.reporter,
+  );
+  // A plan without segments states that every position can be read.
+  const unrecorded = findings.find(({ code }) => code === 'COPIES_UNRECORDED');
+  if (segments.length === 0 && unrecorded !== undefined)
+    throw refusal('E_NOT_RESTORABLE', {
+      message: `Log ${logId} needs a repair instead of a restore. ${unrecorded.message}`,
+      hint: 'Run `vlog-dr repair --apply`.',
+    });
+  const noPlace = segments.some(({ place }) => place === 'last')
+    ? (await observeReconfigure(cluster, logId, {}, { isEndDecided: true })).problem
+    : undefined;
+  const plan = planRestore({
+    cluster: { id: cluster.clusterId, name: cluster.name },
+    chain: register,
+    repository: { url, repositoryId },
+    isSigned: signed !== undefined,
+    segments,
+    noPlace,
+    final: await findFinalLoglets(archive, { ...log, register }),
+    barred: barred(state, findings),
+    acceptLoss,
+  });
+  if (plan.decision === 'apply') assertRestoreFits(plan, register, state.observation.registerLimit);
+  return plan;
 }

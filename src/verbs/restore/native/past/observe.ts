@@ -23,7 +23,7 @@ import { withSharedBatches } from '../../../../repository/native/moments/batched
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { toArray } from '../../../../system/concurrency.ts';
 import type { PointRequest } from '../point/observe.ts';
-import type { PastObservation } from './plan.ts';
+import type { PastObservation } from './draft.ts';
 
 export interface PastRequest extends Pick<PointRequest, 'wanted' | 'from'> {
   readonly source: LogId;

@@ -1,79 +1,62 @@
-import { z } from 'zod';
-import type { Frozen } from '../../../../core/codec/common.ts';
-import { logIdSchema, positionSchema } from '../../../../core/codec/common.ts';
-import { type AcceptedLoss, planConsents } from '../../../../core/consent.ts';
-import type { LogId } from '../../../../core/ids.ts';
-import { describeIncomplete } from '../../../../core/incompleteMoment.ts';
-import { findPointDoubt } from '../../../../core/restorePoint.ts';
-import { listOf } from '../../../../core/text.ts';
-import type { OpenCut } from '../../../../engines/native/load/cuts.ts';
-import type { Draft } from '../../../../plans/plan.ts';
-import { planHead, plannedResult } from '../../../../plans/plan.ts';
-import { unsignedAssumption } from '../../../../plans/text.ts';
-import { describeDamage, plannedLogSchema, plannedPointSchema, toPlannedPoint } from '../point/plan.ts';
-import type { Timing } from '../timing.ts';
-import { timingShape } from '../timing.ts';
+import { nextCommand } from '../../../../core/commandLine.ts';
+import { EXIT } from '../../../../core/errorCatalogue.ts';
+import { refusal } from '../../../../core/errors.ts';
+import { describeLogGaps } from '../../../../core/restorePoint.ts';
+import { listOf, plural } from '../../../../core/text.ts';
+import { refuseByDecision } from '../../../../plans/flow.ts';
+import { planner, runProcedure } from '../../../../plans/steps.ts';
+import { endingText, titleOf } from '../../../../plans/text.ts';
+import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
+import type { NativePlanKind } from '../../../planTarget.ts';
+import { openPlannedCut } from '../point/apply.ts';
+import { cutTitle, lossText } from '../point/text.ts';
+import { timingText } from '../timing.ts';
+import { restoreAsSteps } from './apply.ts';
+import type { RestoreAsPlan } from './draft.ts';
+import { draftRestoreAs } from './draft.ts';
 
-/** `restore LOG --to TIME --as NEW_LOG`: restores the past of one log as a new log of the running cluster. */
-export const restoreAsPlanSchema = z.strictObject({
-  ...planHead,
-  kind: z.literal('restore-as'),
-  command: z.literal('restore'),
-  repository: z.string(),
-  point: plannedPointSchema,
-  ...timingShape,
-  /** The log as it was at the point. */
-  source: plannedLogSchema,
-  /** The name of the new log. */
-  logId: logIdSchema,
-});
-export type RestoreAsPlan = Frozen<z.infer<typeof restoreAsPlanSchema>>;
+export const planRestoreAs = planner(draftRestoreAs, restoreAsSteps);
 
-export const restoreAsResultSchema = plannedResult(restoreAsPlanSchema.shape, {
-  restored: z.object({ logId: logIdSchema, from: positionSchema, end: positionSchema }),
-});
-
-export interface PastObservation extends Pick<OpenCut, 'point' | 'isArchived' | 'incomplete'> {
-  readonly cluster: RestoreAsPlan['cluster'];
-  readonly repository: { readonly url: string; readonly isSigned: boolean };
-  readonly timing: Timing;
-  readonly source: RestoreAsPlan['source'];
-  readonly logId: LogId;
-  /** The reasons why the new log cannot be created. */
-  readonly obstacles: readonly string[];
+function restoreAsText(plan: RestoreAsPlan): string {
+  const { source, logId, point } = plan;
+  return listOf(
+    titleOf(plan, `restore log ${source.logId} from ${cutTitle(point)}, as log ${logId}`),
+    timingText(plan),
+    `Log ${logId} gets ${plural(source.end - source.from, 'entry')}, at their old positions ${source.from} to ${source.end}. No existing log is changed.`,
+    ...describeLogGaps([source]),
+    ...endingText(plan),
+  ).join('\n');
 }
 
-/** Pure. */
-export function draftRestoreAs(observed: PastObservation, acceptLoss: AcceptedLoss): Draft<RestoreAsPlan> {
-  const { cluster, repository, point, source, logId, obstacles, incomplete } = observed;
-  const { unreadable } = source;
-  const { needs, given } = planConsents(
-    unreadable === undefined && incomplete === undefined
-      ? []
-      : [{ kind: 'accept-loss', subject: source.logId } as const],
-    ({ subject }) => acceptLoss.has(subject),
-  );
-  const isRefused = obstacles.length > 0 || given.length < needs.length;
-  return {
-    schemaVersion: 1,
-    kind: 'restore-as',
-    command: 'restore',
-    cluster,
-    decision: isRefused ? 'refuse' : source.state === 'there' ? 'nothing to do' : 'apply',
-    problems: listOf(
-      ...obstacles,
-      incomplete && describeIncomplete({ at: point.at, incomplete }),
-      unreadable && describeDamage(source.logId, unreadable),
-      source.from > 0n &&
-        `Log ${source.logId} was already trimmed to ${source.from} at that moment. An earlier moment may have more entries.`,
-    ),
-    needs,
-    given,
-    assumptions: listOf(...unsignedAssumption(repository), findPointDoubt({ ...point, logs: [source] })),
-    repository: repository.url,
-    point: toPlannedPoint(point, observed.isArchived),
-    ...observed.timing,
-    source,
-    logId,
-  };
-}
+export const restoreAsKind: NativePlanKind<RestoreAsPlan> = {
+  recap: (plan) => listOf(timingText(plan), ...lossText({ logs: [plan.source] })),
+  steps: restoreAsSteps,
+  text: restoreAsText,
+  exitCode: ({ decision, needs }) => (decision === 'refuse' || needs.length > 0 ? EXIT.attention : EXIT.done),
+  refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
+  apply: async (plan, { cluster, journal }) => {
+    const { source, logId, point } = plan;
+    const { snapshots, archive } = cluster;
+    if (snapshots === undefined || archive === undefined)
+      throw refusal('E_CONFIG', { message: 'No repository is configured.' });
+    const cut = await openPlannedCut(withSharedBatches(archive.repository), point);
+    await runProcedure(restoreAsSteps(plan), {
+      ...cut,
+      cluster: { ...cluster, snapshots, archive },
+      plan,
+      journal,
+    });
+    const losses = lossText({ logs: [source] });
+    const { from, end } = source;
+    return {
+      results: { restored: { logId, from, end } },
+      text: listOf(
+        `${losses.length === 0 ? 'OK' : 'WARN'}: log ${logId} holds positions ${from} to ${end} of log ${source.logId}, from ${cutTitle(point)}.`,
+        timingText(plan),
+        ...losses,
+      ).join('\n'),
+      next: nextCommand('log read', logId),
+      exit: losses.length === 0 ? EXIT.done : EXIT.attention,
+    };
+  },
+};

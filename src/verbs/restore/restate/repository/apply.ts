@@ -1,57 +1,39 @@
 import { z } from 'zod';
-import { sameCommand } from '../../../../cli/typed.ts';
-import { nextCommand } from '../../../../core/commandLine.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
-import { encodeConsent, listSubjects, missingFlags } from '../../../../core/consent.ts';
-import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { attempt, causeOf, DrError, isPortError, reasonOf } from '../../../../core/errors.ts';
 import {
   type ApplicationResult,
   applicationResultSchema,
 } from '../../../../core/restate/application/application.ts';
-import { needsAttention } from '../../../../core/restate/application/applicationText.ts';
-import { pausedSubscriptionSchema, RESUME_FLAG } from '../../../../core/restate/application/subscriptions.ts';
+import { pausedSubscriptionSchema } from '../../../../core/restate/application/subscriptions.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
 import { backUpRestored } from '../../../../engines/restate/backup/registerSets.ts';
 import { readClusterTime } from '../../../../engines/restate/client/clusterClock.ts';
 import type { RestateConnection } from '../../../../engines/restate/connection.ts';
-import { requireBackups } from '../../../../engines/restate/connection.ts';
-import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
 import { assertOwnDestination } from '../../../../engines/restate/load/destination.ts';
-import { Loader, type Members, membersStepSchema } from '../../../../engines/restate/load/loader.ts';
+import { type Loader, type Members, membersStepSchema } from '../../../../engines/restate/load/loader.ts';
 import { assertProvisionedAs } from '../../../../engines/restate/load/registers.ts';
 import { awaitPartitions } from '../../../../engines/restate/load/replay.ts';
 import { warnOfSettings } from '../../../../engines/restate/load/settings.ts';
 import { takeSnapshots } from '../../../../engines/restate/load/snapshots.ts';
-import { pauseSubscriptions, resumeRewound } from '../../../../engines/restate/load/subscriptions.ts';
+import { resumeRewound } from '../../../../engines/restate/load/subscriptions.ts';
 import { digestContent } from '../../../../engines/restate/load/target.ts';
-import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
-import { openSource } from '../../../../engines/restate/moments/source.ts';
 import { writeUnlisted } from '../../../../engines/restate/moments/unlisted.ts';
 import { identAt, pollNodes } from '../../../../engines/restate/nodes/nodeControl.ts';
 import { startNodeStep } from '../../../../engines/restate/nodes/steps.ts';
-import { findFailingInvocations } from '../../../../engines/restate/observe/failingInvocations.ts';
 import { checkInvocations, checkMessages } from '../../../../engines/restate/observe/messages.ts';
-import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
-import { recapRollback } from '../../../../plans/recap.ts';
-import { type Procedure, planner, runProcedure, summarized } from '../../../../plans/steps.ts';
+import { type Procedure, summarized } from '../../../../plans/steps.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { writeOrigin } from '../../../../repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
 import { adoptFingerprint } from '../../../../runs/directory.ts';
 import { StepResult, stepResult } from '../../../../runs/step.ts';
-import type { RestateApplying, RestatePlanKind } from '../../../planTarget.ts';
-import { restoredLogsStepSchema } from '../volumes/plan.ts';
+import type { RestateApplying } from '../../../planTarget.ts';
+import { restoredLogsStepSchema } from '../volumes/draft.ts';
 import { assertOldClusterStopped, assertStillEmpty } from './checks.ts';
-import {
-  ACCEPT_UNPROVEN,
-  draftRestoreCluster,
-  type RestoreClusterPlan,
-  type RestoredCluster,
-} from './plan.ts';
-import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts';
+import type { RestoreClusterPlan, RestoredCluster } from './draft.ts';
 
 interface Restoring extends RestateConnection, RestateApplying<RestoreClusterPlan> {
   readonly backups: SetBackups;
@@ -61,7 +43,7 @@ interface Restoring extends RestateConnection, RestateApplying<RestoreClusterPla
 }
 
 /** Builds a new cluster from the repository. `Loader` explains the order of the steps. */
-function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, RestoredCluster> {
+export function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, RestoredCluster> {
   const [fingerprint, configUpdated] = [stepResult(z.string()), stepResult(z.boolean())];
   const [members, tails] = [stepResult(membersStepSchema), stepResult(restoredLogsStepSchema)];
   const [hasOrigin, hasBackup] = [stepResult(z.boolean()), stepResult(z.boolean().default(true))];
@@ -313,81 +295,3 @@ async function checkApplication(
   const messages = await checkMessages(messaging);
   return { messages, ...(await checkInvocations(messaging)) };
 }
-
-export const planRestoreCluster = planner(draftRestoreCluster, restoreSteps);
-
-export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
-  recap: ({ verdict, at }) => [`Verdict: ${verdict.toUpperCase()}.`, recapRollback(at)],
-  steps: restoreSteps,
-  text: restoreClusterText,
-  next: (plan, typed) => {
-    if (plan.decision === 'refuse' && plan.nodes.length === 0) return undefined;
-    // A proposed command would make this choice for the operator.
-    if (
-      plan.competitors?.some(
-        (subject) => !plan.given.includes(encodeConsent({ kind: 'accept-running', subject })),
-      )
-    )
-      return 'decide which cluster is production. Set `cluster.fingerprint` to it, or add the required flags.';
-    const offersProven = plan.nearestProven !== undefined && !plan.given.includes(ACCEPT_UNPROVEN);
-    return offersProven ? sameCommand(typed, '--nearest-proven') : nextByDecision(plan, typed);
-  },
-  wayWithoutLoss: (plan, { command }) => {
-    const running = [...listSubjects(missingFlags(plan), 'accept-running')];
-    if (running.length === 0 || running.some((id) => plan.competitors?.includes(id))) return undefined;
-    return (
-      `unless it is production, stop the nodes and the follower of cluster ${running.join(', ')}, ` +
-      `and plan again: \`${command}\``
-    );
-  },
-  refuseUnlessApplicable: (plan) =>
-    refuseByDecision(
-      plan,
-      plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE',
-      (missing) => {
-        const flags = missing.join(' ');
-        if (missing.some((flag) => flag !== ACCEPT_UNPROVEN))
-          return `Remove the cause and plan again, or accept the risk with ${flags}.`;
-        const advice =
-          plan.nearestProven === undefined
-            ? 'Accept'
-            : 'Add --nearest-proven to restore a proven cut, or accept';
-        return `${advice} the assumption about the clocks with ${flags}.`;
-      },
-    ),
-  apply: async (plan, { connection: plain, journal }) => {
-    const connection = withUnlistedClusters(plain);
-    const { backups } = requireBackups(connection);
-    const { source, old: saved } = await openSource(backups, plan.source);
-    const { logs, plannedAt, copy } = plan;
-    const old = copy
-      ? isolateRegisters(saved, copy, plannedAt)
-      : { ...saved, registers: pauseSubscriptions(saved.registers, plan.subscriptions ?? []) };
-    const loader = new Loader(connection, {
-      purpose: 'restore',
-      source,
-      old,
-      logs,
-      plannedAt,
-      runId: journal.runId,
-    });
-    const input = { ...connection, plan, journal, backups, old, loader };
-    const done = await runProcedure(restoreSteps(plan), input);
-    const isServing = done.partitions.every(({ writable }) => writable);
-    // The invocations of a copy are expected to fail, unless their deployments are mapped.
-    const failingInvocations = isServing && !copy ? await findFailingInvocations(connection) : undefined;
-    const restored = { ...done, ...omitUndefined({ failingInvocations }) };
-    const isPaused =
-      plan.subscriptions !== undefined && !done.pausedSubscriptions?.every(({ isResumed }) => isResumed);
-    const isWhole = isServing && !isPaused && !needsAttention(restored.application);
-    const backUp =
-      copy || plan.point ? nextCommand('restore-point create') : nextCommand('backup', '--follow', '--data');
-    const next = isWhole && restored.backedUp ? backUp : undefined;
-    return {
-      results: restored,
-      text: restoredClusterText(plan, restored, connection.config.file),
-      next: copy ? COPY_ADVICE : isPaused ? nextCommand('restore', RESUME_FLAG, '--apply') : next,
-      exit: isWhole && plan.producers === undefined ? EXIT.done : EXIT.attention,
-    };
-  },
-};

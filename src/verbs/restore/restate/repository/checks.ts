@@ -8,7 +8,7 @@ import { withDestination } from '../../../../engines/restate/load/destination.ts
 import { findClusterSigns, type Search } from '../../../../engines/restate/load/oldCluster.ts';
 import { readRequirements } from '../../../../engines/restate/load/requirements.ts';
 import { digestContent, observeTarget } from '../../../../engines/restate/load/target.ts';
-import type { RestoreClusterPlan } from './plan.ts';
+import type { RestoreClusterPlan } from './draft.ts';
 
 /**
  * The conditions of a plan that a run checks again, because the plan may have been saved or the run resumed.

@@ -25,9 +25,9 @@ import { findCompetitors } from '../../../../engines/restate/moments/successor.t
 import { finishPlan } from '../../../../plans/flow.ts';
 import type { App } from '../../../app.ts';
 import type { RepositoryJob } from '../../job.ts';
-import { planRestoreCluster, restoreClusterKind } from './apply.ts';
 import { describeSearch } from './checks.ts';
 import { RestoreTimer } from './measure.ts';
+import { planRestoreCluster, restoreClusterKind } from './plan.ts';
 import { continueRestore, findUnfinishedRestore } from './unfinished.ts';
 
 /** `restore --to` for Restate, onto empty nodes. */

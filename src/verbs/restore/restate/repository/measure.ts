@@ -3,7 +3,7 @@ import type { RestateConnection } from '../../../../engines/restate/connection.t
 import { storeMeasurement, withWatchMs } from '../../../../engines/restate/load/measure.ts';
 import { type Clock, steadyClock } from '../../../../system/ports.ts';
 import type { RestatePlanKind } from '../../../planTarget.ts';
-import type { RestoreClusterPlan } from './plan.ts';
+import type { RestoreClusterPlan } from './draft.ts';
 
 /** Every partition answers when this step ends. */
 const LAST_TIMED_STEP = 'verify';

@@ -1,321 +1,99 @@
-import { z } from 'zod';
-import { digestSchema, type Frozen, pointIdSchema } from '../../../../core/codec/common.ts';
-import { inlineCommand } from '../../../../core/commandLine.ts';
-import { grouped } from '../../../../core/compare.ts';
-import { encodeConsent } from '../../../../core/consent.ts';
-import { formatTime } from '../../../../core/moment.ts';
-import { applicationResultSchema } from '../../../../core/restate/application/application.ts';
-import { SIGNING_KEY_ASSUMPTION } from '../../../../core/restate/application/applicationSettings.ts';
-import { failingInvocationsSchema } from '../../../../core/restate/application/failingInvocations.ts';
-import {
-  type FoundProducers,
-  listProducerAssumptions,
-  NO_PRODUCERS,
-  PRODUCERS_WOULD_SKIP,
-  producerSchema,
-} from '../../../../core/restate/application/producers.ts';
-import { servicesSchema } from '../../../../core/restate/application/services.ts';
-import {
-  type FoundSubscriptions,
-  listSubscriptionAssumptions,
-  pausedSubscriptionSchema,
-  subscriptionSchema,
-} from '../../../../core/restate/application/subscriptions.ts';
-import { copiesIn } from '../../../../core/restate/logs/endLog.ts';
-import { type ClusterSign, judgeSigns } from '../../../../core/restate/nodes/clusterSigns.ts';
-import {
-  describeUnknownRelease,
-  findIncompatibilities,
-  listVersionAssumptions,
-  type Requirements,
-} from '../../../../core/restate/nodes/compatibility.ts';
-import { ALL_OBJECTS, listObjects } from '../../../../core/restate/objects/objectState.ts';
-import {
-  type Selection,
-  selectedLogsSchema,
-  selectedSourceSchema,
-} from '../../../../core/restate/objects/selection.ts';
-import {
-  byMetadataServer,
-  type CopyMapping,
-  copyMappingSchema,
-  findTargetObstacles,
-  listEmptyNodes,
-  type Target,
-} from '../../../../core/restate/restore/target.ts';
-import { listOf } from '../../../../core/text.ts';
-import type { ReplayedEdit } from '../../../../engines/restate/history/replayedEdits.ts';
-import type { ArchiveMarks } from '../../../../engines/restate/load/oldCluster.ts';
-import type { Competitor } from '../../../../engines/restate/moments/successor.ts';
-import { type Draft, plannedResult } from '../../../../plans/plan.ts';
-import { unsignedAssumption } from '../../../../plans/text.ts';
-import { pointNameSchema } from '../../../../repository/restorePoint.ts';
-import { replicationSchema, restateHead } from '../../../restatePlanHead.ts';
-import { restoredLogsStepSchema } from '../volumes/plan.ts';
+import { sameCommand } from '../../../../cli/typed.ts';
+import { nextCommand } from '../../../../core/commandLine.ts';
+import { omitUndefined } from '../../../../core/compare.ts';
+import { encodeConsent, listSubjects, missingFlags } from '../../../../core/consent.ts';
+import { EXIT } from '../../../../core/errorCatalogue.ts';
+import { needsAttention } from '../../../../core/restate/application/applicationText.ts';
+import { RESUME_FLAG } from '../../../../core/restate/application/subscriptions.ts';
+import { requireBackups } from '../../../../engines/restate/connection.ts';
+import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
+import { Loader } from '../../../../engines/restate/load/loader.ts';
+import { pauseSubscriptions } from '../../../../engines/restate/load/subscriptions.ts';
+import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
+import { openSource } from '../../../../engines/restate/moments/source.ts';
+import { findFailingInvocations } from '../../../../engines/restate/observe/failingInvocations.ts';
+import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
+import { recapRollback } from '../../../../plans/recap.ts';
+import { planner, runProcedure } from '../../../../plans/steps.ts';
+import type { RestatePlanKind } from '../../../planTarget.ts';
+import { restoreSteps } from './apply.ts';
+import { ACCEPT_UNPROVEN, draftRestoreCluster, type RestoreClusterPlan } from './draft.ts';
+import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts';
 
-const timeSchema = z.number().int().min(0);
+export const planRestoreCluster = planner(draftRestoreCluster, restoreSteps);
 
-/** `restore --to` for a Restate cluster whose data comes from the repository, onto empty nodes. */
-export const restoreClusterPlanSchema = z.strictObject({
-  ...restateHead,
-  kind: z.literal('restore-cluster'),
-  /** The moment to which the cluster is restored. */
-  at: timeSchema,
-  /** Identifies the options that chose the moment and the mappings, so that the same command resumes the run. */
-  requestDigest: digestSchema.exactOptional(),
-  verdict: z.enum(['proven', 'unproven']),
-  /** `barrier`: all logs were paused at this cut. `messages`: the records show that the cut is consistent. */
-  proof: z.enum(['barrier', 'messages']).exactOptional(),
-  /** For an unproven cut, the moment that `--nearest-proven` would restore. Absent if there is none. */
-  nearestProven: timeSchema.exactOptional(),
-  point: z.strictObject({ id: pointIdSchema, name: pointNameSchema.exactOptional() }).exactOptional(),
-  source: selectedSourceSchema,
-  /** The cluster that the new one replaces, if that is a successor of the configured cluster. */
-  replaces: z.string().exactOptional(),
-  /** The clusters whose work is left out, although one of them may be production. */
-  competitors: z.array(z.string()).exactOptional(),
-  /** The deployments and rules that were in force at the cut. */
-  services: servicesSchema.exactOptional(),
-  /** The versions of Restate that the old nodes ran, and the features of their cluster. */
-  restate: z.strictObject({ versions: z.array(z.string()), features: z.array(z.string()) }).exactOptional(),
-  /** The Kafka subscriptions, which the new cluster receives paused. */
-  subscriptions: z.array(subscriptionSchema).exactOptional(),
-  /** The clients of the ingestion API, which the operator must rewind. */
-  producers: z.array(producerSchema).exactOptional(),
-  /** The objects on which Restate will run an edit of the admin API again, on top of their later changes. */
-  replayedEdits: z
-    .array(z.strictObject({ service: z.string(), key: z.string(), scope: z.string().exactOptional() }))
-    .exactOptional(),
-  /** Present with `--as-copy`. */
-  copy: copyMappingSchema.exactOptional(),
-  /**
-   * The state of the old clusters' archives, by fingerprint. An archive that keeps changing shows that its
-   * cluster runs.
-   */
-  archiveMarks: z.record(z.string(), z.string()).exactOptional(),
-  /** Restate's snapshot destination, from which the new nodes load the snapshots. */
-  destination: z.string().exactOptional(),
-  /**
-   * The time of planning, in seconds. Epochs and versions start here, above those in the restored records.
-   */
-  plannedAt: timeSchema,
-  /**
-   * The new nodes. The first one provisions the cluster. `start` is the name of a stopped node that the run
-   * starts.
-   */
-  nodes: z.array(z.strictObject({ address: z.string(), start: z.string().exactOptional() })),
-  logs: selectedLogsSchema,
-});
-export type RestoreClusterPlan = Frozen<z.infer<typeof restoreClusterPlanSchema>>;
-
-const restoredSchema = z.object({
-  /** The new cluster's fingerprint. */
-  fingerprint: z.string(),
-  /** Whether the configuration file now names the new fingerprint. */
-  configUpdated: z.boolean(),
-  /** Whether the repository has the origin and the registers of the new cluster. */
-  backedUp: z.boolean(),
-  replication: replicationSchema,
-  partitions: restoredLogsStepSchema,
-  application: applicationResultSchema,
-  /** Present if the plan has subscriptions, and the partitions answer. */
-  pausedSubscriptions: z.array(pausedSubscriptionSchema).exactOptional(),
-  /** Absent if the invocations were not checked. */
-  failingInvocations: failingInvocationsSchema.exactOptional(),
-});
-export type RestoredCluster = Frozen<z.infer<typeof restoredSchema>>;
-
-export const restoreClusterResultSchema = plannedResult(restoreClusterPlanSchema.shape, restoredSchema.shape);
-
-interface Request {
-  readonly cluster: RestoreClusterPlan['cluster'];
-  /** The configured cluster, or the last of its successors. */
-  readonly current?: string | undefined;
-  readonly plannedAt: number;
-  readonly requestDigest?: string;
-  /** The name of the cluster whose data is restored. */
-  readonly sourceName?: string | undefined;
-  readonly isSigned: boolean;
-  readonly acceptUnproven: boolean;
-  /** The fingerprints that were given with `--accept-running`. */
-  readonly acceptRunning: readonly string[];
-  readonly requirements: Requirements;
-  /** The settings without which the application fails. */
-  readonly requiredSettings?: readonly string[];
-  readonly subscriptions?: FoundSubscriptions;
-  readonly ingestion?: FoundProducers;
-  readonly areProducersStopped?: boolean;
-  readonly replayedEdits?: readonly ReplayedEdit[];
-  readonly acceptOverwrite?: boolean;
-  readonly copy?: CopyMapping | undefined;
-  /** The signs of life of the old clusters. A copy does not look for them. */
-  readonly life?: { readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks } | undefined;
-  readonly competitors?: readonly Competitor[];
-}
-
-export const ACCEPT_UNPROVEN = encodeConsent({ kind: 'accept-unproven', subject: 'cluster' });
-
-const ACCEPT_OVERWRITE = encodeConsent({ kind: 'accept-overwrite', subject: ALL_OBJECTS });
-
-const PRODUCERS_STOPPED = encodeConsent({ kind: 'producers-stopped' });
-
-/** Plans the restore of a cluster onto empty nodes. Pure. */
-export function draftRestoreCluster(
-  selection: Selection,
-  target: Target,
-  request: Request,
-): Draft<RestoreClusterPlan> {
-  const {
-    replication: _replication,
-    assumesIdleFrom: _idleFrom,
-    assumesClockAhead: _clockAhead,
-    uncheckedSnapshots: _unchecked,
-    warnings,
-    ...selected
-  } = selection;
-  const {
-    requirements,
-    copy,
-    life,
-    current = request.cluster.id,
-    sourceName = request.cluster.name,
-  } = request;
-  // A successor that the operator lets run on is not replaced.
-  const replacesSuccessor =
-    current !== request.cluster.id && !life?.signs.some(({ fingerprint }) => fingerprint === current);
-  const { subscriptions = [], replayedEdits = [], competitors = [] } = request;
-  const { producers } = request.ingestion ?? NO_PRODUCERS;
-  const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
-  const doubts = [
-    ...running.doubts,
-    ...competitors.map(({ fingerprint, problem }) => ({
-      problem,
-      need: encodeConsent({ kind: 'accept-running', subject: fingerprint }),
-    })),
-  ];
-  const obstacles = listOf(
-    ...running.obstacles,
-    ...findTargetObstacles(target, request.cluster.name),
-    ...findIncompatibilities(requirements, listEmptyNodes(target)),
-    target.destination === undefined && selection.logs.some(({ from }) => from > 1n) && NO_DESTINATION,
-  );
-  const unknownRelease = describeUnknownRelease(requirements.versions);
-  const isProven = selection.proof !== undefined && unknownRelease === undefined;
-  const needs = listOf(
-    !isProven && ACCEPT_UNPROVEN,
-    ...new Set(doubts.map(({ need }) => need)),
-    replayedEdits.length > 0 && ACCEPT_OVERWRITE,
-    producers.length > 0 && PRODUCERS_STOPPED,
-  );
-  const accepted = listOf(
-    request.acceptUnproven && ACCEPT_UNPROVEN,
-    request.acceptOverwrite === true && ACCEPT_OVERWRITE,
-    request.areProducersStopped === true && PRODUCERS_STOPPED,
-    ...request.acceptRunning.map((subject) => encodeConsent({ kind: 'accept-running', subject })),
-  );
-  const given = needs.filter((need) => accepted.includes(need));
-  const usable = target.nodes.filter(({ state }) => state === 'empty' || state === 'stopped');
-  return {
-    schemaVersion: 1,
-    kind: 'restore-cluster',
-    cluster: request.cluster,
-    ...selected,
-    ...(request.requestDigest !== undefined && { requestDigest: request.requestDigest }),
-    ...(replacesSuccessor && { replaces: current }),
-    ...(competitors.length > 0 && { competitors: competitors.map(({ fingerprint }) => fingerprint) }),
-    verdict: isProven ? 'proven' : 'unproven',
-    ...(target.destination !== undefined && { destination: target.destination }),
-    restate: { versions: requirements.versions, features: requirements.features },
-    ...(subscriptions !== 'unreadable' && subscriptions.length > 0 && { subscriptions }),
-    ...(producers.length > 0 && { producers }),
-    ...(replayedEdits.length > 0 && { replayedEdits }),
-    ...(copy && { copy }),
-    ...(life && { archiveMarks: life.marks }),
-    plannedAt: request.plannedAt,
-    nodes: usable
-      .toSorted(byMetadataServer)
-      .map(({ address, name, state }) => ({ address, ...(state === 'stopped' && name && { start: name }) })),
-    needs,
-    given,
-    decision: obstacles.length > 0 || needs.length > given.length ? 'refuse' : 'apply',
-    problems: listOf(
-      ...obstacles,
-      ...doubts.map(({ problem }) => problem),
-      ...warnings,
-      copy === undefined &&
-        sourceName !== request.cluster.name &&
-        `The new cluster is not named ${sourceName}, so it does not replace that cluster. ` +
-          'Unlike a copy made with --as-copy, it calls the same deployments.',
-      ...describeReplayedEdits(replayedEdits, selection.at),
-      producers.length > 0 && PRODUCERS_WOULD_SKIP,
-      unknownRelease,
-      selection.proof === undefined &&
-        'The records do not prove that this cut is consistent, ' +
-          'because messages between partitions were in flight.',
+export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
+  recap: ({ verdict, at }) => [`Verdict: ${verdict.toUpperCase()}.`, recapRollback(at)],
+  steps: restoreSteps,
+  text: restoreClusterText,
+  next: (plan, typed) => {
+    if (plan.decision === 'refuse' && plan.nodes.length === 0) return undefined;
+    // A proposed command would make this choice for the operator.
+    if (
+      plan.competitors?.some(
+        (subject) => !plan.given.includes(encodeConsent({ kind: 'accept-running', subject })),
+      )
+    )
+      return 'decide which cluster is production. Set `cluster.fingerprint` to it, or add the required flags.';
+    const offersProven = plan.nearestProven !== undefined && !plan.given.includes(ACCEPT_UNPROVEN);
+    return offersProven ? sameCommand(typed, '--nearest-proven') : nextByDecision(plan, typed);
+  },
+  wayWithoutLoss: (plan, { command }) => {
+    const running = [...listSubjects(missingFlags(plan), 'accept-running')];
+    if (running.length === 0 || running.some((id) => plan.competitors?.includes(id))) return undefined;
+    return (
+      `unless it is production, stop the nodes and the follower of cluster ${running.join(', ')}, ` +
+      `and plan again: \`${command}\``
+    );
+  },
+  refuseUnlessApplicable: (plan) =>
+    refuseByDecision(
+      plan,
+      plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE',
+      (missing) => {
+        const flags = missing.join(' ');
+        if (missing.some((flag) => flag !== ACCEPT_UNPROVEN))
+          return `Remove the cause and plan again, or accept the risk with ${flags}.`;
+        const advice =
+          plan.nearestProven === undefined
+            ? 'Accept'
+            : 'Add --nearest-proven to restore a proven cut, or accept';
+        return `${advice} the assumption about the clocks with ${flags}.`;
+      },
     ),
-    assumptions: listAssumptions(selection, target, request),
-  };
-}
-
-export function describeReplayedEdits(edits: readonly ReplayedEdit[], at: number): string[] {
-  return [...grouped(edits, ({ service }) => service)].map(([service, objects]) => {
-    // Callers choose the keys, and the command gets pasted into a shell.
-    const example = objects.find(({ key, scope }) => scope === undefined && /^\w[\w.@-]*$/.test(key));
-    const command = example && inlineCommand('history show', service, example.key, '--to', formatTime(at));
-    return listOf(
-      `These objects of ${service} go back to the state that an edit of the admin API gave them, and lose ` +
-        `their later changes: ${listObjects(objects)}. Restate 1.7 with vqueues runs a replayed edit again.`,
-      command && `${command} lists the changes of one.`,
-    ).join(' ');
-  });
-}
-
-const NO_DESTINATION =
-  'The new nodes load the snapshots from their snapshot destination. Set `worker.snapshots.destination` ' +
-  'in Restate’s configuration, and the same location as `partitionSnapshots` in ours.';
-
-function listAssumptions(selection: Selection, target: Target, request: Request): string[] {
-  const { proof, replication, source, assumesIdleFrom, assumesClockAhead, uncheckedSnapshots } = selection;
-  const { nodes, destination } = target;
-  const silent = nodes.flatMap(({ state, address }) => (state === 'silent' ? [address] : []));
-  const logServers = nodes.filter(
-    ({ state, roles }) => state !== 'silent' && (roles?.includes('log-server') ?? true),
-  );
-  return listOf(
-    proof === undefined &&
-      'The clocks of the old nodes agreed to within the time that one append takes, typically a ' +
-        'few milliseconds. Otherwise a call or a send near this moment may be lost or may run twice. ' +
-        'New work is not affected.',
-    assumesIdleFrom !== undefined &&
-      `The cluster did no work between ${formatTime(assumesIdleFrom)} and this moment. ` +
-        'The readable records do not show that.',
-    assumesClockAhead === true &&
-      'The listed deployments and rules were already in force at this moment. They come from a base that ' +
-        `is dated ${formatTime(source.base.at)}, but whose snapshots are older. Either the ` +
-        'clock that dated it was ahead, or the partitions were idle and the base may have later changes.',
-    uncheckedSnapshots !== undefined &&
-      'No rollback of the old nodes’ volumes discarded records that are in the snapshots of these logs: ' +
-        `${uncheckedSnapshots.join(', ')}. ` +
-        'The snapshots may be older than the base, and could not be compared with the logs.',
-    request.copy === undefined &&
-      'The old cluster no longer runs. ' +
-        'A cluster that is unreachable and has no follower shows no sign of life. ' +
-        'The restored one calls the same deployments, and repeats the steps that came after this moment.',
-    [...(request.copy?.deployments ?? []), ...(request.copy?.kafkaClusters ?? [])].some(({ to }) => to) &&
-      'The mapped addresses do not lead to production. The copy resumes its unfinished invocations there.',
-    request.copy === undefined && SIGNING_KEY_ASSUMPTION,
-    ...listSubscriptionAssumptions(request.subscriptions ?? []),
-    ...listProducerAssumptions(request.ingestion ?? NO_PRODUCERS),
-    ...listVersionAssumptions(request.requirements, listEmptyNodes(target)),
-    ...(request.requiredSettings ?? []).map((setting) => `Like the old nodes, the new ones have ${setting}.`),
-    destination !== undefined &&
-      request.copy === undefined &&
-      `\`worker.snapshots.destination\` of every new node is ${destination}.`,
-    silent.length > 0 && `The unreachable nodes at ${silent.join(', ')} are left out.`,
-    logServers.length > 0 &&
-      logServers.length < copiesIn(replication) &&
-      `Fewer copies are acceptable: the old cluster kept ${copiesIn(replication)} of each record, ` +
-        `and the new one keeps ${logServers.length}.`,
-    ...unsignedAssumption(request),
-  );
-}
+  apply: async (plan, { connection: plain, journal }) => {
+    const connection = withUnlistedClusters(plain);
+    const { backups } = requireBackups(connection);
+    const { source, old: saved } = await openSource(backups, plan.source);
+    const { logs, plannedAt, copy } = plan;
+    const old = copy
+      ? isolateRegisters(saved, copy, plannedAt)
+      : { ...saved, registers: pauseSubscriptions(saved.registers, plan.subscriptions ?? []) };
+    const loader = new Loader(connection, {
+      purpose: 'restore',
+      source,
+      old,
+      logs,
+      plannedAt,
+      runId: journal.runId,
+    });
+    const input = { ...connection, plan, journal, backups, old, loader };
+    const done = await runProcedure(restoreSteps(plan), input);
+    const isServing = done.partitions.every(({ writable }) => writable);
+    // The invocations of a copy are expected to fail, unless their deployments are mapped.
+    const failingInvocations = isServing && !copy ? await findFailingInvocations(connection) : undefined;
+    const restored = { ...done, ...omitUndefined({ failingInvocations }) };
+    const isPaused =
+      plan.subscriptions !== undefined && !done.pausedSubscriptions?.every(({ isResumed }) => isResumed);
+    const isWhole = isServing && !isPaused && !needsAttention(restored.application);
+    const backUp =
+      copy || plan.point ? nextCommand('restore-point create') : nextCommand('backup', '--follow', '--data');
+    const next = isWhole && restored.backedUp ? backUp : undefined;
+    return {
+      results: restored,
+      text: restoredClusterText(plan, restored, connection.config.file),
+      next: copy ? COPY_ADVICE : isPaused ? nextCommand('restore', RESUME_FLAG, '--apply') : next,
+      exit: isWhole && plan.producers === undefined ? EXIT.done : EXIT.attention,
+    };
+  },
+};

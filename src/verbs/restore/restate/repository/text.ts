@@ -16,7 +16,7 @@ import { durationText, listOf, plural, truncateLines } from '../../../../core/te
 import { describeUnconfirmed } from '../../../../engines/restate/observe/tails.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import { bytesText } from '../../../../system/progress.ts';
-import { describeReplayedEdits, type RestoreClusterPlan, type RestoredCluster } from './plan.ts';
+import { describeReplayedEdits, type RestoreClusterPlan, type RestoredCluster } from './draft.ts';
 
 const PROOFS = {
   barrier: 'proven. All logs were paused at this cut.',

@@ -11,8 +11,8 @@ import { decodeSavedPlan, type SavedPlan } from '../../../../plans/file.ts';
 import { applyPlan, finishPlan } from '../../../../plans/flow.ts';
 import { listUnfinished } from '../../../../runs/store.ts';
 import type { App } from '../../../app.ts';
-import { restoreClusterKind } from './apply.ts';
-import { type RestoreClusterPlan, restoreClusterPlanSchema } from './plan.ts';
+import { type RestoreClusterPlan, restoreClusterPlanSchema } from './draft.ts';
+import { restoreClusterKind } from './plan.ts';
 
 /**
  * Repeating a command resumes its interrupted run. A new plan could not do that: a relative time has moved on,

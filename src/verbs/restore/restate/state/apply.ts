@@ -1,7 +1,3 @@
-import { sameCommand } from '../../../../cli/typed.ts';
-import { nextCommand } from '../../../../core/commandLine.ts';
-import { missingFlags } from '../../../../core/consent.ts';
-import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
 import type { LogPosition } from '../../../../core/restate/objects/objectCalls.ts';
 import {
@@ -13,22 +9,16 @@ import {
 } from '../../../../core/restate/objects/objectState.ts';
 import { plural } from '../../../../core/text.ts';
 import type { RestateConnection } from '../../../../engines/restate/connection.ts';
-import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
-import { findChanges } from '../../../../engines/restate/history/changes.ts';
-import { readAppliedPositions, viewCluster } from '../../../../engines/restate/history/laterRecords.ts';
-import { connectToPast } from '../../../../engines/restate/history/pastMoment.ts';
+import type { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
+import { readAppliedPositions } from '../../../../engines/restate/history/laterRecords.ts';
 import { findChangesSince, readBack, sendWrites } from '../../../../engines/restate/history/replaceState.ts';
-import { loadState, savedStatePath, saveState } from '../../../../engines/restate/history/savedState.ts';
-import { matchSelection, readServiceState } from '../../../../engines/restate/history/serviceState.ts';
-import { type NodeOpener, preparePastNode } from '../../../../engines/restate/load/pastNode.ts';
-import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
-import { exitByDecision, nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
+import { loadState, saveState } from '../../../../engines/restate/history/savedState.ts';
+import { readServiceState } from '../../../../engines/restate/history/serviceState.ts';
 import type { Draft } from '../../../../plans/plan.ts';
-import { type Procedure, planner, runProcedure } from '../../../../plans/steps.ts';
+import type { Procedure } from '../../../../plans/steps.ts';
 import type { JournalRecord } from '../../../../runs/journal.ts';
 import { stepResult } from '../../../../runs/step.ts';
-import type { RestateApplying, RestatePlanKind } from '../../../planTarget.ts';
-import { draftRestoreState } from './plan.ts';
+import type { RestateApplying } from '../../../planTarget.ts';
 import {
   type ObjectOutcome,
   outcomesSchema,
@@ -36,7 +26,6 @@ import {
   positionsSchema,
   type RestoreStatePlan,
 } from './schema.ts';
-import { describeIrreversible, describeWithheld, restoredStateText, restoreStateText } from './text.ts';
 
 export const STEPS = { save: 'save the values', write: 'write the state', readBack: 'read back' } as const;
 
@@ -59,7 +48,7 @@ export function hasBegunWriting(records: readonly JournalRecord[]): boolean {
   return records.some((one) => one.type === 'begin' && one.step === STEPS.write);
 }
 
-function listRestored({ objects }: Draft<RestoreStatePlan>): PlannedObject[] {
+export function listRestored({ objects }: Draft<RestoreStatePlan>): PlannedObject[] {
   return objects.filter(({ action }) => action === 'restore');
 }
 
@@ -68,7 +57,7 @@ function listRestored({ objects }: Draft<RestoreStatePlan>): PlannedObject[] {
  * repository. Every write is conditional on the version that the operator reviewed, and a resumed run
  * sends only the writes that the log does not have.
  */
-function restoreStateSteps(plan: Draft<RestoreStatePlan>): Procedure<Repairing, Repaired> {
+export function restoreStateSteps(plan: Draft<RestoreStatePlan>): Procedure<Repairing, Repaired> {
   const [positions, unwritten] = [stepResult(positionsSchema), stepResult(outcomesSchema)];
   const outcomes = stepResult(outcomesSchema);
   return {
@@ -154,139 +143,5 @@ async function checkValues(
     return (
       refusals.get(label) ?? { ...toObjectId(one.key, one.scope), outcome: found.get(label) ?? 'changed' }
     );
-  });
-}
-
-/** A saved plan has no values, so they are read again from its origin. */
-async function readOrigin(
-  opener: NodeOpener,
-  connection: RestateConnection,
-  plan: RestoreStatePlan,
-): Promise<ServiceState> {
-  const { origin, service } = plan;
-  if ('runId' in origin) {
-    const saved = await loadState(savedStatePath(connection.config.stateDir, origin.runId));
-    return new Map(saved.map(({ id, before }) => [labelObject(id), { id, state: before }]));
-  }
-  const past = withUnlistedClusters(connection);
-  const node = await preparePastNode(opener, past)(origin);
-  const selection = { service, objects: listRestored(plan) };
-  const states = new Map(await readServiceState(connectToPast(node), selection));
-  const damaged = selection.objects.filter(({ isBeforeDamage }) => isBeforeDamage);
-  if (damaged.length === 0) return states;
-  const times = new Set(damaged.map(({ damage }) => damage?.at));
-  const view = await viewCluster(connection);
-  const { replayed } = await findChanges(
-    past,
-    { selection: origin, node },
-    {
-      service,
-      states,
-      isTracked: matchSelection(selection),
-      retainsStateBefore: ({ at }) => times.has(at),
-      fingerprint: view.nodes.fingerprint,
-      view,
-    },
-  );
-  for (const one of damaged) {
-    const label = labelObject(one);
-    const state = replayed
-      .get(label)
-      ?.changes.find(({ before }) => before && hashState(before) === one.pastVersion)?.before;
-    if (state !== undefined) states.set(label, { id: toObjectId(one.key, one.scope), state });
-  }
-  return states;
-}
-
-/** Whether work remains for the operator, even if every write of the plan succeeds. */
-function isPartial({ objects, unresolved = [] }: RestoreStatePlan): boolean {
-  return unresolved.length > 0 || objects.some(({ action, isRunning }) => action === 'skip' || isRunning);
-}
-
-export const planRestoreState = planner(draftRestoreState, restoreStateSteps);
-
-const CHOOSE_PERIOD =
-  'Repeat the command, and pass the period that did the damage to --deployment. ' +
-  '`history show` gives the time at which an object was damaged.';
-
-/** `past` holds the values to restore, if this process has already read them for the plan. */
-export function createRestoreStateKind(past?: ServiceState): RestatePlanKind<RestoreStatePlan> {
-  return {
-    steps: restoreStateSteps,
-    isSingleUse: true,
-    text: restoreStateText,
-    recap: (plan) => [
-      `Loss: the current state of ${plural(listRestored(plan).length, 'object')} of ` +
-        `${plan.service} is replaced. The run saves it first.`,
-      ...describeIrreversible(plan.objects),
-    ],
-    exitCode: (plan) => {
-      const isOpen = plan.decision === 'apply' ? plan.unresolved !== undefined : isPartial(plan);
-      return isOpen ? EXIT.attention : exitByDecision(plan);
-    },
-    next: (plan, typed) => {
-      if (plan.inputs !== undefined) return CHOOSE_PERIOD;
-      return missingFlags(plan).length > 0
-        ? sameCommand(typed, '--skip-changed')
-        : nextByDecision(plan, typed);
-    },
-    refuseUnlessApplicable: (plan) => {
-      if (plan.inputs !== undefined)
-        throw refusal('E_CONSENT_MISSING', {
-          message: plan.problems.join(' '),
-          hint: CHOOSE_PERIOD,
-          context: { needs: [], periods: plan.periods },
-        });
-      const isUnregistered = missingFlags(plan).length === 0;
-      if (plan.decision === 'refuse' && isUnregistered)
-        throw refusal('E_NOT_RESTORABLE', {
-          message: plan.problems.join(' '),
-          hint: 'Register the deployment, and plan again.',
-        });
-      refuseByDecision(
-        plan,
-        'E_CONSENT_MISSING',
-        (missing) =>
-          'Add --skip-changed to restore only the other objects, ' +
-          `or accept the loss with ${missing.join(' ')}.`,
-      );
-    },
-    apply: async (plan, deps) => {
-      const { connection, journal } = deps;
-      await assertPlannedCluster(connection, plan);
-      const admin = await AdminClient.open(connection.cluster);
-      const file = savedStatePath(connection.config.stateDir, journal.runId);
-      const readPast = async () => past ?? (await readOrigin(deps, connection, plan));
-      const mayHaveSent = hasBegunWriting((await deps.runs.show(journal.runId)).records);
-      const input = { ...connection, plan, journal, admin, file, readPast, mayHaveSent };
-      const { outcomes, withheld } = await runProcedure(restoreStateSteps(plan), input);
-      const undo = nextCommand('restore', '--undo', journal.runId, '--apply');
-      const isOpen = isPartial(plan) || outcomes.some(({ outcome }) => outcome !== 'restored');
-      const unresolved = [...(plan.unresolved ?? []), ...describeWithheld(withheld)];
-      return {
-        results: { outcomes, savedTo: file, undo, ...(unresolved.length > 0 && { unresolved }) },
-        text: restoredStateText({ ...plan, unresolved }, { outcomes, withheld }, undo),
-        next: isOpen
-          ? 'Review each remaining object with `history show`, and repair it through your application.'
-          : 'Check the restored objects through your application.',
-        exit: isOpen ? EXIT.attention : EXIT.done,
-      };
-    },
-  };
-}
-
-export const restoreStateKind = createRestoreStateKind();
-
-/**
- * The configuration need not name a fingerprint, and a staging copy has the same name and the same versions.
- */
-async function assertPlannedCluster(
-  connection: RestateConnection,
-  { cluster }: RestoreStatePlan,
-): Promise<void> {
-  const { fingerprint } = (await viewCluster(connection)).nodes;
-  if (String(fingerprint) === cluster.id) return;
-  throw refusal('E_WRONG_CLUSTER', {
-    message: `The plan is for the cluster with fingerprint ${cluster.id}, but the nodes have ${fingerprint}.`,
   });
 }

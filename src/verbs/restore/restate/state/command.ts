@@ -11,8 +11,8 @@ import { listKeyedServices } from '../../../../engines/restate/history/serviceSt
 import { finishPlan } from '../../../../plans/flow.ts';
 import type { App } from '../../../app.ts';
 import type { StateJob } from '../../job.ts';
-import { createRestoreStateKind, planRestoreState } from './apply.ts';
 import { type Observed, observeMoment, observeRun } from './observe.ts';
+import { createRestoreStateKind, planRestoreState } from './plan.ts';
 import type { RestoreStatePlan } from './schema.ts';
 import { planValuesText, restoreStateText } from './text.ts';
 

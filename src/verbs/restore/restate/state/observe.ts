@@ -32,7 +32,7 @@ import { listReadings } from '../../../objectNames.ts';
 import { selectObjects } from '../../../objectOptions.ts';
 import { parseDeployments, type TypedCriteria } from '../../../objectPeriods.ts';
 import { chooseCandidates, describeUnfinishedDamage, type ValuedCandidates } from './candidates.ts';
-import type { StateRequest } from './plan.ts';
+import type { StateRequest } from './draft.ts';
 import { compareWithRun, readEarlierRun } from './undo.ts';
 
 interface Live {

@@ -1,159 +1,162 @@
-import { omitUndefined } from '../../../../core/compare.ts';
-import { planConsents } from '../../../../core/consent.ts';
+import { sameCommand } from '../../../../cli/typed.ts';
+import { nextCommand } from '../../../../core/commandLine.ts';
+import { missingFlags } from '../../../../core/consent.ts';
+import { EXIT } from '../../../../core/errorCatalogue.ts';
+import { refusal } from '../../../../core/errors.ts';
 import {
-  ALL_OBJECTS,
+  hashState,
   labelObject,
-  listObjects,
-  type ObjectId,
+  type ServiceState,
+  toObjectId,
 } from '../../../../core/restate/objects/objectState.ts';
-import { listOf } from '../../../../core/text.ts';
-import type { Draft } from '../../../../plans/plan.ts';
-import { unsignedAssumption } from '../../../../plans/text.ts';
-import { listReadings } from '../../../objectNames.ts';
-import { listUndecided } from '../../../objectPeriods.ts';
-import type { Candidate, Candidates } from './candidates.ts';
-import type { PlannedObject, RestoreStatePlan } from './schema.ts';
+import { plural } from '../../../../core/text.ts';
+import type { RestateConnection } from '../../../../engines/restate/connection.ts';
+import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
+import { findChanges } from '../../../../engines/restate/history/changes.ts';
+import { viewCluster } from '../../../../engines/restate/history/laterRecords.ts';
+import { connectToPast } from '../../../../engines/restate/history/pastMoment.ts';
+import { loadState, savedStatePath } from '../../../../engines/restate/history/savedState.ts';
+import { matchSelection, readServiceState } from '../../../../engines/restate/history/serviceState.ts';
+import { type NodeOpener, preparePastNode } from '../../../../engines/restate/load/pastNode.ts';
+import { withUnlistedClusters } from '../../../../engines/restate/moments/lineage.ts';
+import { exitByDecision, nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
+import { planner, runProcedure } from '../../../../plans/steps.ts';
+import type { RestatePlanKind } from '../../../planTarget.ts';
+import { hasBegunWriting, listRestored, restoreStateSteps } from './apply.ts';
+import { draftRestoreState } from './draft.ts';
+import type { RestoreStatePlan } from './schema.ts';
+import { describeIrreversible, describeWithheld, restoredStateText, restoreStateText } from './text.ts';
 
-export interface StateRequest
-  extends Pick<
-    RestoreStatePlan,
-    'cluster' | 'service' | 'origin' | 'waitMs' | 'unresolved' | 'positions' | 'periods'
-  > {
-  readonly namesDeployment?: boolean;
-  /** The values of `--accept-overwrite`. */
-  readonly acceptOverwrite: readonly string[];
-  readonly skipChanged: boolean;
-  readonly isRegistered: boolean;
-  readonly isSigned: boolean;
+export const planRestoreState = planner(draftRestoreState, restoreStateSteps);
+
+/** A saved plan has no values, so they are read again from its origin. */
+async function readOrigin(
+  opener: NodeOpener,
+  connection: RestateConnection,
+  plan: RestoreStatePlan,
+): Promise<ServiceState> {
+  const { origin, service } = plan;
+  if ('runId' in origin) {
+    const saved = await loadState(savedStatePath(connection.config.stateDir, origin.runId));
+    return new Map(saved.map(({ id, before }) => [labelObject(id), { id, state: before }]));
+  }
+  const past = withUnlistedClusters(connection);
+  const node = await preparePastNode(opener, past)(origin);
+  const selection = { service, objects: listRestored(plan) };
+  const states = new Map(await readServiceState(connectToPast(node), selection));
+  const damaged = selection.objects.filter(({ isBeforeDamage }) => isBeforeDamage);
+  if (damaged.length === 0) return states;
+  const times = new Set(damaged.map(({ damage }) => damage?.at));
+  const view = await viewCluster(connection);
+  const { replayed } = await findChanges(
+    past,
+    { selection: origin, node },
+    {
+      service,
+      states,
+      isTracked: matchSelection(selection),
+      retainsStateBefore: ({ at }) => times.has(at),
+      fingerprint: view.nodes.fingerprint,
+      view,
+    },
+  );
+  for (const one of damaged) {
+    const label = labelObject(one);
+    const state = replayed
+      .get(label)
+      ?.changes.find(({ before }) => before && hashState(before) === one.pastVersion)?.before;
+    if (state !== undefined) states.set(label, { id: toObjectId(one.key, one.scope), state });
+  }
+  return states;
 }
 
-/** With more objects than this, the plan asks for one consent that covers all of them. */
-const MOST_CONSENTS = 4;
+/** Whether work remains for the operator, even if every write of the plan succeeds. */
+function isPartial({ objects, unresolved = [] }: RestoreStatePlan): boolean {
+  return unresolved.length > 0 || objects.some(({ action, isRunning }) => action === 'skip' || isRunning);
+}
 
-const UNCHANGED_CODE =
-  'The code of the deployment changed only when its registration did. ' +
-  'If it was replaced at another time, limit the damage with --to and --damaged-until.';
+const CHOOSE_PERIOD =
+  'Repeat the command, and pass the period that did the damage to --deployment. ' +
+  '`history show` gives the time at which an object was damaged.';
 
-/** Plans to put the state of some objects back into the running cluster. Pure. */
-export function draftRestoreState(
-  { candidates, leftOut }: Candidates,
-  request: StateRequest,
-): Draft<RestoreStatePlan> {
-  const { cluster, service, origin, waitMs, positions, unresolved = [], periods = [] } = request;
-  const head = {
-    schemaVersion: 1,
-    kind: 'restore-state',
-    cluster,
-    service,
-    origin,
-    waitMs,
-    ...(periods.length > 0 && { periods }),
-  } as const;
-  if (listUndecided(periods).length > 0) return { ...head, ...askForPeriods(listUndecided(periods)) };
-  const isAccepted = matchConsents(request.acceptOverwrite, candidates);
-  const isSkipped = (one: Candidate): boolean => request.skipChanged && isRisky(one) && !isAccepted(one);
-  const restored = candidates.filter((one) => !isSkipped(one));
-  const risky = restored.filter(isRisky);
-  const unaccepted = risky.filter((one) => !isAccepted(one));
-  const subjects =
-    risky.length > MOST_CONSENTS
-      ? [{ subject: ALL_OBJECTS, isGiven: unaccepted.length === 0 }]
-      : risky.map((one) => ({ subject: labelObject(one), isGiven: isAccepted(one) }));
-  const consents = planConsents(
-    subjects.map((one) => ({ kind: 'accept-overwrite' as const, ...one })),
-    ({ isGiven }) => isGiven,
-  );
-  const isUnregistered = !request.isRegistered && restored.some(({ isCleared }) => !isCleared);
-  const isRefused = isUnregistered || unaccepted.length > 0;
-  const attention = (objects: readonly ObjectId[], problem: string) =>
-    objects.length > 0 && `${problem}: ${listObjects(objects)}.`;
+/** `past` holds the values to restore, if this process has already read them for the plan. */
+export function createRestoreStateKind(past?: ServiceState): RestatePlanKind<RestoreStatePlan> {
   return {
-    ...head,
-    objects: candidates.map((one) => {
-      const { wasBusy: _wasBusy, isCleared: _isCleared, isTooLarge: _isTooLarge, ...planned } = one;
-      return { ...planned, action: isSkipped(one) ? 'skip' : 'restore' };
-    }),
-    leftOut,
-    ...(unresolved.length > 0 && { unresolved }),
-    ...omitUndefined({ positions }),
-    ...consents,
-    decision: isRefused ? 'refuse' : restored.length === 0 ? 'nothing to do' : 'apply',
-    problems: listOf(
-      isUnregistered &&
-        `Restate accepts state only for a registered service, so register a deployment of ${service} first.`,
-      attention(
-        risky.filter(({ status }) => status === 'changed again'),
-        `These objects have changes other than ${'runId' in origin ? 'that of the run' : 'the damage'}, ` +
-          'which would be lost',
-      ),
-      attention(
-        risky.filter(({ status }) => status === 'unexplained'),
-        'The readable records do not explain the state of these objects, ' +
-          'so restoring them may undo more than the damage',
-      ),
-      attention(
-        risky.filter(({ erasesHistory }) => erasesHistory),
-        'The write that created these objects counts as damage, so their whole history would be erased. ' +
-          'If the code was still correct then, give a later moment with --to',
-      ),
-      attention(
-        restored.filter(({ wasBusy }) => wasBusy),
-        'A handler was running on these objects at the restored moment, ' +
-          'so their past state may contain a part of its work',
-      ),
-      attention(
-        risky.filter(({ isRunning }) => isRunning),
-        'These workflows are still running, and may use or store the damaged values again. ' +
-          'Wait for them or kill them before you restore them',
-      ),
-      attention(
-        restored.filter(({ isIrreversible }) => isIrreversible),
-        'The current state of these objects is too large for the admin API, so their restore cannot be undone',
-      ),
-      attention(
-        restored.filter(({ isTooLarge }) => isTooLarge),
-        'The past state of these objects is too large for the admin API, so Restate will reject their writes',
-      ),
-      ...unresolved,
-    ),
-    assumptions:
-      'runId' in origin || restored.length === 0
-        ? []
-        : listOf(request.namesDeployment && UNCHANGED_CODE, ...unsignedAssumption(request)),
+    steps: restoreStateSteps,
+    isSingleUse: true,
+    text: restoreStateText,
+    recap: (plan) => [
+      `Loss: the current state of ${plural(listRestored(plan).length, 'object')} of ` +
+        `${plan.service} is replaced. The run saves it first.`,
+      ...describeIrreversible(plan.objects),
+    ],
+    exitCode: (plan) => {
+      const isOpen = plan.decision === 'apply' ? plan.unresolved !== undefined : isPartial(plan);
+      return isOpen ? EXIT.attention : exitByDecision(plan);
+    },
+    next: (plan, typed) => {
+      if (plan.inputs !== undefined) return CHOOSE_PERIOD;
+      return missingFlags(plan).length > 0
+        ? sameCommand(typed, '--skip-changed')
+        : nextByDecision(plan, typed);
+    },
+    refuseUnlessApplicable: (plan) => {
+      if (plan.inputs !== undefined)
+        throw refusal('E_CONSENT_MISSING', {
+          message: plan.problems.join(' '),
+          hint: CHOOSE_PERIOD,
+          context: { needs: [], periods: plan.periods },
+        });
+      const isUnregistered = missingFlags(plan).length === 0;
+      if (plan.decision === 'refuse' && isUnregistered)
+        throw refusal('E_NOT_RESTORABLE', {
+          message: plan.problems.join(' '),
+          hint: 'Register the deployment, and plan again.',
+        });
+      refuseByDecision(
+        plan,
+        'E_CONSENT_MISSING',
+        (missing) =>
+          'Add --skip-changed to restore only the other objects, ' +
+          `or accept the loss with ${missing.join(' ')}.`,
+      );
+    },
+    apply: async (plan, deps) => {
+      const { connection, journal } = deps;
+      await assertPlannedCluster(connection, plan);
+      const admin = await AdminClient.open(connection.cluster);
+      const file = savedStatePath(connection.config.stateDir, journal.runId);
+      const readPast = async () => past ?? (await readOrigin(deps, connection, plan));
+      const mayHaveSent = hasBegunWriting((await deps.runs.show(journal.runId)).records);
+      const input = { ...connection, plan, journal, admin, file, readPast, mayHaveSent };
+      const { outcomes, withheld } = await runProcedure(restoreStateSteps(plan), input);
+      const undo = nextCommand('restore', '--undo', journal.runId, '--apply');
+      const isOpen = isPartial(plan) || outcomes.some(({ outcome }) => outcome !== 'restored');
+      const unresolved = [...(plan.unresolved ?? []), ...describeWithheld(withheld)];
+      return {
+        results: { outcomes, savedTo: file, undo, ...(unresolved.length > 0 && { unresolved }) },
+        text: restoredStateText({ ...plan, unresolved }, { outcomes, withheld }, undo),
+        next: isOpen
+          ? 'Review each remaining object with `history show`, and repair it through your application.'
+          : 'Check the restored objects through your application.',
+        exit: isOpen ? EXIT.attention : EXIT.done,
+      };
+    },
   };
 }
 
-/** Until the operator has chosen, no change is known to be damage, so the plan lists no objects. */
-function askForPeriods(deployments: readonly string[]) {
-  return {
-    objects: [],
-    leftOut: { unchanged: 0, undamaged: 0, created: 0 },
-    needs: [],
-    given: [],
-    decision: 'refuse' as const,
-    problems: deployments.map(
-      (id) => `Deployment ${id} was registered again or updated, so its id may name several releases.`,
-    ),
-    inputs: [{ flag: '--deployment', question: 'Which period did the damage (its full name, ID@NUMBER)?' }],
-    assumptions: [],
-  };
-}
+export const restoreStateKind = createRestoreStateKind();
 
-export function isRisky({ status, isRunning, erasesHistory }: Omit<PlannedObject, 'action'>): boolean {
-  return status !== 'damaged' || isRunning === true || erasesHistory === true;
-}
-
-/** A consent names an object by its label, by its plain key if that is unambiguous, or as a table prints it. */
-function matchConsents(values: readonly string[], objects: readonly ObjectId[]): (id: ObjectId) => boolean {
-  if (values.includes(ALL_OBJECTS)) return () => true;
-  const labels = new Set(objects.map(labelObject));
-  const accepted = new Set(
-    values.map((value) => {
-      if (labels.has(value)) return value;
-      const matches = objects.filter(({ key }) => key === value);
-      const readings = matches.length === 1 ? matches : listReadings({ key: value });
-      return readings.map(labelObject).find((label) => labels.has(label));
-    }),
-  );
-  return (id) => accepted.has(labelObject(id));
+/**
+ * The configuration need not name a fingerprint, and a staging copy has the same name and the same versions.
+ */
+async function assertPlannedCluster(
+  connection: RestateConnection,
+  { cluster }: RestoreStatePlan,
+): Promise<void> {
+  const { fingerprint } = (await viewCluster(connection)).nodes;
+  if (String(fingerprint) === cluster.id) return;
+  throw refusal('E_WRONG_CLUSTER', {
+    message: `The plan is for the cluster with fingerprint ${cluster.id}, but the nodes have ${fingerprint}.`,
+  });
 }

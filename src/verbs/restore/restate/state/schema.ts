@@ -9,7 +9,7 @@ import { OUTCOMES } from '../../../../core/restate/objects/stateRepair.ts';
 import { plannedResult } from '../../../../plans/plan.ts';
 import { listedPeriodSchema } from '../../../objectPeriods.ts';
 import { restateHead } from '../../../restatePlanHead.ts';
-import { restoreClusterPlanSchema } from '../repository/plan.ts';
+import { restoreClusterPlanSchema } from '../repository/draft.ts';
 
 export const positionsSchema = z.array(z.object({ logId: z.number(), next: positionSchema }));
 

@@ -14,7 +14,7 @@ import type { Outcome } from '../../../../core/restate/objects/stateRepair.ts';
 import { listOf, plural } from '../../../../core/text.ts';
 import { actionsText, titleOf } from '../../../../plans/text.ts';
 import { formatPeriods } from '../../../objectPeriods.ts';
-import { isRisky } from './plan.ts';
+import { isRisky } from './draft.ts';
 import type { ObjectOutcome, PlannedObject, RestoreStatePlan } from './schema.ts';
 
 /** Without `--verbose`, a table shows this many objects. */

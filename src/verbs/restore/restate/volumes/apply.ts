@@ -1,28 +1,17 @@
 import { z } from 'zod';
-import type { Output } from '../../../../cli/app.ts';
-import { nextCommand } from '../../../../core/commandLine.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
-import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../../core/errors.ts';
-import { describeProducers } from '../../../../core/restate/application/producers.ts';
-import {
-  describePlannedPause,
-  describeSubscriptions,
-  pausedSubscriptionSchema,
-  RESUME_FLAG,
-} from '../../../../core/restate/application/subscriptions.ts';
+import { pausedSubscriptionSchema } from '../../../../core/restate/application/subscriptions.ts';
 import { registersAtPoint } from '../../../../core/restate/rebuild/atPoint.ts';
 import { PROVISIONING_ADVICE } from '../../../../core/restate/restore/target.ts';
-import { notJoined } from '../../../../core/restate/text.ts';
 import { CHAINS } from '../../../../core/restate/values.ts';
-import { listOf, logsText, momentText } from '../../../../core/text.ts';
+import { momentText } from '../../../../core/text.ts';
 import { copiesStepSchema, type HeldLog, setOf } from '../../../../engines/restate/backup/pointCopies.ts';
 import { checkCopies } from '../../../../engines/restate/backup/pointVolumes.ts';
 import { backUpRestored } from '../../../../engines/restate/backup/registerSets.ts';
 import type { RegisterKeep } from '../../../../engines/restate/cluster.ts';
 import { registerValue } from '../../../../engines/restate/format/encode.ts';
 import { pauseSubscriptions, resumeRewound } from '../../../../engines/restate/load/subscriptions.ts';
-import { restatePoint } from '../../../../engines/restate/moments/points.ts';
 import {
   awaitNodesJoined,
   identAt,
@@ -30,28 +19,24 @@ import {
 } from '../../../../engines/restate/nodes/nodeControl.ts';
 import { nodeStep, startNodeStep, stopNodeStep } from '../../../../engines/restate/nodes/steps.ts';
 import { beginWith } from '../../../../engines/restate/observe/partitionSnapshots.ts';
-import { describeUnconfirmed, findTail } from '../../../../engines/restate/observe/tails.ts';
+import { findTail } from '../../../../engines/restate/observe/tails.ts';
 import { freezeElections, mayPassWhileFilling } from '../../../../engines/restate/registers/patch.ts';
-import { refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
-import { recapRollback } from '../../../../plans/recap.ts';
-import { type Procedure, planner, runProcedure, summarized } from '../../../../plans/steps.ts';
-import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
+import { type Procedure, summarized } from '../../../../plans/steps.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import type { RestatePoint } from '../../../../repository/restorePoint.ts';
 import { stepResult } from '../../../../runs/step.ts';
 import type { Reporter } from '../../../../system/ports.ts';
 import { retry } from '../../../../system/retry.ts';
-import type { RestateApplying, RestatePlanKind } from '../../../planTarget.ts';
+import type { RestateApplying } from '../../../planTarget.ts';
 import {
-  draftRestore,
   findFrozenElections,
   hasCopy,
   isPart,
   type Restored,
   type RestoreRegistersPlan,
   restoredLogsStepSchema,
-} from './plan.ts';
+} from './draft.ts';
 
 interface RestoreInput extends RestateApplying<RestoreRegistersPlan> {
   readonly point: RestatePoint;
@@ -77,7 +62,7 @@ const FILLING = { forMs: 120_000, everyMs: 250 };
  *
  * Nothing is deleted, so a killed run can be resumed or started again with the same copies.
  */
-function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput, Restored> {
+export function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput, Restored> {
   const { nodes, point, store, hasSnapshots } = plan;
   const [held, retained] = [stepResult(copiesStepSchema), stepResult(z.string())];
   const [missing, tails] = [stepResult(missingStepSchema), stepResult(restoredLogsStepSchema)];
@@ -247,86 +232,3 @@ async function saveRegisters({ plan, point, name, keep, journal }: RestoreInput,
   const values = new Map(registers.map((register) => [register.key, registerValue(register)]));
   return await keep.save(journal.runId, pauseSubscriptions(values, plan.subscriptions ?? []));
 }
-
-export const restoreRegistersKind: RestatePlanKind<RestoreRegistersPlan> = {
-  recap: ({ point }) => [recapRollback(point.at)],
-  steps: restoreSteps,
-  text: restoreRegistersText,
-  refuseUnlessApplicable: (plan) =>
-    refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE'),
-  apply: async (plan, { connection, journal, keep }) => {
-    const { repository: _, ...found } = await restatePoint(connection, plan.point.id);
-    const input = { ...connection, ...found, plan, journal, keep };
-    const restored = await runProcedure(restoreSteps(plan), input);
-    const isWhole = restored.missing.length === 0 && restored.logs.every(({ writable }) => writable);
-    const isPaused =
-      plan.subscriptions !== undefined && !restored.pausedSubscriptions?.every(({ isResumed }) => isResumed);
-    const needsRewind = isPaused || plan.producers !== undefined;
-    return {
-      results: restored,
-      text: restoredRegistersText(plan, restored),
-      next: isPaused ? nextCommand('restore', RESUME_FLAG, '--apply') : undefined,
-      exit: isWhole && restored.backedUp && !needsRewind ? EXIT.done : EXIT.attention,
-    };
-  },
-};
-
-const COPY = {
-  found: 'a copy of its volume is in place',
-  told: 'on another host: a copy of its volume must be in place',
-  missing: 'NO COPY: the cluster starts without it',
-  'not needed': 'has no logs, and starts empty',
-} as const;
-
-/** Formats the plan of a whole-cluster restore for the operator to review. */
-function restoreRegistersText(plan: RestoreRegistersPlan, { isVerbose }: Output): string {
-  const { point, nodes, logs } = plan;
-  const at = momentText(point.at);
-  const partitions = logs.map(({ logId, from, end, snapshot }) => {
-    const begins = snapshot === undefined ? '' : `snapshot ${snapshot.id}, then `;
-    return `  partition ${logId}: ${begins}its log from ${from} to ${end}`;
-  });
-  return [
-    titleOf(plan, `restore the cluster to restore point ${pointTitle(point)}`),
-    `The cluster returns to its state of ${at}. All later changes are discarded.`,
-    ...nodes.map(({ id, name, copy }) => `  ${name} (${id}): ${COPY[copy]}`),
-    ...(isVerbose ? partitions : []),
-    ...describePlannedPause(plan.subscriptions ?? []),
-    ...describeProducers(plan.producers, point.at),
-    ...endingText(plan),
-  ].join('\n');
-}
-
-function restoredRegistersText(
-  { point, producers }: RestoreRegistersPlan,
-  { logs, missing, backedUp, pausedSubscriptions = [] }: Restored,
-): string {
-  const silent = logs.filter(({ writable }) => !writable);
-  const thin = logs.filter((log) => log.thin.length > 0).map(({ logId }) => logId);
-  return [
-    `${silent.length + missing.length === 0 ? 'OK' : 'WARN'}: ` +
-      `the cluster is as it was on ${momentText(point.at)}.`,
-    ...logs.map(({ logId, end, later, writable, ...why }) =>
-      [
-        `  log ${logId}: ` +
-          `every record before ${end} is there${later > 0n ? `; ${later} later ones are left out` : ''}.`,
-        writable
-          ? `Partition ${logId} answers calls.`
-          : `Partition ${logId} ${describeUnconfirmed(why, 'DOES NOT ANSWER yet')}.`,
-      ].join(' '),
-    ),
-    ...listOf(
-      thin.length > 0 &&
-        `Some copies were missing or older than the restore point, so records of ${logsText(thin)} may ` +
-          'be on one node only. Keep the copies until Restate has snapshots of these partitions.',
-      !backedUp &&
-        'WARN: the restored registers have no backup, so a later rebuild could bring back the ' +
-          'records that were left out. Run `vlog-dr backup` with keys that can write.',
-    ),
-    ...describeProducers(producers, point.at),
-    ...describeSubscriptions(pausedSubscriptions),
-    ...notJoined(missing),
-  ].join('\n');
-}
-
-export const planRestore = planner(draftRestore, restoreSteps);

@@ -16,7 +16,7 @@ import { Bases } from '../../../../repository/restate/bases/bases.ts';
 import { RecordArchive } from '../../../../repository/restate/records/recordArchive.ts';
 import type { RestatePoint } from '../../../../repository/restorePoint.ts';
 import type { App } from '../../../app.ts';
-import { planRestore, restoreRegistersKind } from './apply.ts';
+import { planRestore, restoreRegistersKind } from './plan.ts';
 
 /** `restore --to POINT` for Restate, onto copies of the nodes' volumes. */
 export async function restoreOntoVolumes(

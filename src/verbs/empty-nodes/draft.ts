@@ -1,0 +1,164 @@
+import { z } from 'zod';
+import { type Frozen, fingerprintSchema } from '../../core/codec/common.ts';
+import { omitUndefined } from '../../core/compare.ts';
+import { planConsents } from '../../core/consent.ts';
+import { holdsData, judgeRemains, type NodeContents } from '../../core/restate/nodes/remains.ts';
+import { listed, listOf, momentText } from '../../core/text.ts';
+import { type Draft, plannedResult } from '../../plans/plan.ts';
+import { restateHead } from '../restatePlanHead.ts';
+import type { EmptyingState } from './observe.ts';
+
+const nodeSchema = z.strictObject({
+  name: z.string(),
+  address: z.string(),
+  /** The directory that the node reports. It is used if the configuration names none. */
+  dataDir: z.string().exactOptional(),
+  /** The cluster whose data the node holds. */
+  fingerprint: fingerprintSchema,
+  /**
+   * The node may hold records of the cluster that is to be restored, including some that the repository
+   * lacks.
+   */
+  mayHoldOldRecords: z.boolean(),
+  /** The node belongs to another cluster, which may have accepted calls. */
+  mayHoldNewWork: z.boolean(),
+});
+export type PlannedNode = Frozen<z.infer<typeof nodeSchema>>;
+
+export const emptyNodesPlanSchema = z.strictObject({
+  ...restateHead,
+  kind: z.literal('empty-nodes'),
+  /** The latest moment for which the repository has the cluster's data. */
+  dataUntil: z.number().exactOptional(),
+  /** The nodes whose data is moved aside. */
+  nodes: z.array(nodeSchema),
+  /**
+   * False if the metadata is in etcd or an object store, which the operator must empty before the nodes
+   * start.
+   */
+  startsNodes: z.boolean(),
+  /**
+   * Present if the nodes are a standby, or were replaced by one. They are then seeded instead of restored.
+   */
+  isForStandby: z.literal(true).exactOptional(),
+});
+export type EmptyNodesPlan = Frozen<z.infer<typeof emptyNodesPlanSchema>>;
+
+export const emptyNodesResultSchema = plannedResult(emptyNodesPlanSchema.shape, {
+  /** The name of the subdirectory, in each node's directory, that now holds its data. */
+  setAsideAs: z.string(),
+});
+
+/**
+ * Plans to empty every node that holds data, because a single one that is left prevents the restore. Pure.
+ */
+export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<string>): Draft<EmptyNodesPlan> {
+  const { backedUp, remains } = state;
+  const occupied = remains.nodes.filter(holdsData);
+  const nodes = occupied.map((node) => planNode(node, state));
+  const obstacles = nodes.length === 0 ? [] : findObstacles(state, occupied);
+  // No consent overrides an obstacle.
+  const asked = obstacles.length > 0 ? [] : nodes.map(({ name }) => name);
+  const risks = asked.map((subject) => ({ kind: 'set-aside', subject }) as const);
+  const { needs, given } = planConsents(risks, ({ subject }) => consented.has(subject));
+  const isRefused = obstacles.length > 0 || given.length < asked.length;
+  const unheard = remains.nodes.filter(({ holds }) => holds === 'unknown').map(({ name }) => name);
+  return {
+    schemaVersion: 1,
+    kind: 'empty-nodes',
+    cluster: { id: String(backedUp.fingerprint), name: remains.clusterName },
+    ...omitUndefined({ dataUntil: backedUp.dataUntil }),
+    nodes,
+    startsNodes: state.storeKind === 'builtin',
+    ...((state.isReplaced || state.isStandby) && { isForStandby: true }),
+    needs,
+    given,
+    decision: nodes.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
+    problems: obstacles.length > 0 ? obstacles : listRisks(state, nodes),
+    assumptions: listOf(
+      nodes.length > 0 && 'The nodes have `auto-provision = false` when they start again.',
+      unheard.length > 0 && `${listed(unheard)} could not be examined, and will not be changed.`,
+    ),
+  };
+}
+
+function planNode(
+  { name, address, other }: NodeContents,
+  { backedUp, baseDirs, isStandby }: EmptyingState,
+): PlannedNode {
+  return {
+    name,
+    address,
+    ...omitUndefined({ dataDir: baseDirs.get(address) }),
+    fingerprint: String(other?.fingerprint ?? backedUp.fingerprint),
+    mayHoldOldRecords: !isStandby && (other?.mayHaveOldRecords ?? true),
+    mayHoldNewWork: other?.mayHaveWork ?? false,
+  };
+}
+
+function findObstacles(state: EmptyingState, occupied: readonly NodeContents[]): string[] {
+  const { backedUp, remains } = state;
+  const own = occupied.filter(({ other }) => other === undefined).map(({ name }) => name);
+  return listOf(
+    backedUp.dataUntil === undefined &&
+      `The repository has no snapshots or records of cluster ${backedUp.fingerprint}, ` +
+        'so there is nothing to restore onto empty nodes.',
+    own.length > 0 &&
+      !state.isReplaced &&
+      judgeRemains(remains) === undefined &&
+      `There is data of this cluster on ${listed(own)}, and nothing shows that the repository has more. ` +
+        '`vlog-dr assess` says how to recover with that data.',
+    ...occupied.map((node) => findNodeObstacle(state, node)),
+  );
+}
+
+function findNodeObstacle(
+  { remains, controlledBy, locations }: EmptyingState,
+  { name, address, other }: NodeContents,
+): string | false {
+  if (other?.restoredAt !== undefined)
+    return (
+      `${name} is part of the cluster that was restored from this one at ${momentText(other.restoredAt)}. ` +
+      `Set \`cluster.fingerprint\` to "${other.fingerprint}".`
+    );
+  if (other !== undefined && (other.isInUse || other.name !== remains.clusterName))
+    return (
+      `${name} is part of cluster ${other.name} (fingerprint ${other.fingerprint}), ` +
+      `which has ${other.isInUse ? 'services and backups of its own' : 'another name'}. ` +
+      'Check the addresses in the configuration.'
+    );
+  if (other?.renamedTo !== undefined)
+    return (
+      `The node at ${address} is named ${other.renamedTo}, not ${name}, and the directory of ${name} ` +
+      'may still hold the old data. If it does not, correct the entry in `nodes`.'
+    );
+  const isLocated =
+    name !== address && (controlledBy === 'operator' || locations.some((one) => one.name === name));
+  return (
+    !isLocated && `Add the node at ${address} to \`nodes\` in the configuration, with its name and dataDir.`
+  );
+}
+
+function listRisks(
+  { backedUp, provisionsItself, halfRestored }: EmptyingState,
+  nodes: readonly PlannedNode[],
+): string[] {
+  const old = nodes.filter((node) => node.mayHoldOldRecords).map(({ name }) => name);
+  const used = nodes.filter((node) => node.mayHoldNewWork).map(({ name }) => name);
+  return listOf(
+    nodes.some(({ fingerprint }) => fingerprint === String(halfRestored)) &&
+      'The nodes hold a part of a restore that has not finished, and have served no call. ' +
+        'This plan abandons that restore. If it is still running on another machine, stop it first.',
+    old.length > 0 &&
+      `${listed(old)} may hold the ONLY COPY of work after ${momentText(backedUp.dataUntil ?? 0)}, ` +
+        'where the repository ends. The restored cluster will not have that work.',
+    used.length > 0 &&
+      `${listed(used)} may hold the ONLY COPY of calls that the new cluster has accepted. ` +
+        'The restored cluster will not have those calls.',
+    nodes.length > 0 &&
+      provisionsItself &&
+      'A node runs with `auto-provision = true`, and would form another new cluster. ' +
+        'Before you apply this plan, set `auto-provision = false` in its configuration file, ' +
+        'or RESTATE_AUTO_PROVISION=false in its environment.',
+  );
+}

@@ -1,0 +1,212 @@
+import { z } from 'zod';
+import { positionsIn, union, within, without } from '../../../../core/archive.ts';
+import type { Chain } from '../../../../core/chain.ts';
+import {
+  digestSchema,
+  type Frozen,
+  generationSchema,
+  logIdSchema,
+  spanSchema,
+  versionSchema,
+} from '../../../../core/codec/common.ts';
+import { type AcceptedLoss, planConsents } from '../../../../core/consent.ts';
+import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.ts';
+import { type RestoredSegment, restoredSegmentSchema } from '../../../../core/restoredSegment.ts';
+import { endAfterLoss } from '../../../../core/tail.ts';
+import { inflect, listOf, plural, ranges } from '../../../../core/text.ts';
+import type { SegmentInNeed } from '../../../../engines/native/load/observeLog.ts';
+import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
+import { unsignedAssumption } from '../../../../plans/text.ts';
+
+/** `restore LOG`: makes the segments that no server can supply readable from the repository. */
+export const restorePlanSchema = z.strictObject({
+  ...planHead,
+  kind: z.literal('restore'),
+  logId: logIdSchema,
+  /** The version of the chain that the plan is based on. */
+  version: versionSchema,
+  generation: generationSchema,
+  repository: z.strictObject({ url: z.string(), repositoryId: z.string() }),
+  /** `whole`: all missing positions are restored. `partial`: the positions in `left` stay missing. */
+  verdict: z.enum(['whole', 'partial', 'nothing held']),
+  segments: z.array(restoredSegmentSchema),
+});
+
+export type RestorePlan = Frozen<z.infer<typeof restorePlanSchema>>;
+
+/** The results of steps, as stored in the journal. */
+export const manifestStepSchema = z.object({ digest: digestSchema });
+export const restoredStepSchema = z.object({ version: versionSchema });
+export const restoreResultSchema = plannedResult(restorePlanSchema.shape, {
+  result: z.object({
+    logId: logIdSchema,
+    version: versionSchema,
+    restored: z.array(spanSchema),
+    lost: z.array(spanSchema),
+    /** Whether the last loglet was ended, so that the log continues in a new one. */
+    extended: z.boolean(),
+  }),
+});
+
+interface RestorePlanInput {
+  readonly cluster: { readonly id: ClusterId; readonly name: string };
+  readonly chain: Chain;
+  readonly repository: { readonly url: string; readonly repositoryId: string };
+  readonly isSigned: boolean;
+  readonly segments: readonly SegmentInNeed[];
+  /**
+   * The reason why the log cannot continue in a new loglet. It is set only if the last loglet would have to
+   * be ended.
+   */
+  readonly noPlace: string | undefined;
+  /** The loglets whose end can no longer move. */
+  readonly final: ReadonlySet<LogletId>;
+  /** Problems that block the restore regardless of what the repository holds. */
+  readonly barred: readonly string[];
+  readonly acceptLoss: AcceptedLoss;
+}
+
+/**
+ * Plans which segments will be read from the repository (protocol §9). This is safe because only determined
+ * entries are ever backed up, so an object holds the same entries as its loglet. Entries are restored only
+ * below an end that is final, or that this restore makes final. Pure.
+ */
+export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
+  const { cluster, chain, repository, noPlace, final, barred, acceptLoss } = input;
+  const { logId } = chain;
+  const segments = input.segments.map((need) => restored(chain, need));
+  const canGoOn = noPlace === undefined;
+  const helped = segments.filter((one) => isHelped(one) && (one.place === 'ended' || canGoOn));
+  const endsLast = helped.some(({ place }) => place === 'last');
+  const problems = [
+    ...barred,
+    ...input.segments.filter(({ differs }) => differs !== undefined).map(describeDifference),
+    ...(segments.some(isHelped) || segments.length === 0 ? [] : [nothingHeld(logId, segments)]),
+    ...(helped.length === 0 && noPlace !== undefined ? [noPlace] : []),
+    ...helped
+      .filter(({ place, logletId }) => place === 'ended' && !final.has(logletId) && !endsLast)
+      .map(
+        ({ index }) =>
+          `The end of segment ${index} is not final yet: run \`vlog-dr reconfigure ${logId}\` first.`,
+      ),
+  ];
+  const losing = helped.filter(({ left, place }) => left.length > 0 || place === 'last');
+  const { needs, given } = planConsents(
+    [problems.length === 0 && losing.length > 0 && { kind: 'accept-loss', subject: logId }],
+    () => acceptLoss.has(logId),
+  );
+  // The ended segments are restored without waiting for a last one that cannot be restored yet.
+  const deferred = !canGoOn && segments.find((one) => one.place === 'last' && isHelped(one));
+  const isRefused = problems.length > 0 || given.length < needs.length;
+  return {
+    schemaVersion: 1,
+    kind: 'restore',
+    cluster,
+    decision: segments.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
+    problems: listOf(
+      ...problems,
+      ...(problems.length > 0 ? [] : losing.map(describeLoss)),
+      ...segments.filter(({ damaged }) => damaged.length > 0).map(describeDamage),
+      deferred &&
+        `The last segment, ${deferred.index}, is not restored now, ` +
+          `because the log could not continue afterwards. ${noPlace}`,
+    ),
+    needs,
+    given,
+    assumptions: listAssumptions(helped, input),
+    logId,
+    version: chain.version,
+    generation: chain.generation,
+    repository,
+    verdict: helped.length === 0 ? 'nothing held' : losing.length > 0 ? 'partial' : 'whole',
+    segments: problems.length > 0 ? segments : helped,
+  };
+}
+
+function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
+  const { segment, place, from, objects, bytes, objectsRead, damaged, silent } = need;
+  const end = segment.end ?? chooseEnd(chain, need);
+  const wanted = { from, to: end };
+  const held = from < end ? within(wanted, need.held) : [];
+  // In the last loglet, the positions between the reachable servers' tail and the end of the backup are
+  // missing too.
+  const reached = need.reached !== undefined && need.reached > from ? need.reached : from;
+  const beyond = place === 'last' && reached < end ? [{ from: reached, to: end }] : [];
+  const missing = union([...need.missing, ...beyond].flatMap((gap) => within(gap, [wanted])));
+  const left = missing.flatMap((gap) => without(gap, held));
+  const { index, logletId, start } = segment;
+  const read = { objects, bytes, objectsRead, damaged };
+  return { index, logletId, start, end, place, missing, held, left, ...read, silent: silent.toSorted() };
+}
+
+/**
+ * Chooses the end of the last loglet, after every entry that a reachable server or the repository holds.
+ * Entries in the repository were committed, so the log must not continue below them. An end that is already
+ * recorded is kept.
+ */
+function chooseEnd(chain: Chain, { segment, held, reached }: SegmentInNeed): Position {
+  if (segment.loss !== undefined) return segment.loss.from;
+  return endAfterLoss(reached ?? segment.start, chain.trimPoint, ...held.map(({ to }) => to));
+}
+
+function isHelped({ missing, held }: RestoredSegment): boolean {
+  return missing.some((gap) => within(gap, held).length > 0);
+}
+
+function nothingHeld(logId: LogId, segments: readonly RestoredSegment[]): string {
+  const missing = union(segments.flatMap((segment) => segment.missing));
+  const where = segments.map(({ index }) => index).join(', ');
+  const isLost = segments.every(({ place, silent }) => place === 'ended' && silent.length === 0);
+  const continueLog = ` If no old disk has them either, run \`vlog-dr verify --apply --accept-loss ${logId}\`.`;
+  return (
+    `The repository holds none of the missing entries of segment ${where}: ` +
+    `${ranges(missing) || 'their number is unknown'}.${isLost ? continueLog : ''}`
+  );
+}
+
+function describeLoss({ index, place, left, end, silent }: RestoredSegment): string {
+  const gaps = left.length > 0 ? [`positions ${ranges(left)} (exclusive) were not backed up`] : [];
+  const open =
+    place === 'last'
+      ? [`it is unknown which entries were acknowledged after the last backup, starting at position ${end}`]
+      : [];
+  const who =
+    silent.length > 0
+      ? ` ${silent.join(', ')} may still have them: if possible, ` +
+        'bring one of these servers back instead of continuing.'
+      : '';
+  return `In segment ${index}, ${[...gaps, ...open].join(', and ')}.${who}`;
+}
+
+function describeDifference({ segment, differs }: SegmentInNeed): string {
+  return (
+    `Two objects in the repository hold different entries at position ${differs} of ` +
+    `segment ${segment.index}. One of them is forged, and vlog-dr cannot determine which. ` +
+    'Bring back a server of the segment, or delete the object that was not written by a backup.'
+  );
+}
+
+function describeDamage({ index, damaged }: RestoredSegment): string {
+  return (
+    `In segment ${index}, ${plural(damaged.length, 'object')} ${inflect(damaged.length, 'is', 'are')} damaged or missing, ` +
+    `and cannot be used: ${damaged.join(', ')}.`
+  );
+}
+
+function listAssumptions(
+  helped: readonly RestoredSegment[],
+  { repository: { url }, isSigned }: RestorePlanInput,
+): string[] {
+  if (helped.length === 0) return [];
+  const positions = positionsIn(helped.flatMap(({ held }) => held));
+  const last = helped.find(({ place }) => place === 'last');
+  return listOf(
+    `The ${positions} restored entries remain in ${url} until \`vlog-dr repair\` has copied them to the ` +
+      'LogServers. Until then, no other copy exists.',
+    ...unsignedAssumption({ isSigned }),
+    last !== undefined &&
+      last.silent.length > 0 &&
+      `${last.silent.join(', ')} are permanently cut off. ` +
+        'If one of them served clients that still have the old chain, the log would fork.',
+  );
+}
