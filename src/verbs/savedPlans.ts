@@ -14,11 +14,11 @@ import { dismissPlanSchema } from './log/dismissal.ts';
 import { planSchema } from './rebuild-metastore/native/schema.ts';
 import { registersPlanSchema } from './rebuild-metastore/restate/schema.ts';
 import { reconfigurePlanSchema } from './reconfigure/draft.ts';
-import { repairPlanSchema } from './repair/native/plan.ts';
+import { repairPlanSchema } from './repair/native/draft.ts';
 import { restateRepairPlanSchema } from './repair/restate/draft.ts';
 import { restorePlanSchema } from './restore/native/log/draft.ts';
 import { restoreAsPlanSchema } from './restore/native/past/draft.ts';
-import { restorePointPlanSchema } from './restore/native/point/plan.ts';
+import { restorePointPlanSchema } from './restore/native/point/draft.ts';
 import { restoreClusterPlanSchema } from './restore/restate/repository/draft.ts';
 import { restoreStatePlanSchema } from './restore/restate/state/schema.ts';
 import { restoreRegistersPlanSchema } from './restore/restate/volumes/draft.ts';
@@ -91,14 +91,14 @@ const KINDS: Kinds = {
   'force-new-cluster': async () => (await import('./force-new-cluster/plan.ts')).forceNewClusterKind,
   'rebuild-registers': async () => (await import('./rebuild-metastore/restate/command.ts')).registersKind,
   'end-log': async () => (await import('./seal/restate/plan.ts')).endLogKind,
-  'restore-point': async () => (await import('./restore/native/point/apply.ts')).restorePointKind,
+  'restore-point': async () => (await import('./restore/native/point/plan.ts')).restorePointKind,
   'restore-as': async () => (await import('./restore/native/past/plan.ts')).restoreAsKind,
   'restore-registers': async () => (await import('./restore/restate/volumes/plan.ts')).restoreRegistersKind,
   'restore-cluster': async () => (await import('./restore/restate/repository/plan.ts')).restoreClusterKind,
   'restore-state': async () => (await import('./restore/restate/state/plan.ts')).restoreStateKind,
   restore: async () => (await import('./restore/native/log/plan.ts')).restoreKind,
   dismiss: async () => (await import('./log/command.ts')).dismissKind,
-  repair: async () => (await import('./repair/native/apply.ts')).repairKind,
+  repair: async () => (await import('./repair/native/plan.ts')).repairKind,
   'restate-repair': async () => (await import('./repair/restate/plan.ts')).restateRepairKind,
   'promote-standby': async () => (await import('./standby/apply.ts')).promoteKind,
   'abandon-promotion': async () => (await import('./standby/abandon.ts')).abandonKind,

@@ -12,7 +12,7 @@ import { examineCopies, readDirectories } from '../../engines/restate/observe/co
 import { findShortLoglets } from '../../engines/restate/observe/shortLoglets.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
-import { planRepair, repairKind } from './native/apply.ts';
+import { planRepair, repairKind } from './native/plan.ts';
 import { planCopies, restateRepairKind } from './restate/plan.ts';
 
 /** `repair`: restores missing and damaged copies from intact ones. */

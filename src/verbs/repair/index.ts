@@ -1,1 +1,2 @@
-export { applyRepair, planRepair } from './native/apply.ts';
+export { applyRepair } from './native/apply.ts';
+export { planRepair } from './native/plan.ts';

@@ -14,9 +14,9 @@ import { chooseJob } from './job.ts';
 import { observeAndPlan, restoreKind } from './native/log/plan.ts';
 import { observePast } from './native/past/observe.ts';
 import { planRestoreAs, restoreAsKind } from './native/past/plan.ts';
-import { createRestorePointKind } from './native/point/apply.ts';
 import { observeAndPlanPoint } from './native/point/observe.ts';
 import { askForAppendFirst } from './native/point/order.ts';
+import { createRestorePointKind } from './native/point/plan.ts';
 
 /** The Restate jobs are loaded on demand, so that a native restore does not wait for the gRPC libraries. */
 export const restoreCommand: Command<App, 'restore'> = async (app, [name], options) => {

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { z } from 'zod';
 import { assessmentSchema } from '../../../src/core/findings/assessment.ts';
 import { verificationSchema } from '../../../src/core/verification.ts';
-import { repairResultSchema } from '../../../src/verbs/repair/native/plan.ts';
+import { repairResultSchema } from '../../../src/verbs/repair/native/draft.ts';
 import { CliSandbox } from '../../support/cli.ts';
 
 type Printed<S extends z.ZodType> = z.input<S>;

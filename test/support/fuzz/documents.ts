@@ -45,7 +45,7 @@ import { observeAdmit } from '../../../src/verbs/admit/apply.ts';
 import { planAdmit } from '../../../src/verbs/admit/plan.ts';
 import { planFence } from '../../../src/verbs/fence/plan.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
-import { planRepair } from '../../../src/verbs/repair/native/apply.ts';
+import { planRepair } from '../../../src/verbs/repair/native/plan.ts';
 import { observeRetire } from '../../../src/verbs/retire/apply.ts';
 import { planRetire } from '../../../src/verbs/retire/plan.ts';
 import type { AnyPlan } from '../../../src/verbs/savedPlans.ts';

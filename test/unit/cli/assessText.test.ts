@@ -9,7 +9,7 @@ import { verify } from '../../../src/engines/native/verify/verify.ts';
 import type { MetaStore } from '../../../src/log/metaStore.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { assessLine, assessTexts, nextAfterAssess } from '../../../src/verbs/assess/text.ts';
-import { planRepair, repairText } from '../../../src/verbs/repair/native/apply.ts';
+import { planRepair, repairText } from '../../../src/verbs/repair/native/plan.ts';
 import { nextAfterVerify, verifyText } from '../../../src/verbs/verify/text.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { payloads, TestCluster } from '../../support/cluster.ts';

@@ -13,7 +13,7 @@ import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { nextAfterAssess } from '../../../src/verbs/assess/text.ts';
 import { reconfigureKind } from '../../../src/verbs/reconfigure/command.ts';
-import { planRepair, repairKind, repairText } from '../../../src/verbs/repair/native/apply.ts';
+import { planRepair, repairKind, repairText } from '../../../src/verbs/repair/native/plan.ts';
 import { selectLogs, severalLogsKind } from '../../../src/verbs/severalLogs.ts';
 import { planSeveral } from '../../../src/verbs/severalLogsPlan.ts';
 import { verifyText } from '../../../src/verbs/verify/text.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { planRepair } from '../../../src/verbs/repair/native/apply.ts';
+import { planRepair } from '../../../src/verbs/repair/native/plan.ts';
 import { healthyWorld, type World } from '../../support/evidence.ts';
 import { look, wrong } from '../core/findings/look.ts';
 

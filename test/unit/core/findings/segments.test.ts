@@ -4,7 +4,7 @@ import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { acceptingLosses } from '../../../../src/core/findings/native/checks/segments.ts';
 import { deriveState } from '../../../../src/core/findings/native/clusterState.ts';
 import { logId, logletId, serverId } from '../../../../src/core/ids.ts';
-import { planRepair } from '../../../../src/verbs/repair/native/apply.ts';
+import { planRepair } from '../../../../src/verbs/repair/native/plan.ts';
 import { CLUSTER, generation, healthyWorld, type World } from '../../../support/evidence.ts';
 import { found, foundAs, look, saidAs, wrong } from './look.ts';
 

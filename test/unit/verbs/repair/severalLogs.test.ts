@@ -4,7 +4,8 @@ import { observeCluster } from '../../../../src/engines/native/observe/clusterSt
 import { applyAdmit, observeAdmit } from '../../../../src/verbs/admit/apply.ts';
 import { planAdmit } from '../../../../src/verbs/admit/plan.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
-import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
+import { applyRepair } from '../../../../src/verbs/repair/native/apply.ts';
+import { planRepair } from '../../../../src/verbs/repair/native/plan.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../../support/cluster.ts';
 import { memoryJournal } from '../../../support/memoryJournal.ts';
 import { operationsOn } from '../../../support/recovery.ts';

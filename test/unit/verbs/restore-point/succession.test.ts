@@ -18,8 +18,8 @@ import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
-import { restorePointKind } from '../../../../src/verbs/restore/native/point/apply.ts';
 import { observeAndPlanPoint } from '../../../../src/verbs/restore/native/point/observe.ts';
+import { restorePointKind } from '../../../../src/verbs/restore/native/point/plan.ts';
 import { LOG, payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 import { newJournal } from '../../../support/repairs.ts';

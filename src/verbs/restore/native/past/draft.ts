@@ -10,7 +10,7 @@ import type { OpenCut } from '../../../../engines/native/load/cuts.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
-import { describeDamage, plannedLogSchema, plannedPointSchema, toPlannedPoint } from '../point/plan.ts';
+import { describeDamage, plannedLogSchema, plannedPointSchema, toPlannedPoint } from '../point/draft.ts';
 import type { Timing } from '../timing.ts';
 import { timingShape } from '../timing.ts';
 

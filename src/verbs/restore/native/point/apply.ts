@@ -1,122 +1,14 @@
-import { nextCommand } from '../../../../core/commandLine.ts';
-import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
 import { clusterId } from '../../../../core/ids.ts';
-import type { ClusterProgress } from '../../../../core/lineage.ts';
-import { formatTime } from '../../../../core/moment.ts';
-import { exportLaterCommand } from '../../../../core/restoreState.ts';
-import { listed, listOf, plural, truncateLines } from '../../../../core/text.ts';
-import { requireArchive } from '../../../../engines/native/cluster.ts';
-import { listChoices, listReplaced } from '../../../../engines/native/load/chooseHistory.ts';
-import { ClusterHistories } from '../../../../engines/native/load/clusterHistories.ts';
 import { findExactCut, type OpenCut, openCut } from '../../../../engines/native/load/cuts.ts';
-import { readRestoreState } from '../../../../log/restoreState.ts';
-import { refuseByDecision } from '../../../../plans/flow.ts';
-import { applier, planner } from '../../../../plans/steps.ts';
-import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
+import { applier } from '../../../../plans/steps.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
-import type { NativePlanKind } from '../../../planTarget.ts';
-import { timingText } from '../timing.ts';
-import { orderText } from './order.ts';
-import type { PlannedPoint } from './plan.ts';
-import { draftRestorePoint, type RestorePointPlan } from './plan.ts';
+import type { PlannedPoint } from './draft.ts';
 import { restoreSteps } from './steps.ts';
-import {
-  cutTitle,
-  incompleteText,
-  laterText,
-  leftBehindText,
-  lossText,
-  newIdText,
-  restorePointText,
-  roleText,
-  unheardText,
-} from './text.ts';
+import { cutTitle } from './text.ts';
 
 export const applyRestorePoint = applier(restoreSteps);
-
-/** `opened` holds the cuts that this process has opened for its plan. */
-export const createRestorePointKind = (
-  opened: ReadonlyMap<string, OpenCut>,
-): NativePlanKind<RestorePointPlan> => ({
-  recap: (plan) => [
-    `Loss: every log returns to its state of ${formatTime(plan.point.at)}, and loses its later entries.`,
-    ...listOf(timingText(plan), roleText(plan), unheardText(plan)),
-    ...incompleteText(plan),
-    ...lossText(plan),
-    ...leftBehindText(plan),
-    ...(plan.appendFirst ? orderText(plan).slice(0, 1) : []),
-  ],
-  steps: restoreSteps,
-  text: restorePointText,
-  wayWithoutLoss: ({ unheard }) =>
-    unheard &&
-    `bring back ${listed(unheard)} (with the original disks), and run \`${nextCommand('assess')}\`.`,
-  exitCode: ({ decision, needs }) => (decision === 'refuse' || needs.length > 0 ? EXIT.attention : EXIT.done),
-  refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
-  apply: async (saved, { cluster, journal, connectAs, adoptClusterId }) => {
-    const { repository } = requireArchive(cluster);
-    const { newClusterId } = saved;
-    const cut =
-      opened.get(saved.point.id) ?? (await openPlannedCut(withSharedBatches(repository), saved.point));
-    const plan = { ...saved, replaces: saved.replaces ?? (await listReplacedByDefault(repository, saved)) };
-    const target = newClusterId === undefined ? cluster : await connectAs(newClusterId);
-    const uncopied = await applyRestorePoint({ ...cut, cluster, target, plan, journal, adoptClusterId });
-    const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
-    if (uncopied.length > 0)
-      return {
-        results: { restored, uncopied },
-        text: listOf(
-          `WARN: ${plan.cluster.name} accepts appends, but its history is not completely restored.`,
-          ...truncateLines(uncopied),
-          ...incompleteText(plan),
-          ...lossText(plan),
-          newIdText(plan),
-        ).join('\n'),
-        next: nextCommand('assess'),
-        exit: EXIT.attention,
-      };
-    const losses = [...incompleteText(plan), ...lossText(plan)];
-    // Another run may have made the restore a copy since this plan was made.
-    const { replaces } = (await readRestoreState(target)) ?? plan;
-    const [unsaved] = (plan.later ?? []).map(({ logId }) => logId).sort();
-    return {
-      results: { restored },
-      text: listOf(
-        `${losses.length === 0 ? 'OK' : 'WARN'}: ${plan.cluster.name} has the ${plural(restored.length, 'log')} of ${cutTitle(plan.point)}, ` +
-          'restored up to that point. Appends are accepted again.',
-        timingText(plan),
-        ...losses,
-        replaces.length === 0 && roleText({ ...plan, replaces }),
-        laterText(plan, true),
-        newIdText(plan),
-      ).join('\n'),
-      next:
-        unsaved === undefined || replaces.length === 0
-          ? nextCommand('verify')
-          : exportLaterCommand(target.clusterId, unsaved),
-      exit: losses.length === 0 ? EXIT.done : EXIT.attention,
-    };
-  },
-});
-
-export const restorePointKind: NativePlanKind<RestorePointPlan> = createRestorePointKind(new Map());
-
-/** A plan of 0.6.0 or earlier does not say what its restore replaces. */
-async function listReplacedByDefault(
-  repository: Repository,
-  plan: RestorePointPlan,
-): Promise<ClusterProgress[]> {
-  const destination = {
-    clusterId: plan.cluster.id,
-    name: plan.cluster.name,
-    isLost: plan.newClusterId !== undefined,
-  };
-  const histories = await ClusterHistories.read(repository, destination);
-  const choices = await listChoices(histories, destination);
-  return await listReplaced(histories, destination, choices, clusterId(plan.point.cluster.id));
-}
 
 export async function openPlannedCut(repository: Repository, point: PlannedPoint): Promise<OpenCut> {
   const cut = await findExactCut(new RestorePoints(repository), clusterId(point.cluster.id), point);
@@ -126,5 +18,3 @@ export async function openPlannedCut(repository: Repository, point: PlannedPoint
     hint: 'Run `vlog-dr restore-point list` to see what can be restored.',
   });
 }
-
-export const planRestorePoint = planner(draftRestorePoint, restoreSteps);

@@ -25,8 +25,8 @@ import { KnownDamage } from '../../../../repository/checks/knownDamage.ts';
 import { withCatalogue } from '../../../../repository/native/catalogue/store.ts';
 import { SHARED_BYTES, withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
-import { planRestorePoint } from './apply.ts';
-import type { RestorePointPlan } from './plan.ts';
+import type { RestorePointPlan } from './draft.ts';
+import { planRestorePoint } from './plan.ts';
 
 export interface PointRequest extends Pick<Destination, 'asCopy' | 'from'> {
   /** The value of `--to`. A relative time was made absolute. */

@@ -34,7 +34,7 @@ import type { Step, Steps } from '../../../../runs/step.ts';
 import { stepResult } from '../../../../runs/step.ts';
 import type { Applying } from '../../../planTarget.ts';
 import { copyHistory } from './copyHistory.ts';
-import type { RestorePointPlan } from './plan.ts';
+import type { RestorePointPlan } from './draft.ts';
 import { newIdText } from './text.ts';
 
 interface PointApply extends Applying<RestorePointPlan> {
