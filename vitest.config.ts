@@ -72,12 +72,12 @@ function listProjects(suite: Suite) {
   const others = new Set(listFiles(suite).filter((file) => !postponed.includes(file)));
   const take = (pattern: RegExp) => [...others].filter((file) => pattern.test(file) && others.delete(file));
   const sweep = take(/\/obedientSweep\./);
-  const site = take(/^remote\/site\//);
-  const hosts = take(/^extended\/hosts\//);
+  const site = take(/^remote\/guide\//);
+  const hosts = take(/^extended\/engines\/hosts\//);
   const requests = take(/^soak\/requests\./);
-  const cloud = take(/^remote\/cloud\//);
-  const restate = take(new RegExp(`^${suite}/restate/`));
-  const builds = take(/^(upgrade|releases|install|extended\/releases)\//);
+  const cloud = take(/^remote\/repository\//);
+  const restate = take(new RegExp(`^${suite}/engines/restate/`));
+  const builds = take(/^(upgrade|releases|install|extended\/compat)\//);
   return [
     ...project(suite, [...others]),
     ...project(`${suite}:site`, site),

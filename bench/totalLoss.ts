@@ -1,6 +1,6 @@
 import { createCipheriv } from 'node:crypto';
 import { OBJECT_BYTES } from '../src/core/archive.ts';
-import { Build } from '../test/compat/support/build.ts';
+import { Build } from '../test/support/compat/build.ts';
 import { BASELINE, buildBaseline } from './harness/baseline.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { type Cost, measureCost } from './harness/cost.ts';

@@ -1,11 +1,9 @@
 import { readdirSync } from 'node:fs';
 import { choose } from './support/rotation.ts';
 
-/**
- * The suites that have a folder of their own under `test/`. `npm run test:NAME` runs one, and
- * CONTRIBUTING.md describes them. Every other test file belongs to `quick`, which `npm test` runs.
- */
-export const SLOWER_SUITES = [
+/** Each suite has the folder of its name under `test/`. CONTRIBUTING.md describes them. */
+export const SUITES = [
+  'quick',
   'slow',
   'remote',
   'upgrade',
@@ -15,8 +13,6 @@ export const SLOWER_SUITES = [
   'install',
 ] as const;
 
-export const SUITES = ['quick', ...SLOWER_SUITES] as const;
-
 export type Suite = (typeof SUITES)[number];
 
 /** Every test file, relative to `test/`. */
@@ -25,18 +21,14 @@ export const TEST_FILES = readdirSync(import.meta.dirname, { recursive: true, en
   .sort();
 
 export function listFiles(suite: Suite): string[] {
-  return TEST_FILES.filter((file) => findSuite(file) === suite);
-}
-
-function findSuite(file: string): Suite {
-  return SLOWER_SUITES.find((suite) => file.startsWith(`${suite}/`)) ?? 'quick';
+  return TEST_FILES.filter((file) => file.startsWith(`${suite}/`));
 }
 
 /** The extended suite runs these tests a second time, with etcd as the MetaStore. */
 export const AGAIN_ON_ETCD = [
   'slow/cli/nonsense.test.ts',
-  'slow/operations/advice.test.ts',
-  'slow/recovery/lostMetaStore.test.ts',
+  'slow/verbs/advice.test.ts',
+  'slow/verbs/rebuild-metastore/lostMetaStore.test.ts',
 ];
 
 /**
@@ -46,37 +38,46 @@ export const AGAIN_ON_ETCD = [
 export const VARIATIONS: Readonly<Record<string, readonly string[]>> = {
   // The tests of the append journal always run.
   'a failing disk': [
-    'slow/logserver/full.test.ts',
-    'slow/logserver/damagedFiles.test.ts',
+    'slow/log/server/full.test.ts',
+    'slow/log/server/damagedFiles.test.ts',
     'slow/cli/nonsenseStorage.test.ts',
   ],
-  // The drill and `recovery/lostMetaStore` always run.
+  // The drill and `rebuild-metastore/lostMetaStore` always run.
   'a native rebuild': [
-    'slow/recovery/evidence.test.ts',
-    'slow/recovery/halfDone.test.ts',
-    'slow/recovery/returned.test.ts',
+    'slow/verbs/rebuild-metastore/evidence.test.ts',
+    'slow/verbs/rebuild-metastore/halfDone.test.ts',
+    'slow/verbs/rebuild-metastore/returned.test.ts',
   ],
   'an interrupted command': [
-    'slow/faults/rebuild.test.ts',
-    'slow/faults/reconfigure.test.ts',
-    'slow/faults/obedientOperator.test.ts',
+    'slow/project/faults/rebuild.test.ts',
+    'slow/project/faults/reconfigure.test.ts',
+    'slow/project/faults/obedientOperator.test.ts',
   ],
-  // The tutorial, `hosts/forceNewCluster` and `site/guide` always run.
-  'a lost etcd majority': ['slow/etcd/forceNewCluster.test.ts', 'remote/hosts/obstacles.test.ts'],
+  // The tutorial, `hosts/forceNewCluster` and `remote/guide` always run.
+  'a lost etcd majority': [
+    'slow/engines/metastore/etcd/forceNewCluster.test.ts',
+    'remote/engines/hosts/obstacles.test.ts',
+  ],
   // `lostStore`, `fromLogServers` and `deadMajority` always run.
-  'a Restate rebuild': ['slow/restate/returningNodes.test.ts', 'slow/restate/singleNode.test.ts'],
+  'a Restate rebuild': [
+    'slow/engines/restate/returningNodes.test.ts',
+    'slow/engines/restate/singleNode.test.ts',
+  ],
   // `pointInTime` always runs.
   'a Restate restore': [
-    'slow/restate/fromRepository.test.ts',
-    'slow/restate/moments.test.ts',
-    'slow/restate/worstDay.test.ts',
+    'slow/engines/restate/fromRepository.test.ts',
+    'slow/engines/restate/moments.test.ts',
+    'slow/engines/restate/worstDay.test.ts',
   ],
   'the remedies of native findings': [
-    'slow/remedies/servers.test.ts',
-    'slow/remedies/backups.test.ts',
-    'slow/remedies/metaStore.test.ts',
+    'slow/project/remedies/servers.test.ts',
+    'slow/project/remedies/backups.test.ts',
+    'slow/project/remedies/metaStore.test.ts',
   ],
-  'Restate nodes behind ssh': ['remote/restate/ssh.test.ts', 'remote/restate/onHosts.test.ts'],
+  'Restate nodes behind ssh': [
+    'remote/engines/restate/ssh.test.ts',
+    'remote/engines/restate/onHosts.test.ts',
+  ],
 };
 
 /** Lists the files that a run with this key leaves to other commits. */

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { Build } from '../../test/compat/support/build.ts';
+import { Build } from '../../test/support/compat/build.ts';
 
 /** The release with which the goals for CPU time compare. */
 export const BASELINE = { name: 'release 0.6.0', commit: 'c35f2046' };

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
-import { CHECKOUT } from '../compat/support/build.ts';
+import { CHECKOUT } from '../support/compat/build.ts';
 import { argsToRequireLibraries } from '../support/requiredLibraries.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { Build, CHECKOUT } from '../compat/support/build.ts';
-import { openFixture } from '../compat/support/fixtures.ts';
+import { Build, CHECKOUT } from '../support/compat/build.ts';
+import { openFixture } from '../support/compat/fixtures.ts';
 import { validated } from '../support/inProcess.ts';
 
 test('drill run --repeat continues the records of dda11f9d, which that release can still verify', async () => {

@@ -1,14 +1,14 @@
 import { describe, expect, test } from 'vitest';
-import { Build } from '../compat/support/build.ts';
-import { RELEASES } from '../compat/support/fixtures.ts';
-import * as history from '../compat/support/history.ts';
+import { Build } from '../support/compat/build.ts';
+import { RELEASES } from '../support/compat/fixtures.ts';
+import * as history from '../support/compat/history.ts';
 import {
   expectNothingLost,
   restart,
   SERVERS,
   startRelease,
   upgradeUnderLoad,
-} from '../compat/support/upgrade.ts';
+} from '../support/compat/upgrade.ts';
 import { rebuildManyLogs } from '../support/manyLogs.ts';
 import { needs } from '../support/programs.ts';
 import { takeTonight } from '../support/rotation.ts';

@@ -2,15 +2,15 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { dataFile, openDatabases } from '../../src/log/server/lmdb/open.ts';
 import { readOwner } from '../../src/log/server/lmdb/owner.ts';
-import { type Operator, until } from '../compat/support/build.ts';
-import { RELEASES } from '../compat/support/fixtures.ts';
+import { type Operator, until } from '../support/compat/build.ts';
+import { RELEASES } from '../support/compat/fixtures.ts';
 import {
   expectNothingLost,
   expectProgress,
   restart,
   SERVERS,
   startRelease,
-} from '../compat/support/upgrade.ts';
+} from '../support/compat/upgrade.ts';
 
 const BEFORE_JOURNAL = ['dda11f9d', '3c403f12', '364d43e1'];
 const WITH_JOURNAL = RELEASES.filter((release) => !BEFORE_JOURNAL.includes(release));

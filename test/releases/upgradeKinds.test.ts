@@ -3,8 +3,8 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { Build } from '../compat/support/build.ts';
-import { CurrentOperator, temporaryDir } from '../compat/support/fixtures.ts';
+import { Build } from '../support/compat/build.ts';
+import { CurrentOperator, temporaryDir } from '../support/compat/fixtures.ts';
 import { needs } from '../support/programs.ts';
 
 /** These releases know only native loglets. */

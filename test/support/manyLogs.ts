@@ -2,8 +2,8 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, onTestFinished } from 'vitest';
-import { Build, CHECKOUT } from '../compat/support/build.ts';
-import { temporaryDir } from '../compat/support/fixtures.ts';
+import { Build, CHECKOUT } from './compat/build.ts';
+import { temporaryDir } from './compat/fixtures.ts';
 
 /**
  * Starts a cluster whose servers run the build `servers`, loses one server and the MetaStore, and rebuilds

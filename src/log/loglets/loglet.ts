@@ -11,7 +11,7 @@ import type { Responses } from './stores.ts';
  * One segment of a log, as the virtual log uses it. A loglet does not have to stay available for appends.
  * When it fails, a client seals it and continues the log in another one, which may be of another kind.
  *
- * `test/contract/loglet.ts` defines the behaviour that every kind must have.
+ * `test/support/contract/loglet.ts` defines the behaviour that every kind must have.
  */
 export interface Loglet {
   readonly segment: Segment;

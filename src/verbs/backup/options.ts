@@ -30,7 +30,7 @@ export const backup = [
       ['--keep-points <N>', 'keep the newest N unnamed restore points (default: as stored, else 100)'],
       [
         '--retention <TIME>',
-        'keep all restore points and archived moments younger than this (default: ' + 'as stored, else 1d)',
+        'keep all restore points and archived moments younger than this (default: as stored, else 1d)',
       ],
       [
         '--verify-every <TIME>',

@@ -4,9 +4,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { completeRecord } from '../../../src/compat/drills/records.ts';
 import { renderPage } from '../../../src/compat/html.ts';
 import { report, table } from '../../../src/guide/report.ts';
-import { until } from '../../compat/support/build.ts';
-import { CurrentOperator, openFixture, RELEASES } from '../../compat/support/fixtures.ts';
 import { CliSandbox } from '../../support/cli.ts';
+import { until } from '../../support/compat/build.ts';
+import { CurrentOperator, openFixture, RELEASES } from '../../support/compat/fixtures.ts';
 import { runMain, validated } from '../../support/inProcess.ts';
 
 /**

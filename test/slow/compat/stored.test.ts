@@ -2,9 +2,9 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
-import type { Operator } from '../../compat/support/build.ts';
-import { openFixture, RELEASES, readRecord, startFixture } from '../../compat/support/fixtures.ts';
-import { ENTRIES, TRIMMED } from '../../compat/support/history.ts';
+import type { Operator } from '../../support/compat/build.ts';
+import { openFixture, RELEASES, readRecord, startFixture } from '../../support/compat/fixtures.ts';
+import { ENTRIES, TRIMMED } from '../../support/compat/history.ts';
 import { runMain } from '../../support/inProcess.ts';
 
 /** Everything that a release stored must open in the current code. Each release wrote its own fixtures. */

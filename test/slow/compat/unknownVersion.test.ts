@@ -8,8 +8,8 @@ import { encodeRecord } from '../../../src/log/server/lmdb/records.ts';
 import { withDigest } from '../../../src/repository/native/snapshots/format.ts';
 import { encodeLine } from '../../../src/runs/store.ts';
 import { BIN } from '../../../src/system/machine.ts';
-import { openFixture, startFixture } from '../../compat/support/fixtures.ts';
 import { CliSandbox } from '../../support/cli.ts';
+import { openFixture, startFixture } from '../../support/compat/fixtures.ts';
 import { eventually } from '../../support/restate.ts';
 import { Watched } from '../../support/soak/watched.ts';
 

@@ -10,7 +10,7 @@ import { RecordArchive } from '../../../src/repository/restate/records/recordArc
 import { encodeRun } from '../../../src/repository/restate/records/runs.ts';
 import { toArray } from '../../../src/system/concurrency.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
-import { type Command, encodeCommand } from '../../model/formats.ts';
+import { type Command, encodeCommand } from '../../simulation/restateArchive/formats.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { realClock } from '../../support/realClock.ts';
 import { emptyHistory, keysWith } from '../../support/restateRecords.ts';

@@ -63,7 +63,7 @@ test('prints the commands for Docker, with the image and the container name of t
   ]);
 });
 
-// test/remote/restate/kubernetes.test.ts runs these commands against a real API server.
+// test/remote/engines/restate/kubernetes.test.ts runs these commands against a real API server.
 test("prints Kubernetes commands that change only the node's pod and its helper", async () => {
   const control = { kind: 'kubernetes', namespace: 'restate', context: 'eu $(a)' } as const;
   const lines = (await told(control, { ...PLACE, pod: 'shop-1' })).join('\n').split('\n');

@@ -8,7 +8,7 @@ import { CutFinder } from '../../../src/engines/restate/standby/cutFinder.ts';
 import { HistoryTail } from '../../../src/repository/restate/records/historyTail.ts';
 import { RecordArchive } from '../../../src/repository/restate/records/recordArchive.ts';
 import { encodeRun } from '../../../src/repository/restate/records/runs.ts';
-import { type Command, encodeCommand } from '../../model/formats.ts';
+import { type Command, encodeCommand } from '../../simulation/restateArchive/formats.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { emptyHistory, keysWith } from '../../support/restateRecords.ts';
 import { SeededRandom } from '../../support/seededRandom.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
-import { repositoryContract } from '../../contract/repository.ts';
+import { repositoryContract } from '../../support/contract/repository.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { collect } from '../../support/snapshots.ts';
 

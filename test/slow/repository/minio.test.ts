@@ -5,7 +5,7 @@ import { rootCertificates } from 'node:tls';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { sha256 } from '../../../src/core/canonical.ts';
 import { openS3Repository } from '../../../src/repository/backends/s3/s3.ts';
-import { repositoryContract } from '../../contract/repository.ts';
+import { repositoryContract } from '../../support/contract/repository.ts';
 import { directoryForTest } from '../../support/loopback.ts';
 import { describeWith } from '../../support/programs.ts';
 import { type Minio, startMinio } from '../../support/s3/minio.ts';

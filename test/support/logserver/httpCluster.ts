@@ -10,7 +10,7 @@ import {
   startLogServer,
 } from '../../../src/log/server/server.ts';
 import { systemClock } from '../../../src/system/machine.ts';
-import { CLUSTER, GENERATION, random } from '../../contract/logServerWorld.ts';
+import { CLUSTER, GENERATION, random } from '../contract/logServerWorld.ts';
 
 /** Real servers on loopback, each with a store on disk, in this process. */
 export class HttpCluster {

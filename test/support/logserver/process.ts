@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline';
 import { compile } from '../../../.build/compile.js';
 import { serverId } from '../../../src/core/ids.ts';
 import { HttpLogServer } from '../../../src/log/http/httpLogServer.ts';
-import { CLUSTER, GENERATION } from '../../contract/logServerWorld.ts';
+import { CLUSTER, GENERATION } from '../contract/logServerWorld.ts';
 
 export function compileLogServer(): Promise<{ dir: string; file: string }> {
   return compile(new URL('./program.ts', import.meta.url).pathname);

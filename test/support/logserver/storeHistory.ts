@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { vi } from 'vitest';
 import type { Descriptor } from '../../../src/core/descriptor.ts';
 import type { LogServerNode } from '../../../src/log/server/node.ts';
-import { closeRecord, describeLoglet, GENERATION, only, value } from '../../contract/logServerWorld.ts';
 import type { Rng } from '../../simulation/sim/rng.ts';
+import { closeRecord, describeLoglet, GENERATION, only, value } from '../contract/logServerWorld.ts';
 import { type CopyState, expectedEntry, openNode } from './storeReport.ts';
 
 /** The state that the store has acknowledged after one step of a history. */

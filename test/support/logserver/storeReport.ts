@@ -6,7 +6,7 @@ import type { LogServer } from '../../../src/log/logServer.ts';
 import { openStore, openStoreReadOnly } from '../../../src/log/server/lmdb/open.ts';
 import { LogServerNode } from '../../../src/log/server/node.ts';
 import { systemClock } from '../../../src/system/machine.ts';
-import { CLUSTER, openLoglet, random, value } from '../../contract/logServerWorld.ts';
+import { CLUSTER, openLoglet, random, value } from '../contract/logServerWorld.ts';
 
 export interface CopyState {
   readonly firstHeld: number;

@@ -8,7 +8,7 @@ import type { RestateConnection } from '../../../../src/engines/restate/connecti
 import { encodeChains, encodePartitionTable } from '../../../../src/engines/restate/format/encode.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
-import { MachineClock, TrueTime } from '../../../model/time.ts';
+import { MachineClock, TrueTime } from '../../../simulation/restateArchive/time.ts';
 import { Rng, ulidAt } from '../../../simulation/sim/rng.ts';
 import { MeteredRepository, type Transport } from '../../meteredBucket.ts';
 import { copy, FINGERPRINT, REPLICATION, segment } from '../evidence.ts';

@@ -1,0 +1,36 @@
+import { resolve } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { parse } from 'yaml';
+import { skipWrites } from '../../../support/etcdSkippedWrites.ts';
+import { assessSandbox, replaceLostMember } from '../../../support/lostMember.ts';
+import { RestateSandbox } from '../../../support/restate.ts';
+
+test("the playbook replaces one member of Restate's etcd, and rewrites no register", async () => {
+  const sandbox = await RestateSandbox.up('etcd');
+  onTestFinished(() => sandbox.down());
+  const readVersion = async () => (await assessSandbox(sandbox.cli)).metaStore.registers?.nodes_config;
+  const before = await readVersion();
+  await replaceLostMember(sandbox.cli);
+  expect(before).toBeGreaterThan(0);
+  expect(await readVersion()).toBe(before);
+  await sandbox.reconfigure(0);
+});
+
+test("names and replaces a member of Restate's etcd that has skipped writes", async () => {
+  const sandbox = await RestateSandbox.up('etcd');
+  onTestFinished(() => sandbox.down());
+  const { cli } = sandbox;
+  const [m1, m2] = parse(await cli.text('vlog-dr.yaml')).metaStore.members;
+  const listFindings = async () =>
+    (await assessSandbox(cli)).findings.filter(({ code }) => code.startsWith('METASTORE'));
+  await cli.killMember(m1.name);
+  await sandbox.reconfigure(0);
+  await skipWrites(resolve(cli.dir, m1.dataDir), m2.clientUrl);
+  await cli.must(0, 'sandbox', 'start', m1.name);
+  const next = expect.stringContaining(`force-new-cluster --replace ${m1.name}`);
+  await expect.poll(listFindings, { timeout: 60_000 }).toMatchObject([{ code: 'METASTORE_DIVERGED', next }]);
+  expect((await cli.run(['doctor'])).stdout).toMatch(/FAILED +Metadata store/);
+  await cli.must(0, 'force-new-cluster', '--replace', m1.name, '--apply', '--yes');
+  expect(await listFindings()).toEqual([]);
+  await sandbox.reconfigure(0);
+});

@@ -1,0 +1,3 @@
+import { defineSweep } from '../../../support/obedient/sweep.ts';
+
+defineSweep('restate');

@@ -1,4 +1,0 @@
-import { HISTORY_CASES } from '../../support/remedies/historyCases.ts';
-import { carryOutAll } from '../../support/remedies/nativeLab.ts';
-
-carryOutAll(HISTORY_CASES);

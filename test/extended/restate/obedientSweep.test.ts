@@ -1,3 +1,0 @@
-import { defineSweep } from '../../support/obedient/sweep.ts';
-
-defineSweep('restate');

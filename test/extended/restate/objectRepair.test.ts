@@ -1,3 +1,0 @@
-import { defineIncidents } from '../../support/restate/incident/define.ts';
-
-defineIncidents('1-100');

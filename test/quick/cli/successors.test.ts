@@ -1,0 +1,119 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { stringify } from 'yaml';
+import { openFileRepository } from '../../../src/repository/backends/file.ts';
+import { writePromotion } from '../../../src/repository/restate/bases/promotions.ts';
+import { findSuccession } from '../../../src/repository/restate/succession.ts';
+import { runMain } from '../../support/inProcess.ts';
+import { LATER, SampleArchive } from '../../support/restate/sampleArchive.ts';
+import { addBranch } from '../../support/restate/sampleBranches.ts';
+
+let dir: string;
+/** Cluster 7, whose last backup is at 101. */
+let first: SampleArchive;
+
+// The commands share a repository in which a standby, cluster 8, has replaced cluster 7.
+beforeAll(async () => {
+  dir = await mkdtemp(join(tmpdir(), 'vlog-dr-successors-'));
+  first = await SampleArchive.filled(await openFileRepository(`file://${dir}/repository`, { create: true }));
+  await first.addSet(1);
+  await promote(7n, 8n, 120);
+});
+afterAll(() => rm(dir, { recursive: true }));
+beforeEach(async () => {
+  first = await SampleArchive.filled();
+  await first.addSet(1);
+});
+
+function restore(replaces: bigint, fingerprint: bigint, restoredAt: number, isBackedUp = true) {
+  return addBranch(first.repository, { fingerprint, replaces, restoredAt }, { isBackedUp });
+}
+
+async function promote(replaces: bigint, fingerprint: bigint, promotedAt: number) {
+  const promotion = { fingerprint: String(replaces), successor: String(fingerprint), promotedAt };
+  await writePromotion(first.repository, promotion);
+  await restore(replaces, fingerprint, promotedAt);
+}
+
+const UNCONTESTED = { rivals: [], competitors: [] };
+const succeed = (fingerprint: bigint) => findSuccession(first.sets(), fingerprint);
+
+async function run(...args: string[]) {
+  const config = {
+    driver: 'restate',
+    cluster: { name: 'lab', fingerprint: '7' },
+    addresses: [`unix:${dir}/node.sock`],
+    repository: { url: `file://${dir}/repository` },
+    stateDir: 'state',
+  };
+  await writeFile(join(dir, 'vlog-dr.yaml'), stringify(config));
+  return await runMain([...args, '--config', join(dir, 'vlog-dr.yaml')]);
+}
+
+test('a failback leads from both earlier clusters to the newest one', async () => {
+  await promote(7n, 8n, 120);
+  await promote(8n, 9n, 200);
+  expect(await succeed(7n)).toEqual({ current: 9n, isPromoted: true, ...UNCONTESTED });
+  expect(await succeed(8n)).toEqual({ current: 9n, isPromoted: true, ...UNCONTESTED });
+  expect(await succeed(9n)).toEqual({ current: 9n, isPromoted: false, ...UNCONTESTED });
+});
+
+test('a restore does not replace a cluster that was backed up afterwards, but a promotion does', async () => {
+  await restore(7n, 8n, 80);
+  expect(await succeed(7n)).toEqual({ current: 7n, isPromoted: false, rivals: [8n], competitors: [8n] });
+  await promote(7n, 9n, 90);
+  expect(await succeed(7n)).toMatchObject({ current: 9n, rivals: [] });
+});
+
+test('of two successors, the one with the later data is current', async () => {
+  await promote(7n, 8n, 120);
+  await restore(7n, 9n, 200, false);
+  expect(await succeed(7n)).toMatchObject({ current: 8n });
+  await restore(7n, 10n, 300);
+  expect(await succeed(7n)).toMatchObject({ current: 10n, competitors: [] });
+  expect(await succeed(8n)).toMatchObject({ current: 8n, rivals: [10n] });
+});
+
+test('a restored cluster competes with a source that has outlived it, unless it did so by a day', async () => {
+  await restore(7n, 8n, 120);
+  await first.addBase(200);
+  expect(await succeed(7n)).toMatchObject({ current: 7n, rivals: [], competitors: [8n] });
+  expect(await succeed(8n)).toMatchObject({ current: 8n, ...UNCONTESTED });
+  await first.addBase(200 + LATER);
+  expect(await succeed(7n)).toMatchObject({ current: 7n, ...UNCONTESTED });
+});
+
+test('two successors compete if they ran at the same time', async () => {
+  await restore(7n, 8n, 120);
+  await restore(7n, 9n, 150);
+  expect(await succeed(7n)).toMatchObject({ current: 9n, competitors: [8n] });
+});
+
+test('a restore under another name neither replaces its source nor competes with it', async () => {
+  await addBranch(first.repository, { fingerprint: 8n, replaces: 7n, restoredAt: 120 }, { name: 'staging' });
+  expect(await succeed(7n)).toMatchObject({ current: 7n, ...UNCONTESTED });
+});
+
+test('a promotion that was interrupted before its first backup has no data to follow', async () => {
+  await writePromotion(first.repository, { fingerprint: '7', successor: '8', promotedAt: 120 });
+  expect(await succeed(7n)).toMatchObject({ current: 7n });
+});
+
+test('history show reads the archive of the successor', async () => {
+  const { stdout, stderr } = await run('history', 'show', 'cart', 'alice', '--json');
+  expect(JSON.parse(stdout)).toMatchObject({ archivedUntil: 181 });
+  expect(stderr).toContain('Cluster 8 has replaced cluster 7');
+});
+
+test.each([
+  ['backup'],
+  ['restore-point', 'create'],
+  ['restore', '--to', 'latest', '--from', 'volumes'],
+  ['restore', '--to', 'latest', '--service', 'cart', '--key', 'alice'],
+])('%s refuses a replaced cluster, and names the successor (case %#)', async (...args) => {
+  const { code, stdout } = await run(...args, '--json');
+  expect(code).toBe(4);
+  expect(JSON.parse(stdout).error).toMatchObject({ code: 'E_WRONG_CLUSTER', context: { successor: '8' } });
+});

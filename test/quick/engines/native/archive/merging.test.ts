@@ -1,0 +1,154 @@
+import { expect, test } from 'vitest';
+import { MERGE_LIMITS, MergePlanner } from '../../../../../src/core/merging.ts';
+import { formatTime } from '../../../../../src/core/moment.ts';
+import { GRACE_MS } from '../../../../../src/engines/native/backup/pruneData.ts';
+import { logletOfKey, objectOfKey } from '../../../../../src/repository/native/data/format.ts';
+import { withMethods } from '../../../../../src/system/ports.ts';
+import { agedEntry, agedText, PERIODS_PER_DAY } from '../../../../support/agedArchive.ts';
+import { startAgedSite } from '../../../../support/agedSite.ts';
+import { texts } from '../../../../support/cluster.ts';
+
+async function start() {
+  const aged = await startAgedSite(40);
+  const small = await aged.listKeys('.entries');
+  return {
+    ...aged,
+    small,
+    ...logletOfKey(small[0]),
+    findMerged: async () => (await aged.listKeys('.entries')).find((key) => !small.includes(key)),
+    count: async () => (await aged.listKeys('.entries')).length,
+    async mergeAndDelete() {
+      await aged.upkeep();
+      await aged.clock.sleep(GRACE_MS + 1);
+      await aged.upkeep();
+    },
+  };
+}
+
+test('a year of a quiet log takes few objects, and each entry is rewritten only a few times', () => {
+  let objects = [];
+  let rewritten = 0;
+  const periods = 365 * PERIODS_PER_DAY;
+  for (let to = 1n; to <= periods; to += 1n) {
+    objects.push({ from: to - 1n, to, sizeBytes: 300 });
+    if (to % 12n !== 0n) continue;
+    const planner = new MergePlanner(MERGE_LIMITS);
+    for (const object of objects) planner.add(object);
+    for (const span of planner.finish()) {
+      const entries = Number(span.to - span.from);
+      objects = [...objects.filter(({ from }) => from < span.from), { ...span, sizeBytes: 100 * entries }];
+      rewritten += entries;
+    }
+  }
+  expect(objects.length).toBeLessThan(100);
+  expect(rewritten / periods).toBeLessThan(8);
+});
+
+test.each(['upkeep', 'prune'])(
+  'the %s deletes merged objects only after an hour, and earlier moments stay',
+  async (by) => {
+    const aged = await start();
+    const early = formatTime(aged.clock.now() - 38 * 300_000);
+    await aged.upkeep();
+    await aged.catalogue();
+    await aged[by]();
+    expect(await aged.count()).toBe(41);
+    await aged.clock.sleep(GRACE_MS + 1);
+    await aged[by]();
+    expect(await aged.count()).toBe(2);
+    aged.site.lose();
+    expect(await aged.site.restore(early)).toBe(agedText(0) + agedText(1));
+  },
+);
+
+test.each(['upkeep', 'prune'])(
+  'the %s keeps the objects whose merged copy is damaged, and a restore uses them',
+  async (by) => {
+    const aged = await start();
+    await aged.upkeep();
+    await aged.repository.put(await aged.findMerged(), Buffer.from('rotten'));
+    await aged.clock.sleep(GRACE_MS + 1);
+    await aged[by]();
+    expect(await aged.count()).toBe(41);
+    aged.site.lose();
+    expect(await aged.site.restore()).toBe(aged.text);
+  },
+);
+
+test('an object with other entries at the same positions replaces nothing', async () => {
+  const { archive, logId, logletId, small, ...aged } = await start();
+  const entries = small.map((_, position) => ({ ...agedEntry(-1), position: BigInt(position) }));
+  await archive.putObject(logId, logletId, entries);
+  await aged.mergeAndDelete();
+  expect(await aged.count()).toBe(41);
+  await aged.repository.delete(small[5]);
+  await expect(archive.readObject(logId, logletId, objectOfKey(small[5]))).rejects.toThrow('does not exist');
+});
+
+test('the objects that a restore point lists are kept until the point is gone', async () => {
+  const aged = await start();
+  await aged.catalogue();
+  await aged.createPoint(undefined, 'scheduled');
+  await aged.mergeAndDelete();
+  expect(await aged.count()).toBe(41);
+  await aged.repository.delete((await aged.listKeys('restore-points/'))[0]);
+  await aged.mergeAndDelete();
+  expect(await aged.count()).toBe(2);
+});
+
+test('a restore outlasts the merge and the deletion of the objects that it was about to read', async () => {
+  const aged = await start();
+  aged.site.lose();
+  let merging: Promise<void> | undefined;
+  const mergeAtFirstWrite = (port) =>
+    'provision' in port
+      ? withMethods(port, {
+          async provision(...args) {
+            merging ??= aged.mergeAndDelete();
+            await merging;
+            return await port.provision(...args);
+          },
+        })
+      : port;
+  await aged.site.apply(await aged.site.plan(), mergeAtFirstWrite);
+  expect(await aged.count()).toBe(2);
+  expect((await texts(aged.site.log())).join('')).toBe(aged.text);
+});
+
+test('a merge reports a damaged object, and stores nothing', async () => {
+  const aged = await start();
+  await aged.repository.put(aged.small[20], Buffer.from('rotten'));
+  await aged.upkeep();
+  expect(await aged.count()).toBe(40);
+  expect(await aged.site.codes()).toContain('ARCHIVE_DAMAGED');
+});
+
+test.each(['before', 'after'])(
+  'entries that are dismissed just %s the write of a merge do not return',
+  async (when) => {
+    const { archive, repository, logId, logletId, small, upkeep } = await start();
+    const dismiss = () => archive.setAside(logId, logletId, small.slice(30).map(objectOfKey));
+    await upkeep(
+      withMethods(repository, {
+        async putIfAbsent(key, bytes) {
+          if (when === 'before' && objectOfKey(key)) await dismiss();
+          return await repository.putIfAbsent(key, bytes);
+        },
+      }),
+    );
+    if (when === 'after') await dismiss();
+    expect(await archive.loglets()).toMatchObject([{ to: 30n }]);
+  },
+);
+
+test('a requested point, which renews the catalogue, can be restored after a merge', async () => {
+  const aged = await start();
+  await aged.catalogue();
+  const { id, logs } = await aged.createPoint();
+  const [{ manifest }] = logs[0].segments;
+  // This archive is too small for a renewed catalogue, so the point's backup has already merged it.
+  expect((await aged.archive.manifest(manifest.key, manifest.digest)).objects).toHaveLength(1);
+  await aged.mergeAndDelete();
+  aged.site.lose();
+  expect(await aged.site.restore(id)).toBe(aged.text);
+});

@@ -1,0 +1,128 @@
+import { existsSync } from 'node:fs';
+import { copyFile, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { type Files, readFiles, writeArchive } from './archive.ts';
+import { Build, CHECKOUT, Operator } from './build.ts';
+import * as history from './history.ts';
+import * as surface from './surface.ts';
+
+/**
+ * `npm run record-release -- COMMIT` builds that commit and writes its interface and fixtures to
+ * `releases/COMMIT/`.
+ */
+
+const [commit = ''] = process.argv.slice(2);
+if (!/^\w[\w.-]*$/.test(commit)) fail('Usage: npm run record-release -- COMMIT|TAG');
+const target = join(CHECKOUT, 'test/support/compat/releases', commit);
+if (existsSync(target)) fail(`${target} exists. The record of a release must not change.`);
+
+const { root } = await Build.ofCommit(commit);
+const build = new Build(root, {
+  NODE_OPTIONS: `--import=${join(CHECKOUT, 'test/support/compat/anonymous.mjs')}`,
+});
+const stdoutOf = async (args: string[]) => (await build.must([0], args)).stdout;
+const DIR = history.FIXTURE_DIR;
+const archives = new Map<string, Files>();
+
+const native = await inSandbox(async (operator) => {
+  await history.startLoaded(operator);
+  const { logServers } = await operator.json('sandbox status');
+  const api = (await (await fetch(`${logServers[0].url}/openapi.json`)).json()) as surface.OpenApi;
+  const logServer = await (await fetch(`${logServers[0].url}/metrics`)).text();
+  const follower = await surface.scrapeFollower(operator, /^vlog_dr_rebuild_proven/m);
+  await history.loseMetaStore(operator);
+  await saveStopped(operator, 'metastore-lost');
+  await history.interruptRebuild(operator);
+  await saveStopped(operator, 'rebuild-killed');
+  await history.finishRebuild(operator);
+  await history.damageAndLeaveRunOpen(operator);
+  await saveStopped(operator, 'damaged');
+  return { api, logServer, follower: follower.page };
+});
+
+const restateFollower = await inSandbox(async (operator) => {
+  await history.startRestate(operator);
+  const { page } = await surface.scrapeFollower(operator, /register="/);
+  await history.saveRestatePlans(operator);
+  archives.set(
+    'restate',
+    await readFiles(DIR, (path) => /^(plans|state|repository)\/|^vlog-dr/.test(path) && isPortable(path)),
+  );
+  return page;
+});
+
+await inSandbox(async () => {
+  for (const seed of ['1', '2'])
+    await build.must([0], ['drill', 'run', 'lost-metastore', '--seed', seed, '--report', DIR]);
+  archives.set('drills', await readFiles(DIR));
+});
+archives.set('playbooks', await readFiles(join(root, 'playbooks')));
+
+const recorded: surface.Surface = {
+  commands: await surface.readCommands(build),
+  environment: await surface.readEnvironment(build),
+  ...(await surface.readCodes(build)),
+  playbooks: (await readdir(join(root, 'playbooks'))).map((name) => name.replace(/\.yaml$/, '')),
+  drills: JSON.parse(await stdoutOf(['drill', 'list', '--json'])).scenarios.map(
+    ({ name }: { name: string }) => name,
+  ),
+  metrics: {
+    logServer: surface.parseMetrics(native.logServer),
+    follower: surface.parseMetrics(native.follower),
+    restateFollower: surface.parseMetrics(restateFollower),
+  },
+  routes: {
+    logServer: surface.operationsIn(native.api).map(([route]) => route),
+    metaStore: await surface.readMetaStoreRoutes(build),
+  },
+  exports: await surface.readExports(build),
+};
+const shapes = { ...(await surface.readSchemas(stdoutOf)), ...surface.readHttpShapes(native.api) };
+
+for (const [name, files] of archives)
+  for (const [path, { bytes }] of Object.entries(files))
+    if ([CHECKOUT, root, `@${hostname()}`, `"${hostname()}`].some((word) => bytes.includes(word)))
+      fail(`${path} in the fixture ${name} names this machine. Nothing was recorded.`);
+
+await mkdir(target, { recursive: true });
+await writeFile(join(target, 'surface.json'), `${JSON.stringify(recorded, undefined, 2)}\n`);
+await writeFile(
+  join(target, 'shapes.jsonl'),
+  Object.entries(shapes).map((one) => `${JSON.stringify(one)}\n`),
+);
+for (const [name, files] of archives) await writeArchive(join(target, `${name}.br`), files);
+const types = join(root, 'dist/client/api.d.ts');
+if (existsSync(types)) await copyFile(types, join(target, 'api.d.ts.txt'));
+process.stdout.write(`Recorded ${commit} in ${target}.\n`);
+
+async function inSandbox<T>(work: (operator: Operator) => Promise<T>): Promise<T> {
+  if (existsSync(DIR)) fail(`${DIR} is in the way. Remove it and try again.`);
+  const operator = new Operator(build, DIR);
+  try {
+    return await work(operator);
+  } finally {
+    await operator.run('sandbox down', 0, 2);
+    await rm(DIR, { recursive: true, force: true });
+  }
+}
+
+/** Stops the cluster, copies it, and starts it again. */
+async function saveStopped(operator: Operator, name: string): Promise<void> {
+  await operator.run('sandbox down');
+  archives.set(name, await readFiles(DIR, isPortable));
+  await operator.run('sandbox start s1 s2 s3 s4 m1');
+}
+
+/**
+ * Excludes process ids and locks. They are meaningless on another machine, which would assume that the
+ * process holding a lock is still alive.
+ */
+function isPortable(path: string): boolean {
+  return !/^(run|output)\/|\/lock\/|-lock$/.test(path);
+}
+
+function fail(message: string): never {
+  process.stderr.write(`${message}\n`);
+  process.exit(2);
+}
