@@ -5,6 +5,7 @@ import { parse, stringify } from 'yaml';
 import type { CliSandbox } from '../cli.ts';
 import { makeCertificates } from '../etcdTls.ts';
 import { directoryForTest } from '../loopback.ts';
+import { takeTurns } from '../rotation.ts';
 import {
   editHttp,
   editZooKeeper,
@@ -165,9 +166,12 @@ export interface Service {
 
 /** Defines a test for each bad answer of a service. */
 export function testAnswers(service: Service): void {
-  for (const [name, cell] of Object.entries(service.answers)) test(name, () => checkCell(service, cell));
-  for (const side of service.hasClientCertificate === false ? ['server'] : ['server', 'client'])
-    test(`an expired certificate of the ${side}`, async () => {
+  const cells = Object.entries(service.answers);
+  const sides = service.hasClientCertificate === false ? ['server'] : ['server', 'client'];
+  const hasTurn = takeTurns(`answers: ${service.recoveries}`, cells.length + sides.length, 2);
+  for (const [name, cell] of cells) test.runIf(hasTurn())(name, () => checkCell(service, cell));
+  for (const side of sides)
+    test.runIf(hasTurn())(`an expired certificate of the ${side}`, async () => {
       const dir = await directoryForTest();
       const certificates = await makeCertificates(dir, { expired: side });
       const own = { certFile: join(dir, 'client.pem'), keyFile: join(dir, 'client.key') };

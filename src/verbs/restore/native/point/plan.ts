@@ -16,10 +16,9 @@ import { withSharedBatches } from '../../../../repository/native/moments/batched
 import type { Repository } from '../../../../repository/repository.ts';
 import type { NativePlanKind } from '../../../planTarget.ts';
 import { timingText } from '../timing.ts';
-import { applyRestorePoint, openPlannedCut } from './apply.ts';
+import { applyRestorePoint, openPlannedCut, restoreSteps } from './apply.ts';
 import { draftRestorePoint, type RestorePointPlan } from './draft.ts';
 import { orderText } from './order.ts';
-import { restoreSteps } from './steps.ts';
 import {
   cutTitle,
   incompleteText,
