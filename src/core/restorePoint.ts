@@ -174,7 +174,8 @@ export function findPointObstacles(observed: PointEvidence): string[] {
     taken.length > 0 &&
       `The cluster already has logs with the same names: ${taken.map(({ logId }) => logId).join(', ')}. ${describeRestoreAs()}`,
     holders.size > 0 &&
-      `${[...holders].join(', ')} hold loglets of these logs that are not in the MetaStore.`,
+      `${[...holders].join(', ')} hold loglets of these logs that are not in the MetaStore. ` +
+        'Do not empty these servers, because they may have newer entries. Run `vlog-dr assess` instead.',
     servers.length === 0 && `No server can store the logs${complaints && `: ${complaints}`}.`,
     ...logs.flatMap(({ problems }) => problems),
   );

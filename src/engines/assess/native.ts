@@ -111,9 +111,14 @@ export async function assessNative(
     data,
     next: chooseNext(state, findings),
   });
-  const hasBackups = archived?.newest !== undefined || data.size > 0;
-  const cut = hasBackups ? undefined : await findRestoredCut(cluster, restoreAfter);
-  const newest = cut && { at: cut.at, entries: sumEnds(cut.logs) };
+  const hasOwnCuts = archived?.newest !== undefined || archived?.report !== undefined;
+  const cut = hasOwnCuts ? undefined : await findRestoredCut(cluster, restoreAfter);
+  // Inherited entries end where the cut does. With more or fewer, the cut no longer describes the backups.
+  const isAtCut = (state.observation.backedUp ?? []).every(({ logId }) => {
+    const end = cut?.logs.find((log) => log.logId === logId)?.end;
+    return end !== undefined && data.get(logId)?.upTo === end;
+  });
+  const newest = cut && isAtCut ? { at: cut.at, entries: sumEnds(cut.logs) } : undefined;
   const isUnread = findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE');
   // Without its register, a log's backups were not compared with its chain.
   const isUnexamined =

@@ -5,6 +5,7 @@ import type { ArchiveState } from '../../core/findings/native/archive.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { DataStanding } from '../../core/findings/native/report.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../core/ids.ts';
+import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { listData } from '../../repository/native/catalogue/listData.ts';
 import { allDataPrefix, type SegmentRef, segmentOfKey } from '../../repository/native/data/format.ts';
 import { groupStored, listHeldSpans, type StoredLoglet } from '../../repository/native/moments/stored.ts';
@@ -16,7 +17,7 @@ interface Backups {
   readonly batched: ReadonlyMap<LogletId, ArchiveState['batched']>;
 }
 
-/** Finds how far each log is backed up, by the names of the objects. It leaves out the logs without a backup. */
+/** Finds how far each log is backed up, by the names of its intact objects. It leaves out the logs without a backup. */
 export async function assessData(
   { archive }: Cluster,
   { logs }: ClusterState,
@@ -25,8 +26,11 @@ export async function assessData(
   const standings = new Map<LogId, DataStanding>();
   const chains = logs.flatMap(({ register }) => register ?? []);
   if (archive === undefined || chains.length === 0) return standings;
+  const { clusterId } = archive;
   // Every repository failure is reported as a separate finding.
-  const listing = await listData(archive, allDataPrefix(archive.clusterId)).catch(() => undefined);
+  const listing = await withoutKnownDamage(archive.repository, clusterId)
+    .then((repository) => listData({ repository, clusterId }, allDataPrefix(clusterId)))
+    .catch(() => undefined);
   if (listing === undefined) return standings;
   const refs = listing.keys.flatMap((key) => segmentOfKey(key) ?? []);
   const backups = {

@@ -3,6 +3,7 @@ import { capital } from '../../core/text.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { type Clock, type Reporter, withMethods } from '../../system/ports.ts';
 import { sameBytes } from '../documents.ts';
+import { findOriginalKey } from '../native/inheritance/author.ts';
 import type { Repository } from '../repository.ts';
 import { findUnreadable } from './content.ts';
 import { type CheckedCluster, type Damage, openDamageReports } from './documents.ts';
@@ -79,8 +80,10 @@ export class KnownDamage {
     this.#isSaved = true;
   }
 
-  async add(key: string, problem: string): Promise<void> {
+  async add(key: string, found: string): Promise<void> {
     if (this.#objects.has(key)) return;
+    const original = await findOriginalKey(this.#repository, key);
+    const problem = original === key ? found : `${found} It is inherited from ${original}.`;
     const storedAt = await this.#repository.storedAt?.(key);
     this.#objects.set(key, { key, problem, ...(storedAt !== undefined && { storedAt }) });
     this.#isSaved = false;

@@ -152,16 +152,17 @@ function archiveText({ archive, findings }: Assessment): string[] {
   return folded(`${range}${more}${checked}`, `Archive     ${isOk ? 'OK  ' : 'WARN'}  `);
 }
 
-function totalLossText({ ifAllLost, logs }: Assessment): string[] {
+function totalLossText({ ifAllLost, logs, archive, restorePoint }: Assessment): string[] {
   if (ifAllLost === undefined) return [];
   const { restorableAt, lostEntries, unknownLogs, newer } = ifAllLost;
   const entries = `${unknownLogs ? 'at least ' : ''}${plural(Number(lostEntries), 'entry')}`;
+  const hasDamagedBackup = [archive, restorePoint].some((backup) => backup?.problems?.length);
   const cost =
     restorableAt !== null
       ? `${entries}: a restore returns to ${momentText(restorableAt)}`
       : logs.some(({ data }) => data !== null)
         ? `${entries}${logs.length > 1 ? "; the logs' backups have no common moment" : ''}`
-        : `every entry (${lostEntries} now): none is backed up`;
+        : `every entry (${lostEntries} now): ${hasDamagedBackup ? 'no backup is intact' : 'none is backed up'}`;
   const unknown = unknownLogs ? `. The end of ${logsText(unknownLogs)} is unknown` : '';
   const alternative =
     newer && newer.lostEntries < lostEntries

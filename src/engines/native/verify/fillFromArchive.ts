@@ -5,7 +5,7 @@ import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import type { SegmentRepair } from '../../../core/repair.ts';
 import { isOwn, placeholder, storedStripes } from '../../../core/stripes.ts';
-import { askAll } from '../../../log/askAll.ts';
+import { agreed, askAll } from '../../../log/askAll.ts';
 import { readArchived } from '../../../log/loglets/archive.ts';
 import { readCopy } from '../../../log/loglets/readCopy.ts';
 import { askStates, stopIfFenced } from '../../../log/loglets/stores.ts';
@@ -14,13 +14,13 @@ import type { LogRepairInput } from './repairInput.ts';
 
 /**
  * Fills all planned copies of a restored segment at once, so that each object is downloaded only once. A server that
- * fails is left behind, and its own step of the repair reports the reason.
+ * fails is left behind, and its own step of the repair reports the reason. Returns the number of entries added.
  */
 export async function fillFromArchive(
   input: LogRepairInput,
   segment: SegmentRepair,
   progress: (detail: string) => void,
-): Promise<void> {
+): Promise<number> {
   const { logletId, end, copies, newCopies, index } = segment;
   const { logServers: servers } = input.cluster;
   const { generation } = input.chain;
@@ -37,17 +37,18 @@ export async function fillFromArchive(
     if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
   const isStriped = [...stripes.values()].some((stripe) => stripe !== undefined);
 
+  let added = 0;
   for (;;) {
     const targets = [...tails].filter(([id]) => stripes.has(id));
     const from = targets.map(([, tail]) => tail).reduce(smallest, end);
-    if (from === end) return;
+    if (from === end) return added;
     // A copy that is further ahead waits until the others have reached it.
     const to = targets.map(([, tail]) => (tail > from ? tail : end)).reduce(smallest, end);
     const ahead = isStriped ? [] : [...tails].filter(([, tail]) => tail > from).map(([id]) => id);
     const copy = await readCopy({ servers, serverIds: ahead, logletId }, { from, to, determined: true });
     const entries =
       copy.read === 'entries' ? copy.entries : await readRestored(input, logletId, { from, to });
-    if (entries === undefined) return;
+    if (entries === undefined) return added;
 
     const lagging = targets.filter(([, tail]) => tail === from).map(([id]) => id);
     const replies = await askAll(servers, lagging, (server) =>
@@ -58,6 +59,7 @@ export async function fillFromArchive(
       if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
       else tails.delete(reply.serverId);
     }
+    added += entries.length * agreed(replies).size;
     await input.pace.spend(lagging.length * sumBy(entries, ({ payload }) => payload.length));
     input.onRestored?.(input.chain.logId, { from, to: from + BigInt(entries.length) });
     progress(`segment ${index}, position ${from} of ${end}, ${input.pace.rate}`);

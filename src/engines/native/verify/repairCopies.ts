@@ -1,6 +1,6 @@
 import { holds, positionsIn, without } from '../../../core/archive.ts';
 import { type Chain, findSegment } from '../../../core/chain.ts';
-import { omitUndefined, sumBy } from '../../../core/compare.ts';
+import { omitUndefined, smallest, sumBy } from '../../../core/compare.ts';
 import { buildStandIn, type Descriptor } from '../../../core/descriptor.ts';
 import { attempt, DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { Generation } from '../../../core/generation.ts';
@@ -51,10 +51,11 @@ export async function deliver(
       );
       const descriptor = await chooseDescriptor(input, segment, [to, ...sources]);
       const from = await provisionCopy(logServers, generation, { descriptor, copy });
-      const tail = segment.archive && (await fillTogether(input, segment, to, progress));
-      await copyEntries(input, { logletId, target: to, sources, stripe }, { from: tail ?? from, to: end });
+      const filled = segment.archive && (await fillTogether(input, segment, to, progress));
+      const tail = filled?.tail ?? from;
+      await copyEntries(input, { logletId, target: to, sources, stripe }, { from: tail, to: end });
       await assertEqual(logServers, generation, { segment, copy });
-      added += Number(end - (segment.archive ? copy.from : from));
+      added += (filled?.added ?? 0) + Number(end - tail);
     } catch (error) {
       if (!isPortError(error)) throw error;
       failed.push(`segment ${segment.index}: ${error.message}`);
@@ -67,13 +68,13 @@ export async function deliver(
   throw new PortError('unavailable', { subject: `copying to ${to}`, message: failed.join('; ') });
 }
 
-/** The first step that reaches a restored segment fills all of its copies. Returns the tail of that step's own copy. */
+/** The first step that reaches a restored segment fills all of its copies. `tail` is the end of that step's own copy. */
 async function fillTogether(
   input: LogRepairInput,
   segment: SegmentRepair,
   target: ServerId,
   progress: (detail: string) => void,
-): Promise<Position | undefined> {
+): Promise<{ readonly tail: Position | undefined; readonly added: number }> {
   const { logServers } = input.cluster;
   for (const copy of segment.newCopies)
     await ignorePortError(async () => {
@@ -82,8 +83,9 @@ async function fillTogether(
       ]);
       await provisionCopy(logServers, input.chain.generation, { descriptor, copy });
     });
-  await fillFromArchive(input, segment, progress);
-  return valuesIn(await askStates(logServers, [target], segment.logletId))[0]?.localTail;
+  const added = await fillFromArchive(input, segment, progress);
+  const [state] = valuesIn(await askStates(logServers, [target], segment.logletId));
+  return { tail: state?.localTail, added };
 }
 
 /**
@@ -248,14 +250,12 @@ export async function repairCopy(
   // that missed the end of the segment is still unsealed.
   await input.cluster.logServers.get(target)?.seal(input.chain.generation, [logletId]);
   for (const span of damaged) await copyEntries(input, task, span);
-  if (missing !== undefined) {
-    const tail = segment.archive && (await fillTogether(input, segment, target, progress));
-    await copyEntries(input, task, { from: tail ?? missing.from, to: missing.to });
-  }
-  return {
-    added: missing === undefined ? 0 : Number(missing.to - missing.from),
-    healed: Number(positionsIn(damaged)),
-  };
+  const healed = Number(positionsIn(damaged));
+  if (missing === undefined) return { added: 0, healed };
+  const filled = segment.archive && (await fillTogether(input, segment, target, progress));
+  const from = smallest(filled?.tail ?? missing.from, missing.to);
+  await copyEntries(input, task, { from, to: missing.to });
+  return { added: (filled?.added ?? 0) + Number(missing.to - from), healed };
 }
 
 export async function readRemainingWork(

@@ -11,7 +11,7 @@ import { sha256InBackground } from '../../../system/hashing.ts';
 import { compressesByDefault } from '../../identity.ts';
 import { listed, type Repository } from '../../repository.ts';
 import { listData } from '../catalogue/listData.ts';
-import { findAuthor } from '../inheritance/author.ts';
+import { findAuthor, findOriginalKey } from '../inheritance/author.ts';
 import type { LogletRef } from '../location.ts';
 import { listBatchedSpans } from '../moments/periods.ts';
 import { groupStored, isCurrent, mergeSpans } from '../moments/stored.ts';
@@ -283,7 +283,7 @@ export class LogArchive {
   async #download(logId: LogId, logletId: LogletId, object: DataObject): Promise<DecodedObject> {
     const key = objectKey(this.clusterId, logId, logletId, object);
     const stored = await this.repository.get(key);
-    if (stored === undefined) throw gone(key);
+    if (stored === undefined) throw gone(await findOriginalKey(this.repository, key));
     const own = { clusterId: this.clusterId, logId, logletId, ...object };
     try {
       const bytes = await expandObject(toBuffer(stored), object.sizeBytes);
@@ -292,7 +292,8 @@ export class LogArchive {
       return decodeDataObject(bytes, { ...author, ...object }, computed);
     } catch (error) {
       if (!isPortError(error)) throw error;
-      throw new PortError(error.failure, { subject: `read ${key}`, message: error.message, cause: error });
+      const subject = `read ${await findOriginalKey(this.repository, key)}`;
+      throw new PortError(error.failure, { subject, message: error.message, cause: error });
     }
   }
 

@@ -2,8 +2,11 @@ import type { DataObject } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import type { Entry } from '../../../core/chain.ts';
 import type { LogletLocation } from '../../../core/inheritance.ts';
+import type { Repository } from '../../repository.ts';
 import { encodeDataObject } from '../data/dataObject.ts';
+import { objectKey, objectOfKey } from '../data/format.ts';
 import type { ArchiveLocation, LogletRef } from '../location.ts';
+import { toLocation } from './record.ts';
 
 /** Returns the loglet for which an object was first written. The object's header names that one, even in an heir. */
 export async function findAuthor(
@@ -31,4 +34,13 @@ export async function encodeAs(
     entries,
   );
   return sha256(bytes) === object.sha256 ? bytes : undefined;
+}
+
+/** Returns the key under which an object was first written, which an operator needs to put it back. */
+export async function findOriginalKey(repository: Repository, key: string): Promise<string> {
+  const location = toLocation(key);
+  const object = objectOfKey(key);
+  if (location === undefined || object === undefined) return key;
+  const { clusterId, logId, logletId } = await findAuthor({ ...location, repository }, location, object);
+  return objectKey(clusterId, logId, logletId, object);
 }

@@ -136,3 +136,35 @@ test('with read-only access, the history is copied first', async () => {
   expect((await site.apply(await site.plan('latest', FIRST), wrap)).exit).toBe(0);
   expect(await read(site)).toBe('abcdefg');
 });
+
+test.each([0, 1])(
+  'assess does not count the damaged object %i as a backup, and the error names its real key',
+  async (index) => {
+    const site = await lostSite();
+    const key = (await site.listObjects(CLUSTER_ID))[index];
+    await site.rot(key);
+    await site.apply(await site.plan('latest', FIRST));
+    const { ifAllLost } = await assess(site.open().cluster);
+    expect(ifAllLost).toEqual({ restorableAt: null, lostEntries: BigInt(7 - 2 * index) });
+    await expect(read(site)).rejects.toThrow(key);
+  },
+);
+
+test('before its first moment, a total loss returns the cluster to the restored one', async () => {
+  const site = await lostSite();
+  const plan = await site.plan('latest', FIRST);
+  await site.apply(plan);
+  await site.log().append(payloads('X'));
+  expect((await assess(site.open().cluster)).ifAllLost).toEqual({
+    restorableAt: plan.point.at,
+    lostEntries: 1n,
+  });
+});
+
+test('a restore that is repeated after the loss of the MetaStore leads to its rebuild', async () => {
+  const site = await lostSite();
+  await site.killRestore('latest', 'repair', FIRST);
+  site.lose([]);
+  expect((await site.plan('latest', FIRST)).problems.join()).toContain('Do not empty these servers');
+  expect(await site.advice()).toContain('rebuild-metastore');
+});

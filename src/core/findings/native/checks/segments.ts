@@ -94,7 +94,7 @@ const segmentLost: Check<ClusterState> = ({ logs }) => {
         `${gaps.positions} of log ${logId}, in ${gaps.segments}, are not on any server: ` +
         'every member of the nodeset has answered, was retired, or has a new disk. ' +
         `A backup of the log's data (\`vlog-dr restore ${logId}\`), or an old disk that was replaced, ` +
-        `may still have them. To continue without them, add \`--accept-loss ${logId}\`.`,
+        `may still have them. To continue without them, add \`--accept-loss ${logId}\` to \`verify --apply\`.`,
     };
   });
 };
@@ -217,7 +217,8 @@ const restoredUnreadable = eachLog((log) => {
     message:
       `${gaps.positions} of log ${log.logId}, in ${gaps.segments}, were restored from repository ` +
       `${info?.archive?.repositoryId}, and cannot be read. ${reason} If that repository or a copy of it ` +
-      'still holds them, configure it and run `vlog-dr repair --apply` to copy them to the LogServers.',
+      'still holds them, configure it and run `vlog-dr repair --apply` to copy them to the LogServers. ' +
+      'Until they are copied or given up, no new moment or restore point is complete.',
   };
 });
 

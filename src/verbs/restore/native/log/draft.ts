@@ -149,7 +149,7 @@ function chooseEnd(chain: Chain, { segment, held, reached }: SegmentInNeed): Pos
   return endAfterLoss(reached ?? segment.start, chain.trimPoint, ...held.map(({ to }) => to));
 }
 
-function isHelped({ missing, held }: RestoredSegment): boolean {
+export function isHelped({ missing, held }: RestoredSegment): boolean {
   return missing.some((gap) => within(gap, held).length > 0);
 }
 

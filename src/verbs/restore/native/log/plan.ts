@@ -25,7 +25,7 @@ import { withoutProbes } from '../../../../repository/limited.ts';
 import { viewWithBatches } from '../../../../repository/native/moments/batchedEntries.ts';
 import type { NativePlanKind } from '../../../planTarget.ts';
 import { applyRestore, restoreSteps } from './apply.ts';
-import { draftRestore, type RestorePlan } from './draft.ts';
+import { draftRestore, isHelped, type RestorePlan } from './draft.ts';
 
 const planRestore = planner(draftRestore, restoreSteps);
 
@@ -110,7 +110,9 @@ function describeCheck(segments: readonly RestoredSegment[]): string {
 }
 
 function describeVerdict({ verdict, segments }: RestorePlan): string {
-  const isPostponed = verdict === 'nothing held' && segments.some(({ held }) => held.length > 0);
+  const isPostponed =
+    verdict === 'nothing held' &&
+    segments.some((segment) => (segment.place === 'ended' ? isHelped(segment) : segment.held.length > 0));
   return isPostponed
     ? 'NOT NOW: the repository holds missing entries, but this plan cannot restore them.'
     : VERDICTS[verdict];

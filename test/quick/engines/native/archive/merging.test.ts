@@ -6,7 +6,7 @@ import { logletOfKey, objectOfKey } from '../../../../../src/repository/native/d
 import { withMethods } from '../../../../../src/system/ports.ts';
 import { agedEntry, agedText, PERIODS_PER_DAY } from '../../../../support/agedArchive.ts';
 import { startAgedSite } from '../../../../support/agedSite.ts';
-import { texts } from '../../../../support/cluster.ts';
+import { CLUSTER_ID, texts } from '../../../../support/cluster.ts';
 
 async function start() {
   const aged = await startAgedSite(40);
@@ -111,7 +111,7 @@ test('a restore outlasts the merge and the deletion of the objects that it was a
         })
       : port;
   await aged.site.apply(await aged.site.plan(), mergeAtFirstWrite);
-  expect(await aged.count()).toBe(2);
+  expect(await aged.site.listObjects(CLUSTER_ID)).toHaveLength(2);
   expect((await texts(aged.site.log())).join('')).toBe(aged.text);
 });
 

@@ -82,7 +82,8 @@ test.each(['running', 'restarted'] as const)(
     expect(await site.plan()).toMatchObject({ decision: 'nothing to do' });
     await site.archive('d');
     await site.pruneReplaced();
-    expect(await site.listArchiveKeys(CLUSTER_ID)).toEqual([]);
+    // Only the inherited data objects remain.
+    expect(await site.listArchiveKeys(CLUSTER_ID)).toEqual(await site.listObjects(CLUSTER_ID));
   },
 );
 
