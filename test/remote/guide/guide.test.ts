@@ -16,7 +16,11 @@ describeWith(PROGRAMS, '`guide` recovers a site that was installed by the manual
   afterAll(() => Promise.all(Object.values(sites).map(({ lab }) => lab?.destroy())));
 
   for (const scenario of NATIVE_SCENARIOS.filter(isSelected))
-    test(scenario.name, () => checkScenario(sites[scenario.metaStore ?? 'etcd'], scenario));
+    test(
+      scenario.name,
+      () => checkScenario(sites[scenario.metaStore ?? 'etcd'], scenario),
+      scenario.timeoutMs,
+    );
 
   for (const scenario of RESTATE_SCENARIOS.filter(isSelected))
     test(scenario.name, async () => {

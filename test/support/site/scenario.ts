@@ -12,6 +12,7 @@ export interface Scenario<S extends Site> {
   readonly playbooks?: readonly string[];
   /** Finds on the screens the first position that is lost. Without it, no acknowledged entry may be lost. */
   readonly statedLoss?: RegExp;
+  readonly timeoutMs?: number;
   /** Causes the disaster, and lets the operator recover. */
   play(site: S, operator: Operator): Promise<void>;
 }

@@ -120,6 +120,7 @@ const LEDGER =
 /** The history is so large that the guide offers to accept appends first. */
 export const LARGE_TOTAL_LOSS: Scenario<NativeSite> = {
   name: 'append-first',
+  timeoutMs: 1_800_000,
   playbooks: ['all-disks-lost'],
   async play(site, operator) {
     const { application, admin, bucket } = site;

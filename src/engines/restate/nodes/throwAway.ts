@@ -56,8 +56,9 @@ export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRe
     stdio: ['ignore', output.fd, output.fd],
   });
   defer(startReaper(child, dir));
+  // A node that cannot start may exit while its output file is still being closed.
+  const exited = new Promise((resolve) => child.once('exit', resolve));
   await once(child, 'spawn').finally(() => output.close());
-  const exited = once(child, 'exit');
   defer(async () => {
     child.kill('SIGKILL');
     await exited;
