@@ -96,6 +96,7 @@ test('in the usual order, damage that only the copy finds opens no log, and leav
   site.lose();
   await site.rot((await site.listObjects(CLUSTER_ID))[1]);
   await expect(site.restore('latest', LARGE)).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
+  expect((await assess(site.open().cluster)).findings[0].message).toContain('a damaged or missing object');
   expect(await site.open().cluster.metaStore.list()).toEqual([]);
   expect(await site.plan('latest', LARGE)).toMatchObject({
     decision: 'refuse',
@@ -167,4 +168,21 @@ test('a restore that is repeated after the loss of the MetaStore leads to its re
   site.lose([]);
   expect((await site.plan('latest', FIRST)).problems.join()).toContain('Do not empty these servers');
   expect(await site.advice()).toContain('rebuild-metastore');
+});
+
+test.each([FIRST, LARGE])('the run that finishes a restore announces the new id (%o)', async (options) => {
+  const site = await lostSite();
+  await site.killRestore('latest', 'repair', options);
+  expect((await site.apply(await site.plan())).text).toContain(`id is now ${site.configured}`);
+});
+
+test('the entries after an accepted gap survive the next total loss', async () => {
+  const site = await lostSite();
+  await site.rot((await site.listObjects(CLUSTER_ID))[1]);
+  await site.apply(await site.plan('latest', { ...LARGE, acceptLoss: new Set([LOG]) }));
+  await site.archive('X');
+  expect((await assess(site.open().cluster)).ifAllLost.lostEntries).toBe(0n);
+  site.lose();
+  await site.apply(await site.plan());
+  expect(await texts(site.log(), { from: 4n })).toEqual([...'efgX']);
 });

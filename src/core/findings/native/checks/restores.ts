@@ -25,6 +25,18 @@ const OF_RESTORE: ReadonlySet<FindingCode> = new Set([
   'RESTORE_UNFINISHED',
 ]);
 
+function describeChoices({ stage, damaged = [], replaces }: RestoreState, command: string): string {
+  const finish = `If that run has stopped, finish the restore with \`${command}\`.`;
+  if (stage !== 'copying') return finish;
+  const isCopy = replaces.length === 0;
+  if (damaged.length > 0)
+    return (
+      `The restore has found a damaged or missing object. \`${command}\` shows the affected positions. ` +
+      `You can also restore another moment${isCopy ? ', with --as-copy' : ''}.`
+    );
+  return `${finish} To restore another moment instead, add --abandon${isCopy ? ' and --as-copy' : ''} to the command for that moment.`;
+}
+
 /** While a cluster is being restored, its logs are not judged, and its servers only for what can stop the restore. */
 export function withRunningRestore(
   state: ClusterState,
@@ -32,15 +44,9 @@ export function withRunningRestore(
   restore: RestoreState,
 ): { readonly state: ClusterState; readonly findings: readonly Finding[] } {
   const next = nextCommand('restore', '--to', restore.point.id);
-  const other =
-    restore.stage === 'copying'
-      ? ` To restore another moment instead, add --abandon${restore.replaces.length === 0 ? ' and --as-copy' : ''} to the command for that moment.`
-      : '';
   const unfinished: Finding = {
     code: 'RESTORE_UNFINISHED',
-    message:
-      `${describeRestoring(restore)} Clients get E_RESTORING, and followers wait. ` +
-      `If that run has stopped, finish the restore with \`${next}\`.${other}`,
+    message: `${describeRestoring(restore)} Clients get E_RESTORING, and followers wait. ${describeChoices(restore, String(next))}`,
     next,
   };
   const isMoving = ({ code, serverIds = [] }: Finding): boolean =>

@@ -233,16 +233,16 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
   const copyAfterwards = problems.from<PointApply>({
     name: 'copy the history',
     describe: 'Read every object, and write its entries to the servers. Appends continue meanwhile.',
-    run: (input) => {
+    run: async (input) => {
       const { cluster } = toRestoring(input);
       cluster.reporter.note(
         listOf(
           'Appends are accepted again.',
-          newIdText(plan),
+          newIdText(await readRestoreState(cluster)),
           'If this command is stopped, `vlog-dr repair --apply` copies the rest of the history.',
         ).join(' '),
       );
-      return copyHistory(cluster, input.plan, input.journal);
+      return await copyHistory(cluster, input.plan, input.journal);
     },
   });
   return {
@@ -259,6 +259,7 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
 
 async function stopAtDamage(input: PointApply, key: string, cause: PortError): Promise<never> {
   await recordDamage(toRestoring(input), key);
+  // This code makes the guide plan again, and the new plan names the positions.
   throw new DrError('E_PLAN_OUT_OF_DATE', {
     message: `An object of this moment is damaged or missing: ${reasonOf(cause)}`,
     effect: 'The restore is unfinished, so clients still get E_RESTORING.',

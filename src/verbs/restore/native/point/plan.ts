@@ -61,6 +61,7 @@ export const createRestorePointKind = (
     const target = newClusterId === undefined ? cluster : await connectAs(newClusterId);
     const uncopied = await applyRestorePoint({ ...cut, cluster, target, plan, journal, adoptClusterId });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
+    const recorded = await readRestoreState(target);
     if (uncopied.length > 0)
       return {
         results: { restored, uncopied },
@@ -69,14 +70,14 @@ export const createRestorePointKind = (
           ...truncateLines(uncopied),
           ...incompleteText(plan),
           ...lossText(plan),
-          newIdText(plan),
+          newIdText(recorded),
         ).join('\n'),
         next: nextCommand('assess'),
         exit: EXIT.attention,
       };
     const losses = [...incompleteText(plan), ...lossText(plan)];
     // Another run may have made the restore a copy since this plan was made.
-    const { replaces } = (await readRestoreState(target)) ?? plan;
+    const { replaces } = recorded ?? plan;
     const [unsaved] = (plan.later ?? []).map(({ logId }) => logId).sort();
     return {
       results: { restored },
@@ -87,7 +88,7 @@ export const createRestorePointKind = (
         ...losses,
         replaces.length === 0 && roleText({ ...plan, replaces }),
         laterText(plan, true),
-        newIdText(plan),
+        newIdText(recorded),
       ).join('\n'),
       next:
         unsaved === undefined || replaces.length === 0

@@ -3,7 +3,7 @@ import { describeIncomplete } from '../../../../core/incompleteMoment.ts';
 import { decodeLogStep } from '../../../../core/logSteps.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { describeLogGaps } from '../../../../core/restorePoint.ts';
-import { exportLaterCommand } from '../../../../core/restoreState.ts';
+import { exportLaterCommand, type RestoreState } from '../../../../core/restoreState.ts';
 import {
   inflect,
   listed,
@@ -138,9 +138,10 @@ export function leftBehindText({ leftBehind = [] }: RestorePointPlan): readonly 
   );
 }
 
-export function newIdText({ newClusterId }: Pick<RestorePointPlan, 'newClusterId'>): string | undefined {
+/** Uses the recorded restore instead of the plan, because an earlier run may have changed the id. */
+export function newIdText(restore: RestoreState | undefined): string | undefined {
   return (
-    newClusterId &&
-    `The cluster's id is now ${newClusterId}. Clients need the changed configuration, and a restart.`
+    restore?.formerId &&
+    `The cluster's id is now ${restore.clusterId}. Clients need the changed configuration, and a restart.`
   );
 }
