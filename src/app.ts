@@ -293,7 +293,8 @@ async function askerFor({ stdin, stderr, env }: ProcessIo): Promise<Asker> {
 
 async function createReporter(io: ProcessIo): Promise<Reporter> {
   const terminal = openTerminal(io.stderr, io.env);
-  if (!wantsMotion(terminal.isTerminal, io.env)) return lineReporter(terminal);
+  // At a width of 0, ora would never finish erasing its previous frame.
+  if (!wantsMotion(terminal.isTerminal, io.env) || io.stderr.columns === 0) return lineReporter(terminal);
   const { default: ora } = await import('ora');
   return spinnerReporter(terminal, (text) => ora({ text, stream: io.stderr as NodeJS.WriteStream }));
 }

@@ -161,10 +161,11 @@ export function openTerminal(
     isTerminal,
     hasColour: wantsColour(isTerminal, env),
     hasUnicode,
-    columns: stream.columns ?? 100,
+    // A serial console reports its size as 0.
+    columns: stream.columns || 100,
     // Read on every access, because the window can be resized.
     get rows() {
-      return wantsMotion(isTerminal, env) ? stream.rows : undefined;
+      return wantsMotion(isTerminal, env) && stream.rows !== 0 ? stream.rows : undefined;
     },
     write: (text) => {
       stream.write(isTerminal && !hasUnicode ? toAscii(text) : text);
