@@ -41,6 +41,14 @@ export async function assessRestore(
   if (!isLost && !(observation.registerReadable && logs.length === 0))
     return await assessNewLogs(points, { clusterId, name }, state);
   const latest = await ignoreDrError(() => previewLatest(points, { clusterId, name, isLost }));
+  // A follower may have made a restore point before the first log was created.
+  if (
+    !isLost &&
+    latest?.cut.cluster.id === clusterId &&
+    latest.cut.logs.length === 0 &&
+    observation.backedUp === undefined
+  )
+    return [];
   if (isLost || (unheard !== undefined && latest?.cut.cluster.id === clusterId)) {
     const cut =
       latest?.objection?.code === 'E_NOT_RESTORABLE' && latest.cut.cluster.id !== clusterId

@@ -66,9 +66,21 @@ const HEADLINE: Readonly<Record<Verification['verdict'], string>> = {
   unreachable: 'UNKNOWN, no server is reachable; nothing was read',
 };
 
-function headline({ verdict, checked, problems }: Verification): string {
+/** Whether the servers may have lost every copy, as they have after a total loss. */
+function hasFoundNoCopy({ cluster, checked, problems }: Verification): boolean {
+  return (
+    cluster.engine !== 'restate' &&
+    checked.copies === 0 &&
+    problems.some(({ code }) => code === 'LOGLET_UNSEALABLE')
+  );
+}
+
+function headline(result: Verification): string {
+  const { verdict, checked, problems } = result;
   // We can claim that nothing is lost only if some log was checked.
   if (verdict === 'risk' && checked.logs === 0) return 'UNKNOWN, no log is known; nothing was read';
+  if (verdict === 'risk' && hasFoundNoCopy(result))
+    return 'UNKNOWN, no copy of any entry was found; nothing was read';
   if (verdict === 'ok' && problems.some(({ code }) => code === 'LOSS_RECORDED'))
     return 'OK, everything is intact except for the accepted losses';
   const codes = problems.map(({ code }) => code);
@@ -104,8 +116,9 @@ function sizeText(bytes: number): string {
   return bytes < 10_000_000 ? `${Math.round(bytes / 1_000)} kB` : `${Math.round(bytes / 1_000_000)} MB`;
 }
 
-export function nextAfterVerify({ verdict, problems }: Verification): Advice {
-  if (verdict === 'unreachable') return nextCommand('assess');
+export function nextAfterVerify(result: Verification): Advice {
+  const { verdict, problems } = result;
+  if (verdict === 'unreachable' || hasFoundNoCopy(result)) return nextCommand('assess');
   // Only `assess` checks whether the repository has the lost entries.
   if (problems.some(({ next }) => next?.args.includes('--accept-loss'))) return nextCommand('assess');
   const first = [...groupFindings(problems), ...problems].find((problem) => problem.next !== null);

@@ -4,7 +4,7 @@ import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { nextAfterAssess } from '../../../src/verbs/assess/text.ts';
-import { nextAfterVerify } from '../../../src/verbs/verify/text.ts';
+import { nextAfterVerify, verifyText } from '../../../src/verbs/verify/text.ts';
 import { runCommand } from '../../support/followAdvice.ts';
 import { logEndingIn } from '../../support/logletKinds.ts';
 import { admit, wipe } from '../../support/repairs.ts';
@@ -55,4 +55,12 @@ test('a server that may hold every entry is asked for before the restore of the 
   expect(nextAfterAssess(await assess(site.open().cluster))).toMatch(
     /^bring back s3.*lost too: `vlog-dr restore/,
   );
+});
+
+test('after a total loss, verify says that it read nothing, and leads to assess', async () => {
+  const site = await RestoredSite.withHistory();
+  site.lose();
+  const result = await verify(site.open().cluster);
+  expect(verifyText(result)).toMatch(/^test: UNKNOWN.*nothing was read/);
+  expect(String(nextAfterVerify(result))).toBe('vlog-dr assess');
 });

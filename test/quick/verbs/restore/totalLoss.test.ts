@@ -328,3 +328,9 @@ test("a replaced cluster's archive is kept while the successor's moment lacks a 
   await createNativePoint(site.open());
   expect(await site.pruneReplaced()).toMatchObject([{ deleted: [] }]);
 });
+
+test('a restore point without logs does not make an unused cluster look lost', async () => {
+  const site = new RestoredSite(await TestCluster.empty({ snapshots: 'best-effort' }));
+  await createNativePoint(site.open());
+  expect(await site.codes()).not.toContain('CLUSTER_LOST');
+});
