@@ -11,6 +11,8 @@ const SHARED = {
   conditions: ['node'],
   minifyWhitespace: true,
   minifySyntax: true,
+  // Node prints the whole source line of an uncaught error.
+  lineLimit: 200,
   sourcesContent: false,
   legalComments: 'none',
   logLevel: 'warning',
