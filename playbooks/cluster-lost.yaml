@@ -26,7 +26,7 @@ steps:
   - do: decide
     id: disks
     phase: activation
-    title: Are the old disks definitely gone?
+    title: Look for the old disks
     why: The backup may be older than the last append. Restarting the servers with their old disks would lose nothing.
     question: Do the disks of the lost cluster still exist?
     options:

@@ -26,7 +26,7 @@ steps:
   - do: decide
     id: disks
     phase: activation
-    title: Are the old disks definitely gone?
+    title: Look for the old disks
     why: >-
       A node also starts empty if its volume was not mounted. Restarting the nodes with their old disks would lose nothing.
     question: Do the old disks still exist?

@@ -27,7 +27,7 @@ steps:
   - do: decide
     id: disks
     phase: activation
-    title: Are the old disks definitely gone?
+    title: Look for the old disks
     why: A restore point is older than the last call. Restarting the nodes with their old disks would lose nothing.
     question: Which data of the nodes do you have?
     options:

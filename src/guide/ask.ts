@@ -59,7 +59,7 @@ export async function answerTo(context: Context, question: Question): Promise<Pi
         'or `--no-input` or CI is set. Nothing was changed by this step.',
       hint:
         `Give \`--answers FILE\`, and set \`${key}\` in it to ${takes(question)}` +
-        `${question.question === 'apply' ? ', or give --yes' : ''}.`,
+        `${question.question === 'apply' ? ', or give --yes' : ''}.${describeChoices(question)}`,
       context: { flag: '--answers', key },
     });
   runner.say(wouldBeAskedText(question.message, question.choices, question.initial));
@@ -101,6 +101,13 @@ function accepted(question: Question, value: AnswerValue): AnswerValue {
 
 function listWords({ word = '', declineWord }: Question): string[] {
   return declineWord === undefined ? [word] : [word, declineWord];
+}
+
+/** An answers file names a choice by its value, which may not explain it. */
+function describeChoices({ choices = [] }: Question): string {
+  return choices
+    .map(({ value, title }) => (title === value ? '' : ` \`${value}\` means "${title}".`))
+    .join('');
 }
 
 function takes({ kind, choices, word, secret }: Question): string {

@@ -160,9 +160,7 @@ export function firstDescriptor(
     throw refusal('E_NO_ADMISSIBLE_NODESET', {
       message: `Log ${ctx.logId} cannot be placed: ${choice.problems.join(' ')}${inBrackets(live.complaints)}`,
       ...(live.unadmitted.length > 0 && {
-        hint:
-          'Admit the new servers one at a time: ' +
-          `${live.unadmitted.map((id) => `\`vlog-dr admit ${id} --apply\``).join(', ')}.`,
+        hint: 'Admit the new servers with `vlog-dr admit --all --apply`.',
       }),
     });
   const { choice: _, ...placed } = choice;

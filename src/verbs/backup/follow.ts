@@ -70,13 +70,10 @@ function parseRequest(options: Options<'backup'>, hasCheck: boolean): FollowRequ
   const keepPoints = options.count('keepPoints', 1);
   const keepPointsForMs = options.duration('retention');
   const hasData = options.flag('data');
-  if (
-    pointsEveryMs === undefined &&
-    (keepPoints !== undefined || (keepPointsForMs !== undefined && !hasData))
-  )
-    throw usageError(
-      '--keep-points and --retention require --restore-points. The latter also applies to --data.',
-    );
+  if (pointsEveryMs === undefined && keepPoints !== undefined)
+    throw usageError('--keep-points requires --restore-points.');
+  if (pointsEveryMs === undefined && keepPointsForMs !== undefined && !hasData)
+    throw usageError('--retention requires --restore-points or --data.');
   return {
     options: omitUndefined({
       checkMs: options.duration('checkEvery', { bare: SECOND_MS }),

@@ -21,7 +21,7 @@ export function sourcesText<T extends SourceReport>(
     indent(current.text),
     ...sources.flatMap((source) => [
       '',
-      `Cluster ${source.clusterId} (has its own configuration and retention)`,
+      `Cluster ${source.clusterId} (the source of a restore)`,
       indent(
         `The cluster above was restored from its point ${source.point.id} of ${momentText(source.point.at)}.`,
       ),

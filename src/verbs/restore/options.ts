@@ -17,6 +17,7 @@ export const restore = [
     examples: [
       'vlog-dr restore orders --apply',
       'vlog-dr restore --to latest --apply',
+      'vlog-dr restore --config restored.yaml --to latest --as-copy --apply',
       'vlog-dr restore orders --to "10 minutes ago" --as orders-restored --apply',
       'vlog-dr restore --to 2026-03-01T14:05:00Z --nearest-proven --apply',
       'vlog-dr restore --to 2026-03-01T14:05:00Z --service cart --key alice --apply',

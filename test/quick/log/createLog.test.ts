@@ -47,7 +47,7 @@ test('suggests `admit` when the servers are running but not admitted', async () 
   }
   await expect(cluster.client().create(request)).rejects.toMatchObject({
     code: 'E_NO_ADMISSIBLE_NODESET',
-    hint: expect.stringContaining('`vlog-dr admit s1 --apply`'),
+    hint: expect.stringContaining('`vlog-dr admit --all --apply`'),
   });
 });
 

@@ -93,6 +93,6 @@ it('refuses to create a log on fewer servers than the configured minimum', async
   small.server('s2').restart();
   await expect(small.client().create({ clusterId: CLUSTER_ID })).rejects.toMatchObject({
     code: 'E_NO_ADMISSIBLE_NODESET',
-    hint: expect.stringContaining('vlog-dr admit s2 --apply'),
+    hint: expect.stringContaining('vlog-dr admit --all --apply'),
   });
 });
