@@ -186,3 +186,10 @@ test('the entries after an accepted gap survive the next total loss', async () =
   await site.apply(await site.plan());
   expect(await texts(site.log(), { from: 4n })).toEqual([...'efgX']);
 });
+
+test('the estimate of the copy grows with the bytes and with the entries', async () => {
+  const plan = await (await lostSite()).plan('latest', FIRST);
+  const estimate = (end) => orderText({ ...plan, logs: [{ ...plan.logs[0], bytes: 300 * 2 ** 20, end }] })[0];
+  expect(estimate(100_000n)).toContain('about 11.0 s');
+  expect(estimate(3_000_000n)).toContain('about 40.0 s');
+});

@@ -6,13 +6,17 @@ import type { RestorePointPlan } from './draft.ts';
 
 /** The choice between opening the logs before and after their history is copied. */
 
-/** Roughly the rate of the benchmark `total-loss`. The plan states it, because a site's own rate may differ widely. */
+/** A copy costs time for each byte and for each entry. These rates roughly match the benchmark `total-loss`. */
 const MIB_PER_SECOND = 30;
+const ENTRIES_PER_SECOND = 100_000;
 const WORTH_ASKING_MS = 60 * SECOND_MS;
 
 function estimateCopyMs({ logs }: RestorePointPlan): number {
-  const bytes = sumBy(logs, (log) => (log.state === 'to restore' ? log.bytes : 0));
-  return Math.ceil(bytes / MIB / MIB_PER_SECOND) * SECOND_MS;
+  const seconds = sumBy(
+    logs.filter(({ state }) => state === 'to restore'),
+    ({ bytes, from, end }) => bytes / MIB / MIB_PER_SECOND + Number(end - from) / ENTRIES_PER_SECOND,
+  );
+  return Math.ceil(seconds) * SECOND_MS;
 }
 
 export function orderText(plan: RestorePointPlan): string[] {
@@ -24,7 +28,7 @@ export function orderText(plan: RestorePointPlan): string[] {
     (unread === undefined && !appendFirst && copyMs <= WORTH_ASKING_MS)
   )
     return [];
-  const copying = `Copying the history takes about ${durationText(copyMs)} at ${MIB_PER_SECOND} MiB/s.`;
+  const copying = `Copying the history takes about ${durationText(copyMs)} on two cores.`;
   const risk = 'damage that is found after the first append can only become a gap';
   return listOf(
     appendFirst
