@@ -22,7 +22,7 @@ header.good { border-left-color: var(--good); } header.warn { border-left-color:
 h1 { font-size: 1.5rem; line-height: 1.25; margin: 0 0 .5rem; }
 h1, h2, p, li, figcaption { overflow-wrap: break-word; }
 h2 { font-size: 1.15rem; margin: 2.25rem 0 .75rem; padding-bottom: .3rem; border-bottom: 1px solid var(--line); }
-p { margin: .6rem 0; } ul, ol { padding-left: 1.4rem; margin: .6rem 0; } li { margin: .25rem 0; }
+p { margin: .6rem 0; } ul { padding-left: 1.4rem; margin: .6rem 0; } li { margin: .25rem 0; }
 .verdict { font-size: 1.05rem; }
 .word, .pill { display: inline-block; border-radius: .3rem; padding: .05rem .5rem; font-weight: 600; white-space: nowrap; background: var(--quiet-wash); color: var(--quiet); }
 .pill { font-size: .85rem; } .pill:has(wbr), .word:has(wbr) { white-space: normal; }

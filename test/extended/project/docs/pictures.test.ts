@@ -49,8 +49,7 @@ describeWith(['tmux', 'chromium'], 'the pictures in the README', () => {
     const reader = await Reader.open(requireProgram('chromium') ?? '');
     onTestFinished(() => reader.close());
     const html = await readFile(join(session.dir, 'lab/assess.html'), 'utf8');
-    // The picture ends with the list of the next commands.
-    const page = await reader.photograph(html, { width: 1_000, last: 'ol' });
+    const page = await reader.photograph(html, { width: 1_000, last: 'h2:text("What to do next") + p' });
 
     await expect(toWording(terminal)).toMatchFileSnapshot('wording/recovery.txt');
     await expect(toWording(page.text)).toMatchFileSnapshot('wording/assess.txt');
