@@ -1,3 +1,5 @@
+import { z } from 'zod';
+import { decodeJson } from '../../core/codec/chain.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { DAY_MS } from '../../core/quantities.ts';
@@ -16,10 +18,23 @@ export async function withUnfinishedRun(assessment: Assessment, runs: RunStore):
   const { runId, command, state, startedAt } = run;
   // An unfinished move between sites is a finding, because both sites must see it.
   if (command.startsWith('standby ')) return assessment;
-  // A native restore is a finding too. A healthy cluster only shares its configuration with that of a rehearsal.
-  if (command === 'restore' && assessment.cluster.engine !== 'restate' && assessment.verdict === 'ok')
-    return assessment;
+  // A rehearsal that was started with a copy of this configuration shares its state directory.
+  const mayBeRehearsal =
+    command === 'restore' && assessment.cluster.engine !== 'restate' && assessment.verdict === 'ok';
+  if (mayBeRehearsal && (await readRestoredId(runs, runId)) !== assessment.cluster.id) return assessment;
   return { ...assessment, unfinishedRun: { runId, command, state, startedAt } };
+}
+
+const restoreTargetSchema = z.object({
+  cluster: z.object({ id: z.string() }),
+  newClusterId: z.string().optional(),
+});
+
+/** Returns the id of the cluster that a native restore writes to, unless its plan is unreadable. */
+async function readRestoredId(runs: RunStore, runId: string): Promise<string | undefined> {
+  const run = await runs.show(runId).catch(() => undefined);
+  const plan = run && decodeJson(restoreTargetSchema, run.planJson);
+  return plan?.ok ? (plan.value.newClusterId ?? plan.value.cluster.id) : undefined;
 }
 
 /**

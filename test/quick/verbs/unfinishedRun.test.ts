@@ -38,9 +38,28 @@ test.each([
   ['is still running', { state: 'running' }],
   ['is done', { state: 'done' }],
   ['is out of date', { state: 'failed', outOfDate: true }],
-  ['has restored another cluster with this configuration', { command: 'restore' }],
   ['is more than a day old', { startedAt: 0 }],
   ['cannot be read', new Error('EACCES')],
 ] as const)('does not propose a run that %s', async (_, run) => {
   expect(await advise(run)).toBe(OWN);
 });
+
+test.each([
+  ['its own total loss', { cluster: { id: 'lost' }, newClusterId: 'this' }, true],
+  ['one of its logs', { cluster: { id: 'this' } }, true],
+  ['a rehearsal', { cluster: { id: 'this' }, newClusterId: 'copy' }, false],
+  ['an unknown cluster', {}, false],
+])(
+  'a healthy cluster decides by the plan whether to report the killed restore of %s',
+  async (_, plan, isReported) => {
+    const runs = {
+      list: async () => [{ runId: 'R', command: 'restore', state: 'killed', startedAt: 0 }],
+      show: async () => ({ planJson: JSON.stringify(plan) }),
+    };
+    const { unfinishedRun } = await withUnfinishedRun(
+      { takenAt: 0, verdict: 'ok', cluster: { id: 'this' } },
+      runs,
+    );
+    expect(unfinishedRun !== undefined).toBe(isReported);
+  },
+);
