@@ -1,4 +1,5 @@
 import type { Span } from '../../core/archive.ts';
+import { within } from '../../core/archive.ts';
 import { canonicalJson } from '../../core/canonical.ts';
 import {
   type Chain,
@@ -11,6 +12,7 @@ import {
 import { largest, least, omitUndefined } from '../../core/compare.ts';
 import { ERROR_CATALOGUE } from '../../core/errorCatalogue.ts';
 import { DrError, refusal } from '../../core/errors.ts';
+import { compareMoments } from '../../core/generation.ts';
 import { MAX_POSITION, type Position } from '../../core/ids.ts';
 import { describeRestoreAs } from '../../core/restorePoint.ts';
 import { describeReplies, type Reply } from '../askAll.ts';
@@ -74,6 +76,16 @@ export async function* readChunks(ctx: LogContext, options: ReadOptions): Chunks
       continue;
     }
     const from = next;
+    // A restore may have filled this gap. The cursor must then count the entries, in case they are lost again.
+    if (
+      tracker &&
+      segment?.lost &&
+      within({ from, to: from + BigInt(served.length) }, segment.lost).length > 0
+    ) {
+      const known = chain;
+      chain = await verified(ctx.view.refreshed());
+      if (compareMoments(chain, known) > 0) continue;
+    }
     next += BigInt(served.length);
     const isInside = next < (least(segment && endOfSegment(segment), options.to) ?? MAX_POSITION);
     if (segment !== undefined && served.length > 0 && isInside) {
