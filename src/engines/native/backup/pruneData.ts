@@ -106,7 +106,8 @@ async function examineLoglet(
   const own = await listOwnKeys(archive, loglet);
   const mayDelete = (object: DataObject): boolean =>
     own?.has(toKey(object)) !== false && !needs.isBequeathed(toKey(object));
-  const trimmed = objects.filter((object) => object.to <= needs.from && mayDelete(object));
+  const keptFrom = await findKeptStart(archive, loglet, needs.from);
+  const trimmed = objects.filter((object) => object.to <= keptFrom && mayDelete(object));
   const unlisted = manifests.unlisted.filter(mayDelete);
   const others = unlisted.filter((object) => !isDuplicate(object));
   const superseded: Superseded[] = [];
@@ -118,6 +119,20 @@ async function examineLoglet(
     expired: manifests.expired,
     superseded,
   };
+}
+
+/** A damaged merged object can be reassembled only as a whole, so its trimmed parts are still needed. */
+async function findKeptStart(
+  archive: LogArchive,
+  { logId, logletId, names }: ListedLoglet,
+  neededFrom: Position,
+): Promise<Position> {
+  const objects = objectsIn(names);
+  for (const object of objects.filter(({ from, to }) => from < neededFrom && neededFrom < to)) {
+    const hasTrimmedParts = objects.some(({ to }) => object.from < to && to <= neededFrom);
+    if (hasTrimmedParts && !(await archive.isIntact(logId, logletId, object))) return object.from;
+  }
+  return neededFrom;
 }
 
 /** Inherited objects are deleted with the backups of their own cluster. Returns `undefined` if the loglet has none. */

@@ -152,3 +152,19 @@ test('a requested point, which renews the catalogue, can be restored after a mer
   aged.site.lose();
   expect(await aged.site.restore(id)).toBe(aged.text);
 });
+
+test('a prune keeps the trimmed objects that are needed to reassemble a damaged merged object', async () => {
+  const aged = await start();
+  await aged.upkeep();
+  await aged.repository.put(await aged.findMerged(), Buffer.from('rotten'));
+  await aged.site.log().trim(5n);
+  await aged.clock.sleep(GRACE_MS + 1);
+  for (const entry of 'XY') {
+    await aged.site.archive(entry);
+    await aged.site.compact();
+  }
+  await aged.prune(0);
+  const expected = (await texts(aged.site.log())).join('');
+  aged.site.lose();
+  expect(await aged.site.restore()).toBe(expected);
+});
