@@ -82,9 +82,11 @@ export async function* readChunks(ctx: LogContext, options: ReadOptions): Chunks
       segment?.lost &&
       within({ from, to: from + BigInt(served.length) }, segment.lost).length > 0
     ) {
-      const known = chain;
-      chain = await verified(ctx.view.refreshed());
-      if (compareMoments(chain, known) > 0) continue;
+      const newer = await verified(ctx.view.refreshed());
+      if (compareMoments(newer, chain) > 0) {
+        chain = newer;
+        continue;
+      }
     }
     next += BigInt(served.length);
     const isInside = next < (least(segment && endOfSegment(segment), options.to) ?? MAX_POSITION);
