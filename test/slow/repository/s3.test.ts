@@ -54,10 +54,14 @@ describeWith('s3', 'a repository in a real S3 server', () => {
     'the probe correctly reports whether create-if-absent is atomic (object lock: %s)',
     async (objectLock) => {
       const repository = await openS3Repository(`s3://${await s3.newBucket({ objectLock })}`, options);
-      const writers = Array.from({ length: 20 }, (_, writer) =>
-        repository.putIfAbsent('k', bytes(`${writer}`)),
-      );
-      const winners = (await Promise.all(writers)).filter((outcome) => outcome === 'created').length;
+      // On a busy machine, the writers of one race can arrive in turn, so a single winner proves nothing.
+      let winners = 1;
+      for (let race = 0; race < 20 && winners === 1; race += 1) {
+        const writers = Array.from({ length: 20 }, (_, writer) =>
+          repository.putIfAbsent(`k${race}`, bytes(`${writer}`)),
+        );
+        winners = (await Promise.all(writers)).filter((outcome) => outcome === 'created').length;
+      }
       const { createIfAbsent, problems } = await repository.probe();
       expect({ createIfAbsent, isSilent: problems.length === 0 }).toEqual({
         createIfAbsent: winners === 1,
