@@ -88,8 +88,10 @@ export async function readArchived(
     const entries = await reading;
     if (!isPortError(entries)) return entries;
     failure = entries;
-    if (entries.failure === 'corrupt')
-      await onDamage?.(objectKey(archive.clusterId, logId, logletId, object), entries.detail);
+    if (entries.failure !== 'corrupt') continue;
+    await onDamage?.(objectKey(archive.clusterId, logId, logletId, object), entries.detail);
+    const recovered = await archive.recoverChunk({ logId, logletId }, object, wanted);
+    if (recovered !== undefined) return recovered;
   }
   throw failure;
 }

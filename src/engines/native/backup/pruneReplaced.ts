@@ -1,5 +1,6 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { hideObjects } from '../../../repository/checks/knownDamage.ts';
 import { cataloguePrefix } from '../../../repository/native/catalogue/format.ts';
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { allDataPrefix } from '../../../repository/native/data/format.ts';
@@ -88,7 +89,14 @@ export async function planSourcesPrune(
   if (plans.every(({ deleted }) => deleted.every(wasInherited))) return plans;
   // A cut that was recorded during an unfinished restore lacks logs that only the source's backups hold.
   const restored = lineage.findRestore(clusterId)?.logs.map(({ logId }) => logId) ?? [];
-  if ((await hasIntactPoint({ archive, reporter }, restored)) || (await hasIntactMoment(archive, restored)))
+  // A damaged inherited object may be readable only through objects that this prune deletes.
+  const pruned = archive.withRepository(
+    hideObjects(repository, new Set(plans.flatMap(({ deleted }) => deleted))),
+  );
+  if (
+    (await hasIntactPoint({ archive: pruned, reporter }, restored)) ||
+    (await hasIntactMoment(pruned, restored))
+  )
     return plans;
   return plans.map((plan) =>
     keep(plan.clusterId, 'This cluster has no intact restore point or moment with all restored logs yet.'),

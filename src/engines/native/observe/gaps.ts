@@ -1,7 +1,7 @@
 import { type Span, union, within, without } from '../../../core/archive.ts';
 import { type Chain, endOfSegment, type Segment } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
-import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
+import { ignorePortError } from '../../../core/errors.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
 import { givenTail } from '../../../core/reconstruct/segments.ts';
 import { ownPart, storedStripes } from '../../../core/stripes.ts';
@@ -75,8 +75,8 @@ async function findArchived(
   const intact: Span[] = [];
   for (const object of manifest?.objects ?? []) {
     const parts = within(object, wanted);
-    const verify = () => archive.verifyObject(logId, segment.logletId, object);
-    if (parts.length > 0 && !isPortError(await attempt(verify, 'corrupt', 'notFound'))) intact.push(...parts);
+    if (parts.length > 0 && (await archive.isRecoverable(logId, segment.logletId, object)))
+      intact.push(...parts);
   }
   return intact;
 }

@@ -168,3 +168,18 @@ test('a prune keeps the trimmed objects that are needed to reassemble a damaged 
   aged.site.lose();
   expect(await aged.site.restore()).toBe(expected);
 });
+
+test.each([{}, { appendFirst: true }])(
+  'a restored cluster reads a damaged merged object from its parts, also after a prune and a second loss (%o)',
+  async (order) => {
+    const { site, ...aged } = await start();
+    await aged.upkeep();
+    await aged.repository.put(await aged.findMerged(), Buffer.from('rotten'));
+    site.lose();
+    expect((await site.apply(await site.plan('latest', order))).exit).toBe(0);
+    await site.archive('X');
+    expect(await site.pruneReplaced()).toMatchObject([{ keptBecause: expect.stringContaining('no intact') }]);
+    site.lose();
+    expect(await site.restore('latest', order)).toBe(`${aged.text}X`);
+  },
+);
