@@ -52,7 +52,7 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'backup: a retirement counts an object without reading it',
-    'archive.isIntact(one.logId, one.segment.logletId, object)',
+    'archive.isRecoverable(one.logId, one.segment.logletId, object)',
     'Promise.resolve(true)',
   ),
   mutation(

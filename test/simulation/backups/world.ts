@@ -29,6 +29,8 @@ export class BackupWorld {
   readonly hasTroubledLog: boolean;
   /** Whether the history consists of a round in which the archive is catalogued and merged. */
   readonly isAged: boolean;
+  /** Whether `append-first` starts from an archive with a damaged merged object. */
+  readonly hasRottenMerge: boolean;
   /** How long merged objects are kept. */
   readonly graceMs = 1_500;
   readonly periodMs: number;
@@ -52,6 +54,7 @@ export class BackupWorld {
     this.network = new Network(this.scheduler, new Rng(seed, 'network'), this.story);
     this.rng = new Rng(seed, 'backups');
     this.isFollowed = seed % 3 === 0;
+    this.hasRottenMerge = seed % 7 === 0;
     this.abandonsLogs = seed % 24 === 0;
     const logs = this.rng.pick(this.isFollowed ? [1, 2, 2, 2, 3] : [1, 1, 1, 1, 2]);
     this.logIds = ['log1', 'log2', 'log3'].slice(0, logs).map(logId);

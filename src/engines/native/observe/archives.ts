@@ -34,12 +34,15 @@ export async function listArchives(
   if (typeof source === 'string') return toUnreachable(segments, source);
   return await unlessUnreachable(segments, async () => {
     const { clusterId, repository } = source;
-    const { intact } = await KnownDamage.read(repository, clusterId);
+    const { intact, problems } = await KnownDamage.read(repository, clusterId);
+    const damaged = new Set(problems.map(({ key }) => key));
     const keys = new Set(await toArray(intact.list(allDataPrefix(clusterId))));
     return await TaskPool.each(segments, PARALLEL_MANIFESTS, (one) =>
-      examine(source, one, async (object) =>
-        keys.has(objectKey(clusterId, one.logId, one.segment.logletId, object)),
-      ),
+      examine(source, one, async (object) => {
+        const { logletId } = one.segment;
+        const key = objectKey(clusterId, one.logId, logletId, object);
+        return damaged.has(key) ? await source.isRecoverable(one.logId, logletId, object) : keys.has(key);
+      }),
     );
   });
 }
@@ -54,7 +57,7 @@ export async function withArchivesRead(
   if (archive === undefined || segments.length === 0) return observation;
   const read = await unlessUnreachable(segments, () =>
     TaskPool.each(segments, 1, (one) =>
-      examine(archive, one, (object) => archive.isIntact(one.logId, one.segment.logletId, object)),
+      examine(archive, one, (object) => archive.isRecoverable(one.logId, one.segment.logletId, object)),
     ),
   );
   const byLoglet = new Map([...(observation.archives ?? []), ...read].map((one) => [one.logletId, one]));
@@ -75,7 +78,7 @@ function findArchivedSegments(chains: readonly ChainEvidence[]): ArchivedSegment
 async function examine(
   archive: LogArchive,
   { logId, segment, ref }: ArchivedSegment,
-  isIntact: (object: DataObject) => Promise<boolean>,
+  isReadable: (object: DataObject) => Promise<boolean>,
 ): Promise<ObservedArchive> {
   // The manifest is read from the repository, because a cached one would hide its loss.
   const manifest = await readObject(
@@ -84,9 +87,9 @@ async function examine(
     decodeDataManifest,
   );
   const objects = manifest?.ok && manifest.value.digest === ref.manifest ? manifest.value.objects : [];
-  const results = await TaskPool.each(objects, PARALLEL_DOWNLOADS, isIntact);
-  const intact = objects.filter((_, index) => results[index]);
-  return { logletId: segment.logletId, spans: ref.spans.flatMap((span) => within(span, intact)) };
+  const results = await TaskPool.each(objects, PARALLEL_DOWNLOADS, isReadable);
+  const readable = objects.filter((_, index) => results[index]);
+  return { logletId: segment.logletId, spans: ref.spans.flatMap((span) => within(span, readable)) };
 }
 
 async function unlessUnreachable(

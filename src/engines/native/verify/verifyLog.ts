@@ -232,10 +232,11 @@ async function verifyArchived(cluster: Cluster, log: LogState, segment: Segment,
     ...(segment.lost ?? []),
     ...(findVerdict(log, logletId)?.missing ?? []),
   ];
-  const report = (spans: readonly Span[], error: PortError): void => {
+  const report = (spans: readonly Span[], error: PortError, isRecoverable = false): void => {
     const needed = spans.flatMap((span) => without(span, excused));
-    const gone = needed.flatMap((span) => without(span, onServers));
-    const message = `The backup of ${where} cannot be read, but the servers have its entries: ${error.message}.`;
+    const gone = isRecoverable ? [] : needed.flatMap((span) => without(span, onServers));
+    const holders = isRecoverable ? 'other objects' : 'the servers';
+    const message = `The backup of ${where} cannot be read, but ${holders} have its entries: ${error.message}.`;
     if (gone.length > 0) result.problems.push({ ...about, ...toProblem(where, gone, error) });
     else if (needed.length > 0)
       result.problems.push({
@@ -252,8 +253,10 @@ async function verifyArchived(cluster: Cluster, log: LogState, segment: Segment,
     const entries = await attempt(() => archive.readObject(logId, logletId, object));
     const key = objectKey(archive.clusterId, logId, logletId, object);
     if (isPortError(entries)) {
-      if (entries.failure === 'corrupt') results.set(key, entries.detail);
-      report(within(object, place.spans), entries);
+      const isDamaged = entries.failure === 'corrupt';
+      if (isDamaged) results.set(key, entries.detail);
+      const recovery = isDamaged && (await attempt(() => archive.isRecoverable(logId, logletId, object)));
+      report(within(object, place.spans), isPortError(recovery) ? recovery : entries, recovery === true);
       continue;
     }
     results.set(key, undefined);

@@ -3,6 +3,7 @@ import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/nat
 import { readRegisters } from '../../../../src/engines/native/cluster.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
 import { readRestoreState } from '../../../../src/log/restoreState.ts';
+import { listStored } from '../../../../src/repository/native/moments/stored.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { SimMetaStore } from '../../sim/metaStore.ts';
@@ -32,6 +33,7 @@ export async function runAppendFirst(world: BackupWorld): Promise<void> {
   await current.site.createLogs();
   for (const event of [append, ...rng.some([append, trim, reconfigure], 2), append]) await event(current);
   await backUp(current.site.open());
+  if (world.hasRottenMerge) await storeRottenMerges(current);
   await current.work();
 
   for (let losses = rng.pick([1, 1, 2, 3]); losses > 0 && world.violations.length === 0; losses -= 1) {
@@ -42,7 +44,7 @@ export async function runAppendFirst(world: BackupWorld): Promise<void> {
     const copy = await openLogs(current.site);
     await adopt(lost, current);
     // Damage would make the next restore need a consent, so only the last one meets it.
-    const damage = losses === 1 && rng.chance(0.35) ? [rot] : [];
+    const damage = losses === 1 && !world.hasRottenMerge && rng.chance(0.35) ? [rot] : [];
     for (const event of [...rng.some(EVENTS, rng.between(1, 3)), ...damage]) {
       if (rng.chance(0.2)) void copy.resume();
       world.note(`while copying: ${event.name}`);
@@ -54,6 +56,22 @@ export async function runAppendFirst(world: BackupWorld): Promise<void> {
     copy.process.kill();
   }
   current.destroy();
+}
+
+/** The parts of each damaged object stay intact, so no entry may be lost. */
+async function storeRottenMerges(deployment: Deployment): Promise<void> {
+  const { site } = deployment;
+  await deployment.append();
+  await backUp(site.open());
+  const { archive } = site.open();
+  for (const logId of site.world.logIds)
+    for (const [logletId, { objects }] of await listStored(archive, logId)) {
+      const parts = objects.slice(-2);
+      if (parts.length < 2 || parts[0].to !== parts[1].from) continue;
+      const entries = await Promise.all(parts.map((part) => archive.readObject(logId, logletId, part)));
+      site.bucket.rotsMerges = true;
+      await archive.putObject(logId, logletId, entries.flat());
+    }
 }
 
 /** Runs the restore until it is suspended in its copy. An earlier run may have been killed. */

@@ -72,6 +72,11 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     ['a prune follows only the last restore', 'if (mayBeRestored(logletId)) await claim(prefix, from);', ''],
     ['the restore succeeds with an incomplete copy', 'if (uncopied.length > 0)', 'if (false)'],
     ['a copy cannot skip a gap', '(descriptor.restored !== undefined && close !== undefined)', 'false'],
+    [
+      'an heir ignores the parts of a damaged object',
+      'await author.#substitutes.find(original, object)',
+      'undefined',
+    ],
     ['the entries of open batches are inherited', 'fits && stored.has(key)', 'fits'],
   ].map(([name, code, instead]) => mutation(name, code, instead, 'append-first')),
 ];

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { MERGE_LIMITS, MergePlanner } from '../../../../../src/core/merging.ts';
 import { formatTime } from '../../../../../src/core/moment.ts';
 import { GRACE_MS } from '../../../../../src/engines/native/backup/pruneData.ts';
+import { verify } from '../../../../../src/engines/native/verify/verify.ts';
 import { logletOfKey, objectOfKey } from '../../../../../src/repository/native/data/format.ts';
 import { withMethods } from '../../../../../src/system/ports.ts';
 import { agedEntry, agedText, PERIODS_PER_DAY } from '../../../../support/agedArchive.ts';
@@ -183,3 +184,18 @@ test.each([{}, { appendFirst: true }])(
     expect(await site.restore('latest', order)).toBe(`${aged.text}X`);
   },
 );
+
+test('a history that is only in the repository is not called lost while the parts of its damaged object exist', async () => {
+  const { site, ...aged } = await start();
+  await aged.upkeep();
+  await aged.repository.put(await aged.findMerged(), Buffer.from('rotten'));
+  site.lose();
+  await site.killRestore('latest', 'repair', { appendFirst: true });
+  expect(await site.codes()).not.toContain('SEGMENT_LOST');
+  const { problems } = await verify(site.open().cluster, {
+    release: true,
+    acceptLoss: (logs) => new Set(logs),
+  });
+  expect(problems.filter(({ weighs }) => weighs === 'loss')).toEqual([]);
+  expect(await site.restore()).toBe(aged.text);
+});
