@@ -40,6 +40,13 @@ const stuckInvocationSchema = z.object({
 });
 export type StuckInvocation = Frozen<z.infer<typeof stuckInvocationSchema>>;
 
+const forgottenCallSchema = z.object({
+  callerId: z.string(),
+  callerTarget: z.string(),
+  calleeId: z.string(),
+});
+export type ForgottenCall = Frozen<z.infer<typeof forgottenCallSchema>>;
+
 export const featuresStepSchema = z.enum(['confirmed', 'corrected', 'no evidence', 'unchecked']);
 export type FeatureCheck = z.infer<typeof featuresStepSchema>;
 
@@ -53,6 +60,8 @@ export const applicationResultSchema = z.object({
   resentResults: z.number().int().min(0).exactOptional(),
   /** Invocations that can never finish, each with the command that clears it. */
   stuckInvocations: z.array(stuckInvocationSchema).exactOptional(),
+  /** Unfinished invocations whose caller was rolled back to before it started them. Their results can stop a partition. */
+  forgottenCalls: z.array(forgottenCallSchema).exactOptional(),
   /** Why the invocations could not be checked. */
   invocationsUnchecked: z.string().exactOptional(),
 });

@@ -3,7 +3,7 @@ import { inflect, listOf, momentText, plural } from '../../text.ts';
 import type { NamedInvocation } from '../logs/records.ts';
 import type { RestateLogPlan } from '../rebuild/rebuildPlan.ts';
 import { printable } from '../text.ts';
-import type { ApplicationResult, MessageCheck } from './application.ts';
+import type { ApplicationResult, ForgottenCall, MessageCheck } from './application.ts';
 import { describeProducers } from './producers.ts';
 
 /**
@@ -69,6 +69,8 @@ export function describeApplication(result: ApplicationResult): string[] {
     invocationsUnchecked !== undefined &&
       `NOT CHECKED: whether some invocations can never finish (${invocationsUnchecked}).`,
     stuck?.length === 0 && 'No invocation waits for a lost call or is pinned to a lost deployment.',
+    // These come first, because killing a stuck callee sends its result.
+    ...describeForgotten(result.forgottenCalls ?? []),
     ...describeStuck(stuck ?? []),
   );
 }
@@ -94,6 +96,35 @@ function describeMessages({ logId, state, detail }: MessageCheck): string {
     : `NOT CHECKED: whether other partitions accept new messages from partition ${logId} (${detail}).`;
 }
 
+function describeForgotten(calls: readonly ForgottenCall[]): string[] {
+  const callers = [...new Map(calls.map((call) => [call.callerId, call])).values()];
+  if (callers.length === 0) return [];
+  // Killing an invocation sends its result, so a caller that has forgotten it must be killed first.
+  const parents = new Map(calls.map(({ calleeId, callerId }) => [calleeId, callerId]));
+  const findDepth = (id: string | undefined): number =>
+    id === undefined ? 0 : 1 + findDepth(parents.get(id));
+  callers.sort((a, b) => findDepth(a.callerId) - findDepth(b.callerId));
+  return listOf(
+    `CRITICAL: the rollback has made ${plural(callers.length, 'invocation')} forget a call that is still running. ` +
+      "If its result arrives before the caller has repeated that call, Restate stops the caller's partition permanently. " +
+      'Do not kill or cancel the callees. Unless a call was a one-way send or has been repeated, kill the callers now, in this order:',
+    ...callers
+      .slice(0, STUCK_SHOWN)
+      .map(
+        ({ callerId, callerTarget, calleeId }) =>
+          `  restate invocations kill ${callerId}  # ${printable(callerTarget)} had started ${calleeId}`,
+      ),
+    describeUnlisted(callers.length),
+  );
+}
+
+function describeUnlisted(total: number): string | false {
+  return (
+    total > STUCK_SHOWN &&
+    `  and ${total - STUCK_SHOWN} more, listed in the journal of this run and by --json.`
+  );
+}
+
 function describeStuck(stuck: NonNullable<ApplicationResult['stuckInvocations']>): string[] {
   if (stuck.length === 0) return [];
   return listOf(
@@ -102,14 +133,15 @@ function describeStuck(stuck: NonNullable<ApplicationResult['stuckInvocations']>
     ...stuck
       .slice(0, STUCK_SHOWN)
       .map(({ command, target, reason }) => `  ${command}  # ${printable(target)}: ${reason}`),
-    stuck.length > STUCK_SHOWN &&
-      `  and ${stuck.length - STUCK_SHOWN} more, listed in the journal of this run and by --json.`,
+    describeUnlisted(stuck.length),
   );
 }
 
 /** Whether the operator has something to do or to check. */
 export function needsAttention(result: ApplicationResult): boolean {
-  const { messages = [], stuckInvocations = [], invocationsUnchecked } = result;
+  const { messages = [], stuckInvocations = [], forgottenCalls = [], invocationsUnchecked } = result;
   const areAccepted = messages.every(({ state }) => state === 'accepted');
-  return !areAccepted || stuckInvocations.length > 0 || invocationsUnchecked !== undefined;
+  return (
+    !areAccepted || stuckInvocations.length + forgottenCalls.length > 0 || invocationsUnchecked !== undefined
+  );
 }

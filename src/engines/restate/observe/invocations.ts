@@ -1,4 +1,5 @@
 import { chunked } from '../../../core/compare.ts';
+import type { ForgottenCall } from '../../../core/restate/application/application.ts';
 import { isInvocationId } from '../../../core/restate/application/invocationId.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { PROBE_SERVICE } from '../format/commands.ts';
@@ -38,14 +39,11 @@ export async function listPendingCalls(tables: Tables): Promise<PendingCall[]> {
     const callerId = String(id);
     const callerTarget = targets.get(callerId);
     if (typeof json !== 'string' || callerTarget === undefined) continue;
-    const { Command: command, Notification: notification } = recordIn(parseJson(json));
+    const entry = recordIn(parseJson(json));
+    const { Notification: notification } = entry;
     if (notification !== undefined)
       answered.add(`${callerId} ${recordIn(recordIn(notification).id).CompletionId}`);
-    const {
-      invocation_id: called,
-      target,
-      result_completion_id: completion,
-    } = recordIn(Object.values(recordIn(command))[0]);
+    const { invocation_id: called, target, result_completion_id: completion } = readCommand(entry);
     const calleeId = called ?? recordIn(target).InvocationId;
     if (isInvocationId(calleeId))
       calls.set(`${callerId} ${completion}`, {
@@ -56,6 +54,39 @@ export async function listPendingCalls(tables: Tables): Promise<PendingCall[]> {
       });
   }
   return [...calls].flatMap(([key, call]) => (answered.has(key) ? [] : [call]));
+}
+
+const STARTING_ENTRIES = ['Input', 'Call', 'OneWayCall'].map((name) => `'Command: ${name}'`);
+
+/**
+ * Lists the open invocations that are missing from the journal of their open caller. The journals are read last, so
+ * live traffic is never listed. The tables do not distinguish a call from a send, except that only a send is scheduled.
+ */
+export async function listForgottenCalls(tables: Tables): Promise<ForgottenCall[]> {
+  const callees = await tables.queryApplication(
+    `SELECT id, invoked_by_id, invoked_by_target ${OPEN} AND status <> 'scheduled' AND invoked_by_id IS NOT NULL`,
+  );
+  if (callees.length === 0) return [];
+  const entries = await tables.queryApplication(
+    `SELECT id, entry_lite_json FROM sys_journal WHERE entry_type IN (${STARTING_ENTRIES.join(', ')}) ` +
+      `AND id IN (SELECT id ${OPEN})`,
+  );
+  const callers = new Set(entries.map(({ id }) => id));
+  const remembered = new Set<unknown>(
+    entries.map(({ entry_lite_json: json }) => readCommand(recordIn(parseJson(String(json)))).invocation_id),
+  );
+  return callees
+    .filter((row) => callers.has(row.invoked_by_id) && !remembered.has(row.id))
+    .map((row) => ({
+      callerId: String(row.invoked_by_id),
+      callerTarget: String(row.invoked_by_target),
+      calleeId: String(row.id),
+    }));
+}
+
+/** Returns the fields of a journal entry's command, or none if the entry is a notification. */
+function readCommand({ Command: command }: Fields): Fields {
+  return recordIn(Object.values(recordIn(command))[0]);
 }
 
 const IDS_PER_QUERY = 500;

@@ -21,6 +21,7 @@ import {
 import { loadSaved, type SavedSet } from '../registers/fill.ts';
 import { RETRYING } from '../registers/patch.ts';
 import {
+  listForgottenCalls,
   listPendingCalls,
   listPinnedToLostDeployments,
   listProbes,
@@ -177,6 +178,9 @@ export async function checkInvocations(messenger: Messenger): Promise<Applicatio
     const pinned = await retry(clock, QUERYING, () => listPinnedToLostDeployments(cluster));
     const calls = hasFillers(plan) ? await settleCalls(messenger) : { resent: 0, unanswered: [] };
     if (hasFillers(plan)) await removeProbes(messenger);
+    const forgottenCalls = hasFillers(plan)
+      ? await retry(clock, QUERYING, () => listForgottenCalls(cluster))
+      : [];
     const stuck = new Map<string, StuckInvocation>();
     for (const { id, target, deployment } of pinned) {
       const reason = `it is pinned to the lost deployment ${deployment}, so register the same code first`;
@@ -186,7 +190,11 @@ export async function checkInvocations(messenger: Messenger): Promise<Applicatio
       const reason = `it is waiting for ${calleeId}, of which Restate has no record`;
       stuck.set(id, { id, target, reason, command: `restate invocations kill ${id}` });
     }
-    return { resentResults: calls.resent, stuckInvocations: [...stuck.values()] };
+    return {
+      resentResults: calls.resent,
+      stuckInvocations: [...stuck.values()],
+      ...(forgottenCalls.length > 0 && { forgottenCalls }),
+    };
   } catch (error) {
     if (!isPortError(error)) throw error;
     return { invocationsUnchecked: error.message };

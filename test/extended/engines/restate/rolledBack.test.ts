@@ -5,6 +5,7 @@ import { EPOCH_PREFIX } from '../../../../src/core/restate/values.ts';
 import { decodeValue, recordIn } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { listProbes } from '../../../../src/engines/restate/observe/invocations.ts';
 import type { RegistersPlan } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
+import { place } from '../../../support/restate/placement.ts';
 import { restatectl } from '../../../support/restate/restatectl.ts';
 import { eventually, RestateSandbox } from '../../../support/restate.ts';
 
@@ -18,41 +19,6 @@ const [MOVED_AWAY, KEPT, ROLLED_BACK] = [0, 1, 2];
 const LOST = ['n2', 'n3'];
 /** The number of the journal record that ends the step `inspection: hold the logs`. */
 const LOGS_HELD = 17;
-
-async function place(sandbox: RestateSandbox, partition: number, names: string[]) {
-  const ids = await sandbox.idsByName();
-  const wanted = names.map((name) => ids.get(name)).sort();
-  const set = [
-    'partitions',
-    'placement',
-    'set',
-    String(partition),
-    '--replicas',
-    wanted.join(),
-    '--freeze',
-    'test',
-  ];
-  // The cluster controller refuses to set a placement until its scheduler has started.
-  await eventually(`a placement for partition ${partition}`, () =>
-    restatectl(sandbox.address('n2'), ...set).then(
-      () => true,
-      () => false,
-    ),
-  );
-  await eventually(`partition ${partition} on ${names}`, async () => {
-    const own = ((await sandbox.cluster.replicas()) ?? []).filter(
-      ({ partitionId }) => partitionId === partition,
-    );
-    const isReady = own.every(({ replay }) => replay === 'active') && own.some(({ leads }) => leads);
-    return (
-      isReady &&
-      own
-        .map(({ node }) => node.id)
-        .sort()
-        .join() === wanted.join()
-    );
-  });
-}
 
 async function readPolicies({ cluster }: RestateSandbox, partition: number) {
   const decoded = decodeValue(

@@ -178,3 +178,15 @@ describe('a waiting call', () => {
     expect(result).toMatchObject({ resentResults: 0, stuckInvocations: [] });
   });
 });
+
+test('advises killing a caller before any invocation that it has forgotten', () => {
+  const forgottenCalls = ['cd', 'bc', 'ab', 'ax'].map(([callerId, calleeId]) => ({
+    callerId,
+    calleeId,
+    callerTarget: 't',
+  }));
+  const stuckInvocations = [{ id: 'd', target: 't', reason: 'r', command: 'restate invocations kill d' }];
+  const text = describeApplication({ forgottenCalls, stuckInvocations }).join('\n');
+  expect(text.match(/(?<=invocations kill )\w/g)).toEqual([...'abcd']);
+  expect(needsAttention({ forgottenCalls })).toBe(true);
+});

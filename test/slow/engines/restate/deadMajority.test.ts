@@ -1,10 +1,9 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { inspect } from 'node:util';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { needs } from '../../../support/programs.ts';
 import { keepSnapshotsInS3 } from '../../../support/restate/partitionSnapshots.ts';
-import { shareSandbox } from '../../../support/restate/sharedSandbox.ts';
-import type { RestateSandbox } from '../../../support/restate.ts';
+import { RestateSandbox } from '../../../support/restate.ts';
 
 const LOGS = ['0', '1', '2', '3', '4'];
 
@@ -17,8 +16,11 @@ afterAll(() => {
 });
 
 let sandbox: RestateSandbox;
-shareSandbox(['etcd', '--logs', String(LOGS.length)], (begun) => {
-  sandbox = begun;
+// Each test needs a new cluster. The survivor can miss a record of any earlier load, and a rollback into the middle of
+// a call can stop a partition. `extended/engines/restate/forgottenCalls.test.ts` covers that limit.
+beforeEach(async () => {
+  sandbox = await RestateSandbox.up('etcd', '--logs', String(LOGS.length));
+  return () => sandbox.down();
 });
 
 interface Plan {
@@ -76,7 +78,10 @@ test('one plan recovers all logs and partitions after two of three nodes are los
 
   const given = asked.needs.flatMap((flag) => flag.split(' '));
   const done = await sandbox.cli.json<Plan>(3, ...without, ...given, '--apply', '--yes');
-  expect(done.results?.map(({ writable, detail }) => detail ?? writable)).toEqual(LOGS.map(() => true));
+  expect(
+    done.results?.map(({ writable, detail }) => detail ?? writable),
+    (await sandbox.said(/ERROR|err:/)).join('\n'),
+  ).toEqual(LOGS.map(() => true));
   // A partition that only the lost nodes held is replayed from its log, up to the position that the plan
   // states.
   const losses = sandbox.logIds.flatMap((partition) => {
