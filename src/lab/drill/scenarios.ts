@@ -3,7 +3,7 @@ import { etcdProgram } from '../sandbox/etcd.ts';
 import { type AnyScenario, isRestate } from './scenario.ts';
 import { restateBadRelease } from './scenarios/badRelease.ts';
 import { restateFailover } from './scenarios/failover.ts';
-import { lostCluster } from './scenarios/lostCluster.ts';
+import { lostCluster, lostClusterStaleArchive } from './scenarios/lostCluster.ts';
 import {
   lostMajority,
   lostMetaStore,
@@ -41,7 +41,8 @@ import { restateWorstDay } from './scenarios/worstDay.ts';
 export const SCENARIOS: readonly AnyScenario[] = [
   ...[lostMetaStore, lostMetaStoreBackup, lostMajority, staleMetaStore, splitBrain],
   ...[unsealableWait, unsealableLoss, lostSegment, lostSegmentReturns, lostZone, stuckLog],
-  ...[returnedServer, thinCopies, badDisk, lostRepository, movedLog, testRestore, lostCluster],
+  ...[returnedServer, thinCopies, badDisk, lostRepository, movedLog, testRestore],
+  ...[lostCluster, lostClusterStaleArchive],
   ...[restateLostMetadata, restateNaiveProvision, restateStaleBackup, restateLostEtcd],
   ...[restateSilentLogServers, restateLostLogServers, restateStuckLog, restateLostCluster],
   restatePointInTime,

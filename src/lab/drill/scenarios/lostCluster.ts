@@ -2,11 +2,14 @@ import { requireArchive } from '../../../engines/native/cluster.ts';
 import { findArchivedMoment } from '../../../repository/native/moments/moments.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import { memberIds, paths } from '../../sandbox/layout.ts';
+import { runLoad } from '../../sandbox/load.ts';
 import { wipeMembers } from '../../sandbox/verbs.ts';
+import { loadOptions } from '../native.ts';
 import { type Operator, type Scenario, type Scene, USUAL_CLUSTER } from '../scenario.ts';
 
 const POLL_MS = 200;
 const ARCHIVE_MS = 120_000;
+const UNARCHIVED_ENTRIES = 200;
 
 /** Stops the follower of each running drill. */
 const followers = new WeakMap<Scene, () => Promise<void>>();
@@ -55,4 +58,20 @@ export const lostCluster: Scenario = {
   },
   answers: { disks: 'restore', point: 'latest' },
   expect: { verdict: 'proven', loss: 'as stated' },
+};
+
+/** A running follower may save the very last entry, so only this variant always tests the statement of a loss. */
+export const lostClusterStaleArchive: Scenario = {
+  ...lostCluster,
+  name: 'lost-cluster-stale-archive',
+  title: 'Everything is gone, and the follower had stopped',
+  about:
+    'The follower stops unnoticed while appends continue, and then all disks are lost. ' +
+    'The restore loses the later entries, and its plan must say so in advance.',
+  prepare: async (scene, operator) => {
+    await startFollower(scene, operator);
+    await followers.get(scene)?.();
+    const { acknowledged } = await runLoad({ ...loadOptions(scene), entries: UNARCHIVED_ENTRIES });
+    return `the follower stopped, and ${acknowledged} more entries were acknowledged`;
+  },
 };

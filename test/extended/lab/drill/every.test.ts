@@ -15,6 +15,7 @@ interface Drill {
   readonly ok: boolean;
   readonly problems: readonly string[];
   readonly lostEntries: number;
+  readonly lost: readonly { readonly from: string }[];
   readonly statedLoss: readonly unknown[];
 }
 
@@ -31,6 +32,10 @@ describe('recovers unattended through its playbook:', () => {
         // The continuous archive may have saved the very last entry.
         if (name !== 'lost-cluster') expect(drill.lostEntries).toBeGreaterThan(0);
         expect(drill.statedLoss).not.toEqual([]);
+      }
+      if (name === 'lost-cluster-stale-archive') {
+        expect(drill.lostEntries).toBeGreaterThan(200);
+        expect(drill.statedLoss).toEqual([{ from: drill.lost[0].from }]);
       }
     });
   }
