@@ -2,6 +2,7 @@ import type { Entry } from '../../src/core/chain.ts';
 import { crc32c, toJson } from '../../src/core/codec/common.ts';
 import { logId, recoveryId, serverId } from '../../src/core/ids.ts';
 import { listRetained, retainObjects } from '../../src/engines/common/signers.ts';
+import { segmentKey } from '../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../src/repository/repository.ts';
@@ -148,7 +149,9 @@ export async function whatIsBelieved(world: TestCluster, repository: Repository)
       logs,
       number: plan.generation.number,
       entries,
-      manifests,
+      manifests: await Promise.all(
+        manifests.map((ref) => archive.manifest(segmentKey(CLUSTER_ID, LOG, ref), ref.digest)),
+      ),
       repositoryId: await snapshots.repositoryId(),
       config: await snapshots.loadConfig(),
       documents: (await collect(snapshots.documents(LOG))).map(({ ref }) => ref),

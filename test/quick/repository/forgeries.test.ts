@@ -67,21 +67,25 @@ test.each<[string, (below: MemoryRepository) => Repository]>([
   );
 });
 
-/** One object of each kind, identified by a pattern for its name. */
-const KINDS: readonly (readonly [kind: string, place: RegExp])[] = [
-  ['the identity of the repository', /^repository\.json/],
-  ['the newest snapshot', /logs\/1\/.*\/0{15}2\.json/],
-  ['the first snapshot of a generation', /logs\/1\/.*\/0{16}\.json/],
-  ['a claim', /\/generations\//],
-  ['the configuration', /\/config\//],
-  ['entries', /\.entries/],
-  ['a manifest', /\/segments\//],
-  ['a restore point', /^restore-points\//],
-  ['the registers of Restate', /^restate\//],
-  ['the list of objects that an old key signed', /^kept\//],
+const UNPROVEN = { log: { verdict: 'unproven', decision: 'refuse', endProof: 'none' } };
+
+/** One object of each kind, a pattern for its name, and the error or the change that its damage must cause. */
+const KINDS = [
+  ['the identity of the repository', /^repository\.json/, /^Cannot read repository\.json .* its signature/],
+  // The end of the log is proven only by the newest snapshot together with every claim.
+  ['the newest snapshot', /logs\/1\/.*\/0{15}2\.json/, UNPROVEN],
+  ['a claim', /\/generations\//, UNPROVEN],
+  ['the first snapshot of a generation', /logs\/1\/.*\/0{16}\.json/, {}],
+  ['the configuration', /\/config\//, { config: undefined }],
+  ['entries', /\.entries/, /\.entries: log data object: its SHA-256 is/],
+  ['a manifest', /\/segments\//, /\/segments\/.*signature/],
+  ['a restore point', /^restore-points\//, /^Restore point .* its signature/],
+  ['the registers of Restate', /^restate\//, /^Cannot read the backup restate\/.* its signature/],
+  // Without that list, nothing that the revoked key has signed is trusted.
+  ['the list of objects that an old key signed', /^kept\//, /has no restore point latest/],
 ];
 
-test.each(KINDS)('never uses forged or truncated content that replaces %s', async (_, place) => {
+test.each(KINDS)('never uses forged or truncated content that replaces %s', async (_, place, expected) => {
   const names = await collect(scene.below.list(''));
   const name = names.find((one) => place.test(one)) ?? 'none';
   const original = (await scene.below.get(name)) ?? new Uint8Array();
@@ -91,16 +95,18 @@ test.each(KINDS)('never uses forged or truncated content that replaces %s', asyn
     if (Buffer.compare(content, original) === 0) continue;
     const below = await copyOf(scene.below);
     await below.put(name, content);
-    const said = await whatIsBelieved(scene.world, trusting(below)).catch((error: Error) => error.message);
-    expect(said).not.toMatch(/FAKE/);
-    if (said.startsWith('{')) {
-      const [now, before] = [JSON.parse(said), JSON.parse(truth)];
-      // The damage may remove information, but must not change any.
-      expect(['proven', 'unproven', 'contradiction']).toContain(now.logs[0].verdict);
-      expect([before.config, undefined]).toContainEqual(now.config);
-      expect([before.entries, []]).toContainEqual(now.entries);
-      expect(now.logs[0].trimPoint).toBe('0');
+    const believed = whatIsBelieved(scene.world, trusting(below));
+    if (expected instanceof RegExp) {
+      await expect(believed).rejects.toThrow(expected);
+      continue;
     }
+    const { log, ...changed } = expected;
+    const before = JSON.parse(truth);
+    expect(JSON.parse(await believed)).toEqual({
+      ...before,
+      ...changed,
+      logs: [{ ...before.logs[0], ...log }],
+    });
   }
 });
 

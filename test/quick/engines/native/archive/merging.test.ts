@@ -171,7 +171,7 @@ test('a prune keeps the trimmed objects that are needed to reassemble a damaged 
 });
 
 test.each([{}, { appendFirst: true }])(
-  'a restored cluster reads a damaged merged object from its parts, also after a prune and a second loss (%o)',
+  'a restored cluster reads a damaged merged object from its parts, even after a prune and a second loss (%o)',
   async (order) => {
     const { site, ...aged } = await start();
     await aged.upkeep();
