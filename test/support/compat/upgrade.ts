@@ -16,7 +16,7 @@ export async function startRelease(release: string, metaStore = 'file') {
   return { old, current };
 }
 
-function inBackground(operator: Operator, line: string) {
+export function inBackground(operator: Operator, line: string) {
   const running = operator.start(line);
   onTestFinished(async () => void (await running.stop()));
   return running;
