@@ -150,7 +150,8 @@ export class ClusterHistories {
     const description = listOf(
       restore === undefined
         ? `${name}, the original cluster.`
-        : `${name}, restored at ${momentText(restore.restoredAt)} to its state of ${momentText(restore.point.at)}.`,
+        : `${name}, restored at ${momentText(restore.restoredAt)} from cluster ${restore.source}, ` +
+            `as of ${momentText(restore.point.at)}.`,
       restore?.isFinished === false && 'That restore was not finished.',
       this.lineage.isCopy(clusterId) &&
         (this.lineage.listFamily(clusterId).every((id) => this.#origins.get(id)?.intent)
