@@ -81,6 +81,7 @@ jobs:
           - upgrades
           - releases
           - slow
+          - slow-restate
           - previous-restate
           - etcd
           - native

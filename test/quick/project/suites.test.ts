@@ -1,6 +1,8 @@
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import config from '../../../vitest.config.ts';
 import { AGAIN_ON_ETCD, listFiles, listPostponed, SUITES, TEST_FILES, VARIATIONS } from '../../suites.ts';
@@ -58,4 +60,22 @@ test('the workflow calls .ci/run and .ci/nightly', () => {
   );
   expect(commands).toEqual(expect.arrayContaining(['.ci/run', expect.stringMatching(/^\.ci\/nightly /)]));
   expect(jobs.nightly.strategy.matrix.part).toEqual(read('.ci/nightly').match(/(?<=^part )\S+$/gm));
+});
+
+test('.ci/release continues after a failed part, and then repeats only that part', () => {
+  const cwd = mkdtempSync(join(tmpdir(), 'vlog-dr-release-'));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  mkdirSync(join(cwd, '.ci'));
+  const write = (path, text) => writeFileSync(join(cwd, path), text, { mode: 0o755 });
+  write('package.json', '{"version": "1.0.0"}');
+  write('.ci/release', read('.ci/release'));
+  write('.ci/nightly', '#!/bin/sh\necho $1 >>ran\nexec test $1 = b -o -e fixed\npart a\npart b\n');
+  const run = (...parts) => spawnSync('bash', ['.ci/release', ...parts], { cwd, encoding: 'utf8' });
+
+  expect(run('c').status).toBe(2);
+  expect(run()).toMatchObject({ status: 1, stdout: expect.stringMatching(/^a .* FAILED\nb .* ok$/m) });
+  expect(run('b').status).toBe(1);
+  write('fixed', '');
+  expect(run().status).toBe(0);
+  expect(readFileSync(join(cwd, 'ran'), 'utf8')).toBe('a\nb\nb\na\n');
 });

@@ -10,6 +10,7 @@ import { type Host, until } from '../../../support/hosts/host.ts';
 import { Lab } from '../../../support/hosts/lab.ts';
 import { NativeCluster } from '../../../support/hosts/nativeCluster.ts';
 import { describeWith } from '../../../support/programs.ts';
+import { takeTurns } from '../../../support/rotation.ts';
 
 const SITE = {
   user: 'svc',
@@ -165,35 +166,44 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     await expectWhole();
   });
 
-  test('a repeated command adds the founder that an earlier run could not start', async () => {
-    await loseTwoDisks();
-    const undo = await append(m2, SETTINGS, 'ETCD_ELECTION_TIMEOUT=1');
-    expect((await run(cluster, FORCE)).code).toBe(5);
-    await undo();
-    await until('a majority', () => cluster.members.serves(m1));
-    expect(JSON.parse(await cluster.must(...FORCE))).toMatchObject({
-      start: 'running',
-      additions: [{ name: 'm2' }],
-    });
-    await expectWhole();
-  });
+  // Each of the following tests starts with a whole cluster, and leaves one.
+  const hasTurn = takeTurns('recoveries on unusual hosts', 4);
 
-  test('replacements that formed an empty cluster are not preferred to the stopped survivor', async () => {
-    await loseTwoDisks();
-    await m1.run('systemctl stop etcd');
-    await Promise.all([m2, m3].map((host) => host.run('systemctl start etcd')));
-    const { next } = JSON.parse((await run(cluster, ['assess', '--json'])).stdout);
-    expect(next).toMatchObject({ because: 'METASTORE_STARTED_EMPTY', playbook: 'metastore-majority-lost' });
-    const rebuild = await run(cluster, ['rebuild-metastore', '--from-loglets']);
-    expect([rebuild.code, rebuild.stderr]).toEqual([3, expect.stringContaining('force-new-cluster')]);
-    expect(JSON.parse(await cluster.must(...FORCE))).toMatchObject({
-      start: 'survivor',
-      hostStates: [{ state: 'old data' }, { state: 'own cluster' }, { state: 'own cluster' }],
-    });
-    await expectWhole();
-  });
+  test.runIf(hasTurn())(
+    'a repeated command adds the founder that an earlier run could not start',
+    async () => {
+      await loseTwoDisks();
+      const undo = await append(m2, SETTINGS, 'ETCD_ELECTION_TIMEOUT=1');
+      expect((await run(cluster, FORCE)).code).toBe(5);
+      await undo();
+      await until('a majority', () => cluster.members.serves(m1));
+      expect(JSON.parse(await cluster.must(...FORCE))).toMatchObject({
+        start: 'running',
+        additions: [{ name: 'm2' }],
+      });
+      await expectWhole();
+    },
+  );
 
-  test('hooks recover the members with the directories in the configuration', async () => {
+  test.runIf(hasTurn())(
+    'replacements that formed an empty cluster are not preferred to the stopped survivor',
+    async () => {
+      await loseTwoDisks();
+      await m1.run('systemctl stop etcd');
+      await Promise.all([m2, m3].map((host) => host.run('systemctl start etcd')));
+      const { next } = JSON.parse((await run(cluster, ['assess', '--json'])).stdout);
+      expect(next).toMatchObject({ because: 'METASTORE_STARTED_EMPTY', playbook: 'metastore-majority-lost' });
+      const rebuild = await run(cluster, ['rebuild-metastore', '--from-loglets']);
+      expect([rebuild.code, rebuild.stderr]).toEqual([3, expect.stringContaining('force-new-cluster')]);
+      expect(JSON.parse(await cluster.must(...FORCE))).toMatchObject({
+        start: 'survivor',
+        hostStates: [{ state: 'old data' }, { state: 'own cluster' }, { state: 'own cluster' }],
+      });
+      await expectWhole();
+    },
+  );
+
+  test.runIf(hasTurn())('hooks recover the members with the directories in the configuration', async () => {
     const script = join(lab.dir, 'member');
     const ssh = `exec ssh -F ${lab.sshConfig} "$VLOG_DR_NODE_HOST"`;
     const cases = [
@@ -210,27 +220,30 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     await expectWhole();
   });
 
-  test('pasted commands change nothing on the wrong host, with the wrong file, or a second time', async () => {
-    await cluster.configure('printed');
-    await loseTwoDisks();
-    const inode = (host: Host) => host.run(`stat -c %i ${SITE.dataDir}/member`);
-    const { code, stderr } = await runAndPaste(cluster, [m1, m2, m3], FORCE, async (host, block) => {
-      if (host === m1) {
-        const old = await inode(m1);
-        await m1.write('/root/recovered.db', 'from an earlier recovery');
-        expect((await m1.shell(block, 'bash')).output).toContain('this is not the file of run');
-        expect([await inode(m1), await m1.run('systemctl is-active etcd')]).toEqual([old, 'active']);
-        await rm(m1.path('/root/recovered.db'));
-      }
-      await pasteBlock(host, block);
-      if (host !== m3) return;
-      const [own, others] = [await inode(m3), await inode(m1)];
-      await pasteBlock(m3, block);
-      await expect(pasteBlock(m1, block)).rejects.toThrow('this is the host of m1');
-      expect([await inode(m3), await inode(m1)]).toEqual([own, others]);
-      expect(await m1.run('systemctl is-active etcd')).toBe('active');
-    });
-    expect(code, stderr).toBe(0);
-    await expectWhole();
-  });
+  test.runIf(hasTurn())(
+    'pasted commands change nothing on the wrong host, with the wrong file, or a second time',
+    async () => {
+      await cluster.configure('printed');
+      await loseTwoDisks();
+      const inode = (host: Host) => host.run(`stat -c %i ${SITE.dataDir}/member`);
+      const { code, stderr } = await runAndPaste(cluster, [m1, m2, m3], FORCE, async (host, block) => {
+        if (host === m1) {
+          const old = await inode(m1);
+          await m1.write('/root/recovered.db', 'from an earlier recovery');
+          expect((await m1.shell(block, 'bash')).output).toContain('this is not the file of run');
+          expect([await inode(m1), await m1.run('systemctl is-active etcd')]).toEqual([old, 'active']);
+          await rm(m1.path('/root/recovered.db'));
+        }
+        await pasteBlock(host, block);
+        if (host !== m3) return;
+        const [own, others] = [await inode(m3), await inode(m1)];
+        await pasteBlock(m3, block);
+        await expect(pasteBlock(m1, block)).rejects.toThrow('this is the host of m1');
+        expect([await inode(m3), await inode(m1)]).toEqual([own, others]);
+        expect(await m1.run('systemctl is-active etcd')).toBe('active');
+      });
+      expect(code, stderr).toBe(0);
+      await expectWhole();
+    },
+  );
 });
