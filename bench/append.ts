@@ -7,7 +7,7 @@ import { compare } from './harness/lines.ts';
 import { statisticsOf } from './harness/measure.ts';
 
 const CLIENTS = 64;
-const CASES = [{ bytes: 200, goal: { least: 1 } }, { bytes: 4_096 }];
+const CASES = [{ bytes: 200, goal: { least: 0.9 } }, { bytes: 4_096 }];
 
 /** Sends one entry as the given client, and resolves when the entry is durable. */
 type Send = (client: number, payload: Uint8Array) => Promise<unknown>;

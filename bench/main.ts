@@ -18,6 +18,7 @@ import { manyLogs } from './manyLogs.ts';
 import { nativeAge } from './nativeAge.ts';
 import { nativeArchive } from './nativeArchive.ts';
 import { rebuild } from './rebuild.ts';
+import { repairs } from './repairs.ts';
 import { restateAge } from './restateAge.ts';
 import { restateArchive } from './restateArchive.ts';
 import { restateReplay } from './restateReplay.ts';
@@ -44,6 +45,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   restateRestore,
   restateReplay,
   restateStandby,
+  repairs,
   longChain,
   append,
   logletKinds,

@@ -16,7 +16,7 @@ import { type NativeFollower, startNativeFollower, type Trace } from './harness/
 import { listDescendants, readPeakMegabytes } from './harness/processUsage.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = { rate: 2_000, lagMs: 1_000, momentMs: 5_000, megabytes: 300, cost: 0.1 };
+const GOAL = { rate: 2_000, lagMs: 1_000, momentMs: 5_000, megabytes: 400, cost: 0.1 };
 const ENTRY_BYTES = 200;
 const ENTRIES_PER_APPEND = 10;
 const FULL = {

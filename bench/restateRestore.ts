@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { type Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -16,6 +15,7 @@ import { vlogDr } from './harness/programs.ts';
 import {
   awaitState,
   describeRestore,
+  fillPartitions,
   type Lab,
   markState,
   measureRestore,
@@ -44,7 +44,8 @@ export const restateRestore: Benchmark = {
     const lab = await startLab(setting, await startS3(setting));
     const sends = setting.sizeMib ?? (setting.quick ? 8 : 1024);
     setting.say('filling the partitions');
-    await fill(lab, sends);
+    await markState(lab);
+    await fillPartitions(lab.ingress, sends);
     setting.say('creating the restore point');
     await withCache(lab, () => createPoint(lab));
     const resetLineage = await saveLineage(setting, lab);
@@ -76,14 +77,6 @@ export const restateRestore: Benchmark = {
     };
   },
 };
-
-/** A delayed invocation keeps its argument in the partition's state. Random bytes do not compress. */
-async function fill(lab: Lab, sends: number): Promise<void> {
-  await markState(lab);
-  await TaskPool.each(Array.from({ length: sends }), 4, () =>
-    post(`${lab.ingress}/teller/transfer/send?delay=1000h`, randomBytes(MIB)),
-  );
-}
 
 /** Takes snapshots first. The point would otherwise reuse the empty ones, and hold the data as records. */
 async function createPoint({ address, configFile }: Lab): Promise<void> {

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { request } from 'undici';
@@ -65,6 +66,13 @@ export async function startLab(setting: Setting, s3: SandboxS3): Promise<Lab> {
 /** Changes the state of every partition, so that `awaitState` can recognize this moment. */
 export async function markState({ ingress }: Lab): Promise<void> {
   await TaskPool.each(COUNTERS, 4, (counter) => post(`${ingress}/${counter}/add`));
+}
+
+/** A delayed invocation keeps its argument in the partition's state. Random bytes do not compress. */
+export async function fillPartitions(ingress: string, mebibytes: number): Promise<void> {
+  await TaskPool.each(Array.from({ length: mebibytes }), 4, () =>
+    post(`${ingress}/teller/transfer/send?delay=1000h`, randomBytes(1024 * 1024)),
+  );
 }
 
 /** Calls one counter at a time, so that the waiting costs the node almost nothing. */
