@@ -5,6 +5,7 @@ import {
   listRestoredPoints,
   listUnheardIfLost,
   reportLossWithNewLogs,
+  reportLostNamesakes,
   reportPredecessor,
   reportTotalLoss,
 } from '../../core/findings/native/checks/clusterLost.ts';
@@ -26,13 +27,12 @@ import { previewLatest } from '../native/load/choosePoint.ts';
 import { ClusterHistories } from '../native/load/clusterHistories.ts';
 import type { StoredCut } from '../native/load/cuts.ts';
 import { findExactCut, findNewestCut } from '../native/load/cuts.ts';
+import { describeLostNamesakes } from '../native/load/namesakes.ts';
 import { newestPoint } from './backups.ts';
 
 /** Advises the restore of a cluster whose MetaStore and servers are empty. Throws `PortError`. */
-export async function assessRestore(
-  { archive, clusterId, name }: Cluster,
-  state: ClusterState,
-): Promise<Finding[]> {
+export async function assessRestore(cluster: Cluster, state: ClusterState): Promise<Finding[]> {
+  const { archive, clusterId, name } = cluster;
   const { observation, logs } = state;
   const unheard = listUnheardIfLost(state);
   const isLost = unheard !== undefined && logs.length > 0;
@@ -69,7 +69,8 @@ export async function assessRestore(
       later: isOwnHistory(latest, clusterId) ? [...new Set(later.map(({ logId }) => logId))] : [],
     });
   }
-  if (latest?.cut.cluster.name !== name) return [];
+  // The newest cut may be damaged or belong to a copy, and neither shows that no cluster was lost.
+  if (latest?.cut.cluster.name !== name) return reportLostNamesakes(await describeLostNamesakes(cluster));
   const { cut, objection } = latest;
   return [reportPredecessor({ newest: describeCut(cut), wanted: cut.moment ? 'latest' : cut.id, objection })];
 }

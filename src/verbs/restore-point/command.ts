@@ -25,6 +25,7 @@ import { verifyPointData } from '../../engines/restate/moments/select.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { reportDamage } from '../../repository/checks/knownDamage.ts';
 import { checkNewestIncomplete } from '../../repository/native/moments/check.ts';
+import { readOrigins } from '../../repository/native/succession.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 import { pickPoint, type RestorePoints, unknownPoint } from '../../repository/restorePoints.ts';
 import { isFingerprint } from '../../repository/retentionPolicy.ts';
@@ -131,9 +132,11 @@ async function describeSeveral(
   { repository }: RestorePoints,
   backups: readonly { readonly cluster: string }[],
 ): Promise<DescribedCluster[]> {
-  const ids = [...new Set(backups.map(({ cluster }) => cluster))].filter(
-    (cluster) => !isFingerprint(cluster),
-  );
+  const stored = backups.map(({ cluster }) => cluster).filter((cluster) => !isFingerprint(cluster));
+  if (stored.length === 0) return [];
+  // A restored cluster may have no moment or restore point of its own.
+  const restored = (await readOrigins(repository)).map((origin) => origin.clusterId);
+  const ids = [...new Set([...stored, ...restored])];
   if (ids.length < 2) return [];
   const histories = await ClusterHistories.read(repository);
   return await mapLimit(ids, (id) => histories.describe(clusterId(id)));

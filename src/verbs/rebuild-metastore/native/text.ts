@@ -72,7 +72,7 @@ function idleText(plan: RebuildPlan): string[] {
     (plan.missingLogs ?? plan.unlistedLogsMayBeOn) === undefined &&
     plan.logs.every((log) => log.decision === 'nothing to do');
   if (isRight) return ['Every register is correct: no action is needed.'];
-  return ['There is no register to write.', ...unlistedText(plan)];
+  return ['There is no register to write.', ...unlistedText(plan), 'Run `vlog-dr assess` for the next step.'];
 }
 
 function unlistedText({ unlistedLogsMayBeOn: servers }: RebuildPlan): string[] {

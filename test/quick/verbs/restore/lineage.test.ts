@@ -8,6 +8,7 @@ import { declareProduction } from '../../../../src/engines/native/load/recordRes
 import { listRecords } from '../../../../src/repository/native/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
+import { TestCluster } from '../../../support/cluster.ts';
 import { admit } from '../../../support/repairs.ts';
 import { RestoredSite } from '../../../support/restoredSite.ts';
 
@@ -206,6 +207,24 @@ describe('a cluster that automation has set up with the name of a lost one', () 
   });
 });
 
+/** Returns an empty cluster with the same name and a new id. */
+async function setUpAgain(site) {
+  const id = clusterId('00000000-0000-4000-8000-0000000000e7');
+  const { repository, clock } = site.world;
+  const empty = new RestoredSite(
+    await TestCluster.empty({ clusterId: id, servers: 3, snapshots: 'best-effort', repository, clock }),
+  );
+  empty.configured = id;
+  return empty;
+}
+
+test('damaged moments do not hide the lost cluster from an empty cluster with its name', async () => {
+  const { site } = await production();
+  const batches = (await site.listArchiveKeys(site.configured)).filter((key) => key.endsWith('.batch'));
+  await site.rot(batches[0]);
+  expect(await (await setUpAgain(site)).codes()).toEqual(['RESTORE_AVAILABLE']);
+});
+
 describe('origins that 0.6.0 recorded', () => {
   async function renamed() {
     const { site, time } = await production();
@@ -215,6 +234,11 @@ describe('origins that 0.6.0 recorded', () => {
     await other.archive('t');
     return { site, other };
   }
+
+  test('a cluster with another name does not hide the lost one from an empty cluster with its name', async () => {
+    const { site } = await renamed();
+    expect(await (await setUpAgain(site)).codes()).toEqual(['RESTORE_AVAILABLE']);
+  });
 
   test('a cluster with another name is a copy if its source has gained entries', async () => {
     const { site } = await renamed();

@@ -177,6 +177,17 @@ export function reportPredecessor(backup: {
   return { code: 'RESTORE_AVAILABLE', message, next: nextCommand('restore', '--to', wanted) };
 }
 
+/** Like `reportPredecessor`, for earlier clusters whose backups `latest` would not select. */
+export function reportLostNamesakes(lost: readonly { readonly description: string }[]): Finding[] {
+  return lost.map(({ description }) => ({
+    code: 'RESTORE_AVAILABLE',
+    message:
+      `This cluster has no logs. The repository has backups of an earlier cluster with the same name: ${description} ` +
+      'If this cluster replaces that one, restore it before you create any log.',
+    next: nextCommand('restore', '--to', 'latest'),
+  }));
+}
+
 /** Whether new logs are in the way of the restore, so that no playbook helps until the servers are emptied. */
 export function needsNewStart({
   code,

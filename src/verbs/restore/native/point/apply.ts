@@ -83,12 +83,13 @@ function preparationSteps({
   logs,
   replaces,
 }: Draft<RestorePointPlan>): Steps<PointApply> {
+  const role = replaces?.length === 0 ? 'copy' : 'replacement';
   return [
     logs[0] && checkStep(checkAccess, 'Check that the servers and the MetaStore accept changes.'),
     {
       name: 'record the restore',
       describe:
-        `Record that the cluster is being restored as a ${replaces?.length === 0 ? 'copy' : 'replacement'}. ` +
+        `Record that the cluster is being restored${replaces === undefined ? '' : ` as a ${role}`}. ` +
         'Until it has finished, clients get E_RESTORING, and followers wait.',
       run: async (input: PointApply) => {
         await assertStillFree(input);
