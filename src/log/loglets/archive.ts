@@ -90,8 +90,8 @@ export async function readArchived(
     failure = entries;
     if (entries.failure !== 'corrupt') continue;
     await onDamage?.(objectKey(archive.clusterId, logId, logletId, object), entries.detail);
-    const recovered = await archive.recoverChunk({ logId, logletId }, object, wanted);
-    if (recovered !== undefined) return recovered;
+    const substitute = await archive.substitutes.find({ logId, logletId }, object);
+    if (substitute !== undefined) return substitute.copyEntries(wanted, CHUNK_BYTES);
   }
   throw failure;
 }

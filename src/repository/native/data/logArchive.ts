@@ -76,10 +76,9 @@ export class LogArchive {
   readonly clusterId: ClusterId;
   /** The target size of an object. An object ends after the entry that reaches this size. */
   readonly objectBytes: number;
+  readonly substitutes: Substitutes;
   readonly #objects = new Recent<string, DecodedObject>(CACHED_OBJECTS);
   readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
-  readonly #substitutes: Substitutes;
-  readonly #authors = new Map<ClusterId, LogArchive>();
   #compression: boolean | undefined;
 
   constructor(deps: ArchiveDeps) {
@@ -87,7 +86,9 @@ export class LogArchive {
     this.clusterId = deps.clusterId;
     this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
     this.#compression = deps.compression;
-    this.#substitutes = new Substitutes({
+    this.substitutes = new Substitutes({
+      clusterId: deps.clusterId,
+      openCluster: (clusterId) => new LogArchive({ ...deps, clusterId }).substitutes,
       findAuthor: (loglet, object) => findAuthor(this, loglet, object),
       list: ({ logId, logletId }) => this.objects(logId, logletId),
       read: (loglet, object) => this.#load(loglet, object),
@@ -236,7 +237,7 @@ export class LogArchive {
   /** Like `isIntact`, but reports whether `recoverObject` would succeed. */
   async isRecoverable(logId: LogId, logletId: LogletId, object: DataObject): Promise<boolean> {
     if (await this.isIntact(logId, logletId, object)) return true;
-    return (await this.#findSubstitute({ logId, logletId }, object)) !== undefined;
+    return (await this.substitutes.find({ logId, logletId }, object)) !== undefined;
   }
 
   /** Like `readObject`, but returns only the first entries of a span, as many as fit in `maxBytes`. */
@@ -247,15 +248,6 @@ export class LogArchive {
     wanted: Span & { readonly maxBytes: number },
   ): Promise<readonly Entry[]> {
     return (await this.#open({ logId, logletId }, object, 'notFound')).copyEntries(wanted, wanted.maxBytes);
-  }
-
-  /** Like `readChunk`, but reads only other objects. Returns `undefined` unless they hold all entries of this one. */
-  async recoverChunk(
-    loglet: LogletRef,
-    object: DataObject,
-    wanted: Span & { readonly maxBytes: number },
-  ): Promise<readonly Entry[] | undefined> {
-    return (await this.#findSubstitute(loglet, object))?.copyEntries(wanted, wanted.maxBytes);
   }
 
   /** Like `readObject`, but only leaves the object in the cache. */
@@ -280,20 +272,9 @@ export class LogArchive {
   ): Promise<DecodedObject> {
     const own = await attempt(() => this.#load(loglet, object), ...substituted);
     if (!isPortError(own)) return own;
-    const substitute = await this.#findSubstitute(loglet, object);
+    const substitute = await this.substitutes.find(loglet, object);
     if (substitute === undefined) throw own;
     return substitute;
-  }
-
-  /** The objects that overlap an inherited one are not inherited with it, so they are sought in its own cluster too. */
-  async #findSubstitute(loglet: LogletRef, object: DataObject): Promise<DecodedObject | undefined> {
-    const own = await this.#substitutes.find(loglet, object);
-    if (own !== undefined) return own;
-    const { clusterId, ...original } = await findAuthor(this, loglet, object);
-    if (clusterId === this.clusterId) return undefined;
-    const author = this.#authors.get(clusterId) ?? new LogArchive({ repository: this.repository, clusterId });
-    this.#authors.set(clusterId, author);
-    return await author.#substitutes.find(original, object);
   }
 
   #load({ logId, logletId }: LogletRef, object: DataObject): Promise<DecodedObject> {

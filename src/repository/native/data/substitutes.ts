@@ -2,12 +2,14 @@ import { coverageOf, type DataObject, spanAt } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import { smallest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
-import type { LogletId } from '../../../core/ids.ts';
+import type { ClusterId, LogletId } from '../../../core/ids.ts';
 import type { LogletLocation } from '../../../core/inheritance.ts';
 import type { LogletRef } from '../location.ts';
 import { DataObjectBuilder, type DecodedObject, decodeDataObject } from './dataObject.ts';
 
 interface Source {
+  readonly clusterId: ClusterId;
+  openCluster(clusterId: ClusterId): Substitutes;
   /** Returns the loglet that the object's header names. */
   findAuthor(loglet: LogletRef, object: DataObject): Promise<LogletLocation>;
   list(loglet: LogletRef): Promise<readonly DataObject[]>;
@@ -21,12 +23,24 @@ interface Source {
 export class Substitutes {
   readonly #source: Source;
   readonly #listed = new Map<LogletId, readonly DataObject[]>();
+  readonly #authors = new Map<ClusterId, Substitutes>();
 
   constructor(source: Source) {
     this.#source = source;
   }
 
+  /** The objects that overlap an inherited one are not inherited with it, so this also searches its author's cluster. */
   async find(loglet: LogletRef, object: DataObject): Promise<DecodedObject | undefined> {
+    const own = await this.#findInLoglet(loglet, object);
+    if (own !== undefined) return own;
+    const { clusterId, ...original } = await this.#source.findAuthor(loglet, object);
+    if (clusterId === this.#source.clusterId) return undefined;
+    const author = this.#authors.get(clusterId) ?? this.#source.openCluster(clusterId);
+    this.#authors.set(clusterId, author);
+    return await author.#findInLoglet(original, object);
+  }
+
+  async #findInLoglet(loglet: LogletRef, object: DataObject): Promise<DecodedObject | undefined> {
     const known = this.#listed.get(loglet.logletId) ?? [];
     // A merge cannot have filled a gap, so a large loss does not cost a listing for each object.
     const isInGap =

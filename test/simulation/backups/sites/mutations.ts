@@ -74,7 +74,7 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     ['a copy cannot skip a gap', '(descriptor.restored !== undefined && close !== undefined)', 'false'],
     [
       'an heir ignores the parts of a damaged object',
-      'await author.#substitutes.find(original, object)',
+      'await author.#findInLoglet(original, object)',
       'undefined',
     ],
     ['the entries of open batches are inherited', 'fits && stored.has(key)', 'fits'],
