@@ -5,9 +5,7 @@ import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import type { Operator } from '../../support/compat/build.ts';
 import { openFixture, RELEASES, readRecord, startFixture } from '../../support/compat/fixtures.ts';
 import { ENTRIES, TRIMMED } from '../../support/compat/history.ts';
-import { LAST_RELEASE } from '../../support/compat/upgrade.ts';
 import { runMain } from '../../support/inProcess.ts';
-import { takeTurns } from '../../support/rotation.ts';
 
 /** Everything that a release stored must open in the current code. Each release wrote its own fixtures. */
 
@@ -33,39 +31,33 @@ async function expectPlansAndRuns(operator: Operator) {
 }
 
 describe.each(RELEASES)('data stored by %s', (release) => {
-  // Each of these three tests opens the release's stores, and checks every entry.
-  const hasTurn = takeTurns(`clusters of ${release}`, 3, release === LAST_RELEASE ? 3 : 1);
+  test('a store with a damaged entry keeps its other entries, and the open playbook run heals it', async () => {
+    const operator = await startFixture(release, 'damaged');
+    const { findings, logs } = await operator.json('assess', 3);
+    const codes = findings.map(({ code }: { code: string }) => code);
+    expect(codes).toContain('ENTRIES_CORRUPT');
+    expect(codes).not.toContain('RECORDS_DAMAGED');
+    const [damaged, ...others] = logs[0].segments[0].nodeset;
+    expect(logs[0].segments[0].responders).toContain(damaged);
 
-  test.runIf(hasTurn())(
-    'a store with a damaged entry keeps its other entries, and the open playbook run heals it',
-    async () => {
-      const operator = await startFixture(release, 'damaged');
-      const { findings, logs } = await operator.json('assess', 3);
-      const codes = findings.map(({ code }: { code: string }) => code);
-      expect(codes).toContain('ENTRIES_CORRUPT');
-      expect(codes).not.toContain('RECORDS_DAMAGED');
-      const [damaged, ...others] = logs[0].segments[0].nodeset;
-      expect(logs[0].segments[0].responders).toContain(damaged);
+    // With the other replicas down, only the damaged store can supply these entries.
+    await operator.run(`sandbox kill ${others.join(' ')}`);
+    const { entries } = await operator.json(`log read 1 --from ${TRIMMED + 1} --to 50`);
+    expect(entries).toHaveLength(50 - TRIMMED - 1);
+    await operator.run(`sandbox start ${others.join(' ')}`);
 
-      // With the other replicas down, only the damaged store can supply these entries.
-      await operator.run(`sandbox kill ${others.join(' ')}`);
-      const { entries } = await operator.json(`log read 1 --from ${TRIMMED + 1} --to 50`);
-      expect(entries).toHaveLength(50 - TRIMMED - 1);
-      await operator.run(`sandbox start ${others.join(' ')}`);
+    await expectPlansAndRuns(operator);
+    const [{ runId }] = (await operator.json('guide', 3)).open;
+    expect((await operator.run(`playbook report ${runId}`)).stdout).toContain('KILLED');
+    const resumed = await operator.json(`playbook resume ${runId} --answers DIR/answers.yaml --yes`, 0, 3);
+    expect(resumed.outcome).toBe('done');
+    expect((await operator.json('verify', 0, 3)).problems).not.toContainEqual(
+      expect.objectContaining({ kind: 'damaged' }),
+    );
+    await expectAllEntries(operator);
+  });
 
-      await expectPlansAndRuns(operator);
-      const [{ runId }] = (await operator.json('guide', 3)).open;
-      expect((await operator.run(`playbook report ${runId}`)).stdout).toContain('KILLED');
-      const resumed = await operator.json(`playbook resume ${runId} --answers DIR/answers.yaml --yes`, 0, 3);
-      expect(resumed.outcome).toBe('done');
-      expect((await operator.json('verify', 0, 3)).problems).not.toContainEqual(
-        expect.objectContaining({ kind: 'damaged' }),
-      );
-      await expectAllEntries(operator);
-    },
-  );
-
-  test.runIf(hasTurn())('a saved rebuild plan is applied, and the repository verifies', async () => {
+  test('a saved rebuild plan is applied, and the repository verifies', async () => {
     const operator = await startFixture(release, 'metastore-lost');
     const { runId, results } = await operator.json('apply DIR/plans/rebuild-metastore.json --yes');
     expect(results).toMatchObject([{ verdict: 'proven', writable: true }]);
@@ -78,7 +70,7 @@ describe.each(RELEASES)('data stored by %s', (release) => {
       await operator.run('backups test-restore --point saved');
   });
 
-  test.runIf(hasTurn())('a rebuild that was killed after the fence can be resumed', async () => {
+  test('a rebuild that was killed after the fence can be resumed', async () => {
     const operator = await startFixture(release, 'rebuild-killed');
     const [run] = (await operator.json('runs list')).runs;
     const { steps, results } = await operator.json(`runs resume ${run.runId}`);
