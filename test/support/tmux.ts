@@ -10,6 +10,8 @@ const PATIENCE_MS = 180_000;
 /** Runs a shell command in a terminal on a private tmux server. */
 export class TmuxTerminal {
   readonly #socket = `vlog-dr-test-${randomBytes(6).toString('hex')}`;
+  /** The position in the text of the question that `asks` has last waited for. */
+  #lastQuestion = -1;
 
   static async start(
     command: string,
@@ -45,19 +47,26 @@ export class TmuxTerminal {
   }
 
   /**
-   * Like `shows`, but also searches the scrollback. Use it for text that may scroll off the screen before it
-   * is checked.
+   * Resolves with the screen once a new question is open that matches `expected`. Use it before pressing keys,
+   * because `shows` also matches an earlier question that is still on the screen.
    */
-  showed(expected: RegExp): Promise<string> {
-    return this.#until(expected, () => this.text());
+  async asks(expected: RegExp): Promise<string> {
+    let start = -1;
+    await this.#until(expected, async () => {
+      const text = await this.text();
+      start = `\n${text}`.lastIndexOf('\n? ');
+      return start > this.#lastQuestion ? text.slice(start) : '';
+    });
+    this.#lastQuestion = start;
+    return await this.screen();
   }
 
   async #until(expected: RegExp, read: () => Promise<string>, patienceMs = PATIENCE_MS): Promise<string> {
     for (const deadline = Date.now() + patienceMs; ; ) {
-      const screen = await read();
-      if (expected.test(screen)) return screen;
+      const ended = /^exit \d+$/m.exec(await this.screen());
+      const text = await read();
+      if (expected.test(text)) return text;
       await this.#readOn();
-      const ended = /^exit \d+$/m.exec(screen);
       if (ended !== null || Date.now() > deadline)
         throw new Error(`${ended === null ? 'in vain' : 'ended without'} ${expected}:\n${await this.text()}`);
       await run('sleep', ['0.1']);

@@ -40,30 +40,30 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
     await load();
     await sandbox.must(0, 'sandbox', 'lose-metastore');
     await open('guide');
-    const proposal = await terminal.shows(/Begin\?/);
+    const proposal = await terminal.asks(/Begin\?/);
     expect(proposal).toContain('The MetaStore is gone. Log 1 takes appends');
     expect(proposal).toMatch(/Do not restart\s+clients/);
     expect(proposal).toMatch(/playbook\s+metastore-lost/);
 
     await terminal.press('?');
-    expect(await terminal.shows(/without\s+a\s+backup/)).toContain('Begin?');
+    expect(await terminal.asks(/Begin\?/)).toMatch(/without\s+a\s+backup/);
     await terminal.press('Enter');
-    expect(await terminal.shows(/to apply:/)).toMatch(
+    expect(await terminal.asks(/to apply:/)).toMatch(
       /Verdict: PROVEN\.\s+Loss: none\.\s+\(\? explains.*\s+\? The steps above/,
     );
     await terminal.type('sandbx');
-    await terminal.shows(/That is not "sandbox"\. Nothing was changed\./);
+    expect(await terminal.asks(/to apply:/)).toMatch(/That is not "sandbox"\. Nothing was changed\./);
     await terminal.type('?');
-    await terminal.shows(/Undo: If the old MetaStore turns out/);
+    expect(await terminal.asks(/to apply:/)).toMatch(/Undo: If the old MetaStore turns out/);
     await terminal.press('C-c');
     const stopped = await terminal.shows(/^exit 130$/m);
     expect(stopped).toMatch(/playbook resume \w{26}/);
     await terminal.close();
 
     await open('guide');
-    await terminal.shows(/was not finished\.\s+Resume/);
+    await terminal.asks(/was not finished\.\s+Resume/);
     await terminal.press('Enter');
-    await terminal.shows(/to apply:/);
+    await terminal.asks(/to apply:/);
     await terminal.type('sandbox');
     expect(await terminal.shows(/^exit \d+$/m)).toContain('exit 0');
     expect(await terminal.text()).toContain('The cluster is healthy again.');
@@ -82,25 +82,25 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
       await sandbox.must(0, 'sandbox', 'wipe', 's1');
       await sandbox.must(0, 'sandbox', 'start', 's1');
       await open('playbook run server-returned');
-      await terminal.shows(/old disk of that server still exist\?/);
+      await terminal.asks(/old disk of that server still exist\?/);
       await terminal.press('Up', 'Enter');
       await terminal.shows(/it can be put back/);
       expect(await terminal.shows(/^exit 3$/m)).toContain('Stopped by decision');
       await terminal.close();
 
       await open('playbook run server-returned');
-      await terminal.shows(/old disk of that server still exist\?/);
+      await terminal.asks(/old disk of that server still exist\?/);
       await terminal.press('Down', 'Enter');
-      await terminal.shows(/the\s+only\s+evidence/);
+      expect(await terminal.asks(/old disk of that server still exist\?/)).toMatch(/the\s+only\s+evidence/);
       await terminal.press('Enter');
-      await terminal.shows(/to apply:/);
+      await terminal.asks(/to apply:/);
       await terminal.type('<');
-      await terminal.shows(/❯ No, it is permanently lost/);
+      await terminal.asks(/❯ No, it is permanently lost/);
       await terminal.press('Enter');
-      await terminal.shows(/to apply:/);
+      await terminal.asks(/to apply:/);
       await terminal.type('sandbox');
       // The entries that the old disk held are copied to the new one.
-      await terminal.shows(/copies[\s\S]*to apply:/);
+      expect(await terminal.asks(/to apply:/)).toMatch(/copies[\s\S]*to apply:/);
       await terminal.type('sandbox');
       await terminal.shows(/^exit \d$/m);
       const { logServers } = JSON.parse((await sandbox.run(['assess', '--json'])).stdout) as {
@@ -117,18 +117,18 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
       await load();
       const [busy = ''] = await lastNodeset();
       await open('playbook run move-log');
-      await terminal.shows(/Which log do you want to move\?/);
+      await terminal.asks(/Which log do you want to move\?/);
       await terminal.press('Down', 'Enter');
-      await terminal.shows(/Which servers should the log leave\?/);
+      await terminal.asks(/Which servers should the log leave\?/);
       await terminal.press('Left');
-      await terminal.shows(/Which log do you want to move\?[\s\S]*❯ 1/);
+      await terminal.asks(/Which log do you want to move\?[\s\S]*❯ 1/);
       await terminal.press('Enter');
-      await terminal.shows(/Which servers should the log leave\?/);
+      await terminal.asks(/Which servers should the log leave\?/);
       for (let index = 1; index < Number(busy.slice(1)); index += 1) await terminal.press('Down');
       await terminal.press('Space', 'Enter');
-      await terminal.shows(/to apply:/);
+      await terminal.asks(/to apply:/);
       await terminal.type('sandbox');
-      await terminal.shows(/Move the log back now\?/);
+      await terminal.asks(/Move the log back now\?/);
       expect(await lastNodeset()).not.toContain(busy);
       await terminal.press('Down', 'Enter');
       expect(await terminal.shows(/^exit \d$/m)).toContain('exit 0');
@@ -143,23 +143,26 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
       const [one = '', two = ''] = await lastNodeset();
       await sandbox.must(0, 'sandbox', 'kill', one, two);
       await open('playbook run loglet-unsealable');
-      await terminal.shows(/return with its\s+old disks\?/);
+      await terminal.asks(/return with its\s+old disks\?/);
       await terminal.press('Enter');
-      await terminal.shows(/Is it done\?/);
+      await terminal.asks(/Is it done\?/);
       await terminal.press('Left');
-      await terminal.shows(/return with its\s+old disks\?/);
+      await terminal.asks(/return with its\s+old disks\?/);
       await terminal.press('Down', 'Enter');
-      await terminal.shows(/to accept that risk:/);
+      await terminal.asks(/to accept that risk:/);
       await terminal.type('yes');
-      await terminal.shows(/That is not "accept-loss 1"\. Nothing was changed\./);
+      expect(await terminal.asks(/to accept that risk:/)).toMatch(
+        /That is not "accept-loss 1"\. Nothing was changed\./,
+      );
       await terminal.type('?');
-      await terminal.shows(/No other answer\s+accepts it/);
+      expect(await terminal.asks(/to accept that risk:/)).toMatch(/No other answer\s+accepts it/);
       await terminal.type('accept-loss 1');
-      await terminal.shows(/to apply:/);
+      await terminal.asks(/to apply:/);
       await terminal.type('accept-loss 1');
-      await terminal.shows(/That is not "sandbox"/);
+      expect(await terminal.asks(/to apply:/)).toMatch(/That is not "sandbox"/);
       await terminal.type('sandbox');
-      await terminal.showed(/Continue in a new loglet[\s\S]*to apply:/);
+      await terminal.asks(/to apply:/);
+      expect(await terminal.text()).toContain('Continue in a new loglet');
       await terminal.type('sandbox');
       await terminal.shows(/^exit 3$/m);
       expect(await lastNodeset()).not.toContain(one);
@@ -192,9 +195,9 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
       const [gone = ''] = await lastNodeset();
       await sandbox.must(0, 'sandbox', 'kill', gone);
       await open('playbook run logservers-lost', { LANG: 'C' });
-      await terminal.shows(/return within minutes\?/);
+      await terminal.asks(/return within minutes\?/);
       await terminal.press('Up', 'Enter');
-      await terminal.shows(/Is it done\?/);
+      await terminal.asks(/Is it done\?/);
       await terminal.press('Down', 'Enter');
       await terminal.shows(/Not yet[\s\S]*Not yet/);
       await terminal.press('C-c');
@@ -204,7 +207,9 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
       await terminal.close();
 
       await open(`playbook resume ${runId}`);
-      await terminal.shows(/Recovery: Wait for the servers[\s\S]*Is it done\?/);
+      expect(await terminal.asks(/Is it done\?/)).toMatch(
+        /Recovery: Wait for the servers[\s\S]*Is it done\?/,
+      );
       await terminal.press('C-c');
       await terminal.shows(/^exit 130$/m);
     },

@@ -50,9 +50,9 @@ test.runIf(canPackage && needs('tmux'))(
       terminal = await TmuxTerminal.start(`PATH= HOME= ${line}`, {
         VLOG_DR_STATE_DIR: env.VLOG_DR_STATE_DIR,
       });
-      await terminal.shows(/Begin\?/);
+      await terminal.asks(/Begin\?/);
       await terminal.press('Enter');
-      await terminal.shows(/to apply:/);
+      await terminal.asks(/to apply:/);
       await terminal.type('sandbox');
       expect(await terminal.shows(/^exit \d+$/m)).toContain('exit 0');
       const read = await run(link, ['log', 'tail', '1', ...config], { env });
