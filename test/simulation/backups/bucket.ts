@@ -1,5 +1,6 @@
 import type { Span } from '../../../src/core/archive.ts';
 import { without } from '../../../src/core/archive.ts';
+import { largest } from '../../../src/core/compare.ts';
 import type { LogId } from '../../../src/core/ids.ts';
 import type { StoreFailure } from '../../../src/repository/backends/bucketFailures.ts';
 import type { Attempt } from '../../../src/repository/backends/progress.ts';
@@ -55,6 +56,20 @@ export class Bucket {
     for (const [key, object] of this.#objects) copy.#objects.set(key, object);
     for (const [key, damage] of this.damage) copy.damage.set(key, damage);
     return copy;
+  }
+
+  /** Whether the damage is known, and other objects of the loglet hold the object's entries from `from` on. */
+  isReplaced(key: string, from: bigint): boolean {
+    const damage = this.damage.get(key);
+    if (damage === undefined || damage.knownAt === Number.POSITIVE_INFINITY) return false;
+    const others = this.#list(key.slice(0, key.lastIndexOf('/'))).filter((one) => !this.damage.has(one));
+    const needed = { from: largest(from, damage.from), to: damage.to };
+    return (
+      without(
+        needed,
+        others.flatMap((one) => objectOfKey(one) ?? []),
+      ).length === 0
+    );
   }
 
   damageOne(kind: DamageKind): void {

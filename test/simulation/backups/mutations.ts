@@ -90,4 +90,9 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     '!isRemoved(observation, one)',
     'true',
   ),
+  mutation(
+    'backup: a point ignores the replacement of a lost object',
+    'if (lost.length === 0) return segment;',
+    'return segment;',
+  ),
 ];

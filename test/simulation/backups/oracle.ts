@@ -146,7 +146,7 @@ export async function restoreCluster(
     await world.sleep(20);
   }
   if ((await world.attempt(restorePoint(site.open(), claim.id))) !== true) {
-    const isExcused = listLaterDamage(bucket, claim).length > 0 && (await isReported(site, claim));
+    const isExcused = listLaterDamage(bucket, claim).length > 0 && (await isRightlyReported(site, claim));
     world.require('a restore point can be restored', isExcused, `${claim.id} cannot be restored`);
     world.note('damaged point refused');
     return undefined;
@@ -165,9 +165,15 @@ export async function restoreCluster(
   return site;
 }
 
-async function isReported(site: Site, { id }: PointClaim): Promise<boolean> {
+/** Whether a verification reports the point, and some damage has not been made good by a later backup. */
+async function isRightlyReported(site: Site, { id }: PointClaim): Promise<boolean> {
   const { archive, reporter } = site.open();
   const points = new RestorePoints(archive.repository);
   const ref = (await points.list()).find((one) => one.id === id);
-  return ref !== undefined && (await verifyPoint(points, ref, reporter)).problems.length > 0;
+  if (ref === undefined) return false;
+  const { point } = await points.read(ref);
+  const isReplaced = [...site.bucket.damage].every(([key, { logId }]) =>
+    site.bucket.isReplaced(key, point.logs.find((log) => log.logId === logId)?.from ?? 0n),
+  );
+  return !isReplaced && (await verifyPoint(points, ref, reporter)).problems.length > 0;
 }

@@ -1,9 +1,12 @@
+import { coverageOf } from '../../../core/archive.ts';
 import { type Chain, type RegisterState, registerState, rewrittenSegments } from '../../../core/chain.ts';
+import { largest } from '../../../core/compare.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import { type Generation, sameGeneration } from '../../../core/generation.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
 import type { DataManifest } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { hasFixedEntries } from '../../../repository/native/data/replacements.ts';
 import type {
   LogDocument,
   SnapshotDocument,
@@ -237,10 +240,18 @@ export async function verifyData(
     }
     if (named.kind === 'object') there.add(`${named.logletId} ${named.object.sha256}`);
   }
-  for (const { key, manifest } of manifests)
-    for (const { sha256, from, to } of manifest.objects)
-      if (to > needed && !there.has(`${manifest.logletId} ${sha256}`))
+  for (const { key, manifest } of manifests) {
+    const { logletId, objects, digest } = manifest;
+    const missing = objects.filter(({ sha256, to }) => to > needed && !there.has(`${logletId} ${sha256}`));
+    if (missing.length === 0) continue;
+    // A restore accepts other objects with the same positions, but the reader of an archived segment does not.
+    const isReadByChain = chain?.segments.some((segment) => segment.archive?.manifest === digest);
+    const isReplaceable = !isReadByChain && (await hasFixedEntries(archive, logId, logletId));
+    const replacements = isReplaceable ? await archive.objects(logId, logletId) : [];
+    for (const { from, to } of missing)
+      if (coverageOf(replacements, { from: largest(from, needed), to }).gaps.length > 0)
         say(key, `The data object for positions ${from} to ${to} is missing.`);
+  }
   for (const { archive: place, index } of chain?.segments ?? [])
     if (place !== undefined && !digests.has(place.manifest))
       say(

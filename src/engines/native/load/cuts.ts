@@ -10,6 +10,7 @@ import {
   parseTime,
   resolveMoment,
 } from '../../../core/moment.ts';
+import { withReplacements } from '../../../repository/native/data/replacements.ts';
 import { viewForRestore } from '../../../repository/native/moments/batchedEntries.ts';
 import { joinRanges } from '../../../repository/native/moments/check.ts';
 import { findIncompleteMoment, viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
@@ -56,7 +57,8 @@ export async function openCut(repository: Repository, { damage = [], ...cut }: S
       incomplete: cut.moment.incomplete,
       damage,
     };
-  return { point: cut, repository: (await viewForRestore(location)).repository, isArchived: false, damage };
+  const { repository: view } = await viewForRestore(location);
+  return { point: await withReplacements(view, cut, 'point'), repository: view, isArchived: false, damage };
 }
 
 /** The value of `--to` that selects this cut. */

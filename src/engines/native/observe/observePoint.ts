@@ -9,6 +9,8 @@ import type { LiveServers } from '../../../log/client/reconfigure/provision.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { objectKey, objectsIn } from '../../../repository/native/data/format.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { withReplacements } from '../../../repository/native/data/replacements.ts';
+import { viewForRestore } from '../../../repository/native/moments/batchedEntries.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
@@ -198,8 +200,9 @@ async function verifyItem(
   if ('problem' in item) return { bytes: 0, problems: [item.problem] };
   const { point } = item;
   if (point.engine !== 'native') return { bytes: 0, problems: ['It belongs to a Restate cluster.'] };
-  const archive = new LogArchive({ repository, clusterId: point.cluster.id });
-  const logs = await mapLimit(point.logs, (log) => verifyLog(archive, log, damage));
+  const archive = await viewForRestore({ repository, clusterId: point.cluster.id });
+  const restorable = await withReplacements(archive.repository, point, 'point');
+  const logs = await mapLimit(restorable.logs, (log) => verifyLog(archive, log, damage));
   return {
     bytes: logs.reduce((sum, { bytes }) => sum + bytes, 0),
     problems: logs.flatMap(({ problems }) => problems),

@@ -7,6 +7,7 @@ import type { Repository } from '../../repository.ts';
 import type { NativePoint } from '../../restorePoint.ts';
 import { withoutCatalogue } from '../catalogue/store.ts';
 import type { LogArchive } from '../data/logArchive.ts';
+import { withReplacements } from '../data/replacements.ts';
 import { withDigest } from '../snapshots/format.ts';
 import { viewForRestore } from './batchedEntries.ts';
 import { type Batch, MOMENTS_PREFIX, parsePeriodKey } from './format.ts';
@@ -104,7 +105,7 @@ export async function openMoment(
     cluster: { id: location.clusterId, name: clusterName },
     logs: await TaskPool.each(sorted, LOGS_AT_A_TIME, (log) => describeLog(view, log)),
   });
-  return { point, repository: view.repository };
+  return { point: await withReplacements(view.repository, point, 'moment'), repository: view.repository };
 }
 
 async function describeLog(view: LogArchive, log: MomentLog): Promise<NativePoint['logs'][number]> {
