@@ -3,6 +3,7 @@ import type { KeysConfig } from '../../config/config.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Repository } from '../../repository/repository.ts';
+import { DAMAGED } from '../../repository/signed/age.ts';
 import { EncryptedRepository } from '../../repository/signed/encryptedRepository.ts';
 import { PrivateKey, PublicKey } from '../../repository/signed/key.ts';
 import { type RepositoryKeys, SignedRepository } from '../../repository/signed/signedRepository.ts';
@@ -21,6 +22,12 @@ export async function signedRepository(
   );
 }
 
+const FIND_DAMAGE = '`vlog-dr backups verify --data` lists the damaged objects.';
+const COPY_IDENTITY =
+  'Copy `recipients`, `identity` and the identity file from a machine that can read it. ' +
+  '`vlog-dr backups verify` shows which objects are readable. ' +
+  'If no copy of the identity is left, see "A key was lost" in docs/reference/repository.md.';
+
 /** Wraps a repository so that callers read and write plaintext, whether or not it is encrypted. */
 export async function decryptedRepository(
   repository: Repository,
@@ -29,9 +36,7 @@ export async function decryptedRepository(
 ): Promise<Repository> {
   const tell = (problem: string) =>
     reporter?.warn(
-      `Cannot read an object in ${repository.url}: ${problem}. Copy \`recipients\`, \`identity\` and the ` +
-        'identity file from a machine that can read it. `vlog-dr backups verify` shows which objects are ' +
-        'readable. If no copy of the identity is left, see "A key was lost" in docs/reference/repository.md.',
+      `Cannot read an object in ${repository.url}: ${problem}. ${problem === DAMAGED ? FIND_DAMAGE : COPY_IDENTITY}`,
     );
   if (recipients === undefined && identity === undefined)
     return new EncryptedRepository(repository, undefined, tell);

@@ -54,7 +54,7 @@ async function checkArchive(archive: RecordArchive, now: number): Promise<Doctor
   const range = newest
     ? `restorable from ${momentText(newest.from)} to ${momentText(newest.until)}`
     : 'no moment is restorable';
-  const detail = `${range}, checked at ${momentText(now)}`;
+  const detail = `${range}, judging by a listing at ${momentText(now)}`;
   const [problem] = report.problems;
   if (problem === undefined) return [{ check, state: newest ? 'ok' : 'warning', detail }];
   const advice = 'Run `vlog-dr backup --data` to replace the objects that the cluster can still supply.';
@@ -118,7 +118,7 @@ async function checkRestorePoint(connection: AnyConnection, now: number): Promis
     const made = `${point.name ?? point.id} from ${momentText(point.at)}`;
     const [problem] = problems;
     return problem === undefined
-      ? passed(check, `${made} could be restored today, checked at ${momentText(now)}`)
+      ? passed(check, `${made} could be restored today, judging by a listing at ${momentText(now)}`)
       : failed(check, `${made} cannot be restored: ${problem}`);
   } catch (error) {
     if (!isFailure(error)) throw error;

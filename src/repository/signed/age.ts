@@ -55,6 +55,8 @@ async function createDecrypter(identities: readonly AgeIdentity[]): Promise<Decr
   return decrypter;
 }
 
+export const DAMAGED = 'it cannot be decrypted, because it was modified or damaged';
+
 export function ageKeys(recipients: readonly string[], identities: readonly AgeIdentity[]): AgeKeys {
   let decrypter: Decrypter | undefined;
   return {
@@ -69,7 +71,7 @@ export function ageKeys(recipients: readonly string[], identities: readonly AgeI
         const isForOthers = error instanceof Error && error.message.startsWith('no identity matched');
         return isForOthers
           ? "it is not encrypted for this machine's identity (`repository.keys.identity`)"
-          : 'it cannot be decrypted, because it was modified or damaged';
+          : DAMAGED;
       }
     },
   };

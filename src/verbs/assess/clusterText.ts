@@ -125,7 +125,7 @@ function pointText({ restorePoint }: Assessment): string[] {
   const state =
     checkedAt === undefined
       ? 'it needs copies of the volumes, which were not checked'
-      : `all logs can be restored to it, checked at ${momentText(checkedAt)}`;
+      : `all its objects were listed at ${momentText(checkedAt)}, but not read`;
   return folded(`${title}; ${state}`, 'Point       OK    ');
 }
 
@@ -148,7 +148,7 @@ function archiveText({ archive, findings }: Assessment): string[] {
   const more = archive.restorable.length > 1 ? `, and ${archive.restorable.length - 1} earlier ranges` : '';
   const older =
     archive.olderCheckedAt === undefined ? '' : ` (older objects at ${momentText(archive.olderCheckedAt)})`;
-  const checked = `, checked at ${momentText(archive.checkedAt)}${older}`;
+  const checked = `, judging by a listing at ${momentText(archive.checkedAt)}${older}`;
   return folded(`${range}${more}${checked}`, `Archive     ${isOk ? 'OK  ' : 'WARN'}  `);
 }
 

@@ -74,11 +74,18 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
     [own, ...sources].every((one) => [...one.logs, one.archive].every((part) => !part?.problems.length));
   const describe = (result: Pick<BackupsVerifyResult, 'logs' | 'archive'>): string =>
     [
-      verdictText(app, { ...own, logs: result.logs }, options),
+      result !== own && result.logs.length === 0
+        ? 'The repository holds no snapshot of this cluster.'
+        : verdictText(app, { ...own, logs: result.logs }, options),
       ...(result.archive ? archiveText(result.archive, result === own ? 'current' : 'replaced') : []),
     ].join('\n');
+  const depth =
+    archive === undefined && own.archive && 'The entries were listed, not read. --data reads them.';
   app.out.result({ ...own, ok, ...(sources.length > 0 && { sources }) }, () =>
-    sourcesText({ clusterId: connection.cluster.clusterId, text: describe(own) }, sources, describe),
+    listOf(
+      sourcesText({ clusterId: connection.cluster.clusterId, text: describe(own) }, sources, describe),
+      depth,
+    ).join('\n'),
   );
   return ok ? EXIT.done : EXIT.attention;
 };
@@ -114,7 +121,8 @@ function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'ba
     (log) => log.register !== 'unknown' && log.problems.some(({ kind }) => kind === 'data'),
   );
   const upload =
-    'Run `vlog-dr backup --data` to upload these entries again, if the LogServers still have them.';
+    'Run `vlog-dr backup --data` to upload these entries again, if the LogServers still have them. ' +
+    'If a problem remains, put its object back from an earlier version or a replica of the bucket.';
   return listOf(...verdicts, ...truncateLines(problems), needed ? next : isDamaged && upload).join('\n');
 }
 

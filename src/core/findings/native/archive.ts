@@ -21,9 +21,10 @@ export interface ArchiveState {
   readonly batched: readonly (Span & { readonly logletId: LogletId })[];
 }
 
-/** A broken cluster yields no moments, so the archive is reported only if none of the `others` is critical. */
+/** A broken cluster yields no moments, so the archive's lag is reported only if none of the `others` is critical. */
 export function findArchiveProblems(state: ArchiveState | undefined, others: readonly Finding[]): Finding[] {
-  if (state?.report === undefined || others.some((one) => severityOf(one) === 'critical')) return [];
+  if (state?.report === undefined) return [];
+  const isBroken = others.some((one) => severityOf(one) === 'critical');
   const { problems, restorable, lagSeconds } = state.report;
   const [[first], range] = [problems, restorable.at(-1)];
   const found: Finding[] = [];
@@ -35,7 +36,7 @@ export function findArchiveProblems(state: ArchiveState | undefined, others: rea
         `No archived moment${range ? ` after ${momentText(range.until)}` : ''} can be restored. ` +
         'The follower uploads the entries again if the LogServers still have them.',
     });
-  if (state.isFollowed && lagSeconds * 1_000 > MAX_LAG_MS)
+  if (!isBroken && state.isFollowed && lagSeconds * 1_000 > MAX_LAG_MS)
     found.push({
       code: 'ARCHIVE_BEHIND',
       message:

@@ -89,7 +89,7 @@ test('without a follower, assess and doctor notice lost entries, and their advic
   expect(logs[0]?.data?.upTo ?? '0').toBe('0');
   expect(restorePoint?.problems).toEqual([expect.stringContaining(key)]);
   expect(next).toMatchObject({ command: expect.stringContaining('restore-point create') });
-  expect((await sandbox.must(3, 'assess')).stdout).not.toContain('can be restored to it');
+  expect((await sandbox.must(3, 'assess')).stdout).toMatch(/^Point +WARN/m);
   expect((await sandbox.must(3, 'doctor')).stdout).toMatch(/FAILED +Newest restore point/);
   await sandbox.must(0, 'restore-point', 'create');
   await assess(0);
