@@ -141,11 +141,11 @@ export async function admit(cluster: Cluster, server: ServerId): Promise<void> {
   if (plan.decision === 'apply') await applyAdmit({ ...toRun(cluster), plan });
 }
 
-export async function repair(cluster: Cluster): Promise<void> {
+export async function repair(cluster: Cluster, replace: readonly ServerId[] = []): Promise<void> {
   const plan = planRepair({
     cluster: identify(cluster),
     observed: await observeCluster(cluster),
-    replace: [],
+    replace,
   });
   if (plan.decision === 'apply') await applyRepair({ ...toRun(cluster), plan });
 }

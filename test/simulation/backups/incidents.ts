@@ -114,7 +114,7 @@ async function moveTo(history: History, site: Site): Promise<void> {
   history.record.trims = [];
 }
 
-const loseAllAndRestoreInPlace: Incident = async (history) => {
+export const loseAllAndRestoreInPlace: Incident = async (history) => {
   const { world, site } = history;
   if (history.backup === undefined) return await loseAllAndRestorePoint(history);
   if (world.rng.chance(0.6)) await failOver(history);

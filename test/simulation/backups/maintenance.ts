@@ -1,4 +1,4 @@
-import { MAX_POSITION, serverId } from '../../../src/core/ids.ts';
+import { MAX_POSITION, type ServerId, serverId } from '../../../src/core/ids.ts';
 import { judge } from '../../../src/engines/native/observe/clusterState.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { planned } from '../../support/recovery.ts';
@@ -10,7 +10,7 @@ import { outside, readAll, withoutTrimmed } from './record.ts';
 import { takeBackup } from './routine.ts';
 
 /** The old repository is deleted. Restored entries survive that only if a repair has copied them to servers. */
-const changeRepository: Incident = async (history) => {
+export const changeRepository: Incident = async (history) => {
   const { world, site } = history;
   const isRepaired = world.rng.chance(0.5);
   if (isRepaired) {
@@ -29,16 +29,19 @@ const changeRepository: Incident = async (history) => {
 };
 
 /** Kills a repair after it has made its copies, and before it records them in the chain. */
-async function interruptRepair({ world, site }: History): Promise<void> {
+export async function interruptRepair(
+  { world, site }: History,
+  replace: readonly ServerId[] = [],
+): Promise<void> {
   const process = world.process('repair');
   process.beforeCall = (what) => {
     if (what.startsWith('compareAndSet')) process.kill();
   };
-  await process.whileAlive(repair(site.open(process)));
+  await process.whileAlive(repair(site.open(process), replace));
 }
 
 /** Lists the acknowledged entries that `assess` reports as safe. */
-async function listSafe({ site, record }: History) {
+export async function listSafe({ site, record }: History) {
   const safe = (await judge(site.open())).state.logs.flatMap(({ logId, rebuilt }) =>
     rebuilt.loss.safe.map(({ from, to = MAX_POSITION }) => ({ logId, from, to })),
   );

@@ -10,6 +10,7 @@ import { MAINTENANCE } from './maintenance.ts';
 import { checkLatest, type History, restoreCluster, restoreInPlace } from './oracle.ts';
 import { Replicas } from './replicas.ts';
 import { appendToAll, runRoutine, takeBackup, takePoint } from './routine.ts';
+import { findSequence } from './sequences.ts';
 import { Site } from './site.ts';
 import { runAppendFirst } from './sites/appendFirst.ts';
 import { runSites } from './sites/run.ts';
@@ -80,6 +81,13 @@ async function live(world: BackupWorld): Promise<void> {
   if (world.hasTroubledLog) return await runTroubledRound(history);
   // A third log is created while the followers run.
   await site.createLogs(world.logIds.slice(0, 2));
+  const sequence = findSequence(world.seed);
+  if (sequence !== undefined) {
+    await appendToAll(history);
+    world.hasHadIncident = true;
+    await sequence(history);
+    return await finish(history);
+  }
   const rounds = rng.pick(world.isFollowed ? [1, 1, 1, 1, 2, 3] : [1, 1, 1, 2, 4]);
   for (let round = 1; round <= rounds; round += 1) {
     await appendToAll(history);

@@ -44,11 +44,11 @@ export class BackupWorld {
   readonly outcomes: Record<string, number> = {};
   hasLostDisks = false;
   hasHadIncident = false;
-  readonly #seed: number;
+  readonly seed: number;
   #processes = 0;
 
   constructor(seed: number, told: boolean, { hasSeveralSites = false, isAged = false } = {}) {
-    this.#seed = seed;
+    this.seed = seed;
     this.scheduler = new Scheduler(new Rng(seed, 'order'));
     this.story = new Story(this.scheduler, told);
     this.network = new Network(this.scheduler, new Rng(seed, 'network'), this.story);
@@ -93,7 +93,7 @@ export class BackupWorld {
 
   process(name: string): SimProcess {
     this.#processes += 1;
-    return new SimProcess(`${name}.${this.#processes}`, this.scheduler, this.#seed);
+    return new SimProcess(`${name}.${this.#processes}`, this.scheduler, this.seed);
   }
 
   sleep(ms: number): Promise<void> {

@@ -23,11 +23,15 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     'if (possible.length > 1) throw',
     'if (false) throw',
   ),
-  mutation(
-    'the upload of restored entries counts as new work',
-    'largest(entries, sumEnds(this.#origins.get(clusterId)?.logs ?? []))',
-    'entries',
-  ),
+  {
+    name: 'sites: the upload of restored entries counts as new work',
+    profiles: ['sites'],
+    edits: [
+      { code: 'largest(entries, sumEnds(this.#origins.get(clusterId)?.logs ?? []))', instead: 'entries' },
+      // A cluster uploads its restored entries only if it could not inherit them.
+      { code: 'first?.index === 0 && log.segments.length > 0', instead: 'false' },
+    ],
+  },
   mutation(
     'a rehearsal prunes the clusters before production',
     'else if (contender !== undefined)',

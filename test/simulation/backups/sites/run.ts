@@ -25,7 +25,9 @@ export async function runSites(world: BackupWorld): Promise<void> {
   const production = new Deployment(site);
   const estate: Estate = { world, bucket, production, former: [], marks: [], isContested: false };
   await work(estate);
-  const events = Array.from({ length: world.rng.between(1, 3) }, () => world.rng.pick(EVENTS));
+  const events =
+    SEQUENCES[world.seed % 20] ??
+    Array.from({ length: world.rng.between(1, 3) }, () => world.rng.pick(EVENTS));
   for (const event of [...events, loseProduction]) {
     if (world.violations.length > 0) break;
     world.story.tell(() => `== ${event.name}`);
@@ -231,6 +233,29 @@ const expire: Event = async (estate) => {
   await work(estate);
   await pruneSources(estate.production);
   estate.marks = estate.marks.filter(({ deployment }) => deployment === estate.production);
+};
+
+/** A restored cluster is replaced before its first moment. Its follower then records one, without any new entry. */
+const moveTwice: Event = async (estate) => {
+  const { world, production: first } = estate;
+  first.destroy();
+  await world.sleep(100);
+  const second = await restore(estate, first.site, {});
+  if (world.violations.length > 0) return;
+  if (second.isUnrecorded) return await takeOver(estate, second);
+  estate.former.push(first);
+  estate.production = second;
+  await takeOver(estate, await restore(estate, second.site, {}));
+  await second.archive();
+  second.destroy();
+  await world.sleep(100);
+  await work(estate);
+};
+
+/** Independent draws rarely reach these histories, so some seeds consist of one. */
+const SEQUENCES: Readonly<Record<number, readonly Event[]>> = {
+  13: [loseProduction, rehearseWithoutSayingSo],
+  19: [moveTwice],
 };
 
 const EVENTS: readonly Event[] = [
