@@ -31,6 +31,8 @@ export class BackupWorld {
   readonly isAged: boolean;
   /** Whether `append-first` starts from an archive with a damaged merged object. */
   readonly hasRottenMerge: boolean;
+  /** Whether two followers run, and several times are restored after each of several damages. */
+  readonly hasRivalMoments: boolean;
   /** How long merged objects are kept. */
   readonly graceMs = 1_500;
   readonly periodMs: number;
@@ -55,6 +57,7 @@ export class BackupWorld {
     this.rng = new Rng(seed, 'backups');
     this.isFollowed = seed % 3 === 0;
     this.hasRottenMerge = seed % 7 === 0;
+    this.hasRivalMoments = seed % 120 === 21;
     this.abandonsLogs = seed % 24 === 0;
     const logs = this.rng.pick(this.isFollowed ? [1, 2, 2, 2, 3] : [1, 1, 1, 1, 2]);
     this.logIds = ['log1', 'log2', 'log3'].slice(0, logs).map(logId);

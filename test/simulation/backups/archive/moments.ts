@@ -146,7 +146,7 @@ export async function restoreAfterDamage(history: History, moments: readonly Mom
     );
   const times = await listRestorable(site, bucket, moments);
   // Listed ranges bridge short interruptions, so an earlier moment may replace a lost one.
-  for (const to of world.rng.some(times.slice(-3), 1))
+  for (const to of world.rng.some(times.slice(-3), world.hasRivalMoments ? 3 : 1))
     await restoreMoment(history, bucket.copy(), { to, promisedAt: 0 });
   if (times.length < moments.length) await restoreMoment(history, bucket, { to: 'latest' });
 }

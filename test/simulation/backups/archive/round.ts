@@ -34,7 +34,10 @@ export async function runFollowedRound(history: History): Promise<void> {
     await acceptLosses(history);
   }
   site.bucket.uploadMs = rng.pick([0, 0, 100, 800]);
-  const followers = Array.from({ length: rng.pick([1, 1, 2]) }, () => new SimFollower(history));
+  const followers = Array.from(
+    { length: world.hasRivalMoments ? 2 : rng.pick([1, 1, 2]) },
+    () => new SimFollower(history),
+  );
   const first = rng.chance(0.8) ? await awaitMoment(history, followers) : undefined;
   const since = world.scheduler.now;
   await runTraffic(history, followers);
@@ -56,6 +59,8 @@ export async function runFollowedRound(history: History): Promise<void> {
   if (first !== undefined) checkRetention(history, moments, since);
   await checkLag(history, followers);
   if (world.violations.length > 0) return;
+  if (world.hasRivalMoments && moments.length > 0)
+    for (let count = 0; count < 4; count += 1) await restoreAfterDamage(history, moments);
   await (moments.length > 0 && rng.chance(0.3) ? restoreAfterDamage : restoreMoments)(history, moments);
   const reported = followers.flatMap(({ entries }) => (entries.hasMoment ? entries.status.momentAt : []));
   await restoreLatest(history, [...reported, ...moments.map(({ at }) => at)]);
