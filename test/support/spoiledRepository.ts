@@ -89,13 +89,16 @@ export async function awaitRepair(
   follower: DataFollowerProcess,
   accidents: readonly string[],
 ): Promise<void> {
+  const checksBefore = await follower.metric('verify_checks_total');
   await eventually('the repair', async () => {
     const alarms = countAlarms(follower);
     if ((await follower.metric('backed_up')) !== 1) return false;
     await awaitCheck(follower);
     return countAlarms(follower) === alarms && (await follower.metric('backed_up')) === 1;
-  }).catch((cause) => {
-    throw new Error(`no repair after ${accidents}: ${JSON.stringify(follower.seen('alarm'))}`, { cause });
+  }).catch(async (cause) => {
+    const checks = (await follower.metric('verify_checks_total')) - checksBefore;
+    const events = JSON.stringify(['alarm', 'base', 'restorePoint'].flatMap((name) => follower.seen(name)));
+    throw new Error(`no repair in ${checks} checks after ${accidents}: ${events}`, { cause });
   });
 }
 

@@ -10,7 +10,11 @@ import { upWithSnapshots } from '../../../support/restate/newNodes.ts';
 import { awaitRepair, CHECK_EVERYTHING, playRound, Spoiler } from '../../../support/spoiledRepository.ts';
 
 /** Follows a busy cluster into a signed and encrypted repository, and prunes after every restore point. */
-async function followWhilePruning(cli: CliSandbox, pointFlags: readonly string[]): Promise<void> {
+async function followWhilePruning(
+  cli: CliSandbox,
+  pointFlags: readonly string[],
+  stopLoad = async () => {},
+): Promise<void> {
   const [{ key, pem }, { identity, recipient }] = [PrivateKey.generate(), await newIdentity()];
   await writeFile(cli.file('key.pem'), pem, { mode: 0o600 });
   await writeFile(cli.file('identity'), identity, { mode: 0o600 });
@@ -25,6 +29,7 @@ async function followWhilePruning(cli: CliSandbox, pointFlags: readonly string[]
   expect(pruning.seen('restorePoint').flatMap(({ deleted }) => deleted)).not.toEqual([]);
   expect(pruning.seen('alarm').filter(({ kind }) => /damaged|verify/i.test(kind))).toEqual([]);
   expect(await pruning.metric('lost_objects_total')).toBe(0);
+  await stopLoad();
   await pruning.stop();
 
   const follower = new DataFollowerProcess(config, ...CHECK_EVERYTHING, '--restore-points', '1d');
@@ -67,6 +72,7 @@ test.runIf(needs('s3'))(
       vi.unstubAllEnvs();
     });
     sandbox.startLoad();
-    await followWhilePruning(sandbox.cli, []);
+    // Each check reads the whole archive, so under an endless load it would take ever longer.
+    await followWhilePruning(sandbox.cli, [], () => sandbox.stopLoad());
   },
 );

@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
+import { logletName } from '../../../../src/core/restate/logs/loglets.ts';
 import { eventually, isDone, RestateSandbox } from '../../../support/restate.ts';
 
 test('`repair` copies the records that `verify` finds on one node only', async () => {
@@ -22,8 +23,22 @@ test('`repair` copies the records that `verify` finds on one node only', async (
   expect(await verify()).toContainEqual(
     expect.objectContaining({ kind: 'too few copies', next: 'vlog-dr repair' }),
   );
-  expect(await cli.json(0, 'repair', '--apply', '--yes')).toMatchObject({ applied: true, unresolved: [] });
-  expect(await verify()).toEqual([]);
-  expect(await cli.json(0, 'repair')).toMatchObject({ decision: 'nothing to do' });
+  // A loglet from before the third node joined has no other node to take a copy. It may or may not have records.
+  const narrow = [...(await sandbox.chains()).logs.values()].flatMap(([first]) =>
+    first.nodeset.length < 3 ? logletName(first.logletId) : [],
+  );
+  const uncopyable = (await verify()).filter(({ logletId }) => narrow.includes(logletId));
+  const { applied, unresolved } = await cli.json(
+    uncopyable.length === 0 ? 0 : 3,
+    'repair',
+    '--apply',
+    '--yes',
+  );
+  expect(applied).toBe(true);
+  expect(unresolved).toHaveLength(new Set(uncopyable.map(({ logletId }) => logletId)).size);
+  expect(await verify()).toEqual(uncopyable);
+  expect(JSON.parse((await cli.run(['repair', '--json'])).stdout)).toMatchObject({
+    decision: 'nothing to do',
+  });
   await sandbox.check();
 });
