@@ -9,7 +9,7 @@ import { KnownDamage } from '../../checks/knownDamage.ts';
 import type { Repository } from '../../repository.ts';
 import type { NativePoint } from '../../restorePoint.ts';
 import { documentRefs, newestFirst } from '../snapshots/read.ts';
-import { dataPrefix, objectKey } from './format.ts';
+import { dataPrefix, objectKey, objectsPrefix, SET_ASIDE } from './format.ts';
 import { LogArchive } from './logArchive.ts';
 
 type PointLog = NativePoint['logs'][number];
@@ -82,12 +82,17 @@ async function replaceSpans(
   return [...kept, ...replaced].sort((a, b) => ascending(a.from, b.from));
 }
 
-/** Whether a chain snapshot shows that the loglet cannot have had two different entries at one position. */
+/**
+ * Whether a chain snapshot shows that the loglet is of a kind that never assigns a position twice. Even such a loglet
+ * does so if its sequencer's memory is rolled back, so a loglet with dismissed objects does not count.
+ */
 export async function hasFixedEntries(
   archive: LogArchive,
   logId: LogId,
   logletId: LogletId,
 ): Promise<boolean> {
+  for await (const key of archive.repository.list(objectsPrefix(archive.clusterId, logId, logletId)))
+    if (key.endsWith(SET_ASIDE)) return false;
   for await (const item of newestFirst(archive, await documentRefs(archive, logId))) {
     const segment = 'document' in item ? findSegment(item.document.chain, logletId) : undefined;
     // An archived segment does not say what kind its loglet was.
