@@ -67,7 +67,7 @@ test('the recovery lists the callers that have forgotten a call, and killing the
 });
 
 // The advice to kill a caller is justified only while Restate behaves like this.
-test('Restate stops a partition at the result of a forgotten call', async () => {
+test('Restate stops a partition at the result of a forgotten call, and assess names that cause', async () => {
   const { sandbox, blocker } = await rollBackCallers();
   await sandbox.bank.kill([blocker]);
   await eventually(
@@ -75,4 +75,11 @@ test('Restate stops a partition at the result of a forgotten call', async () => 
     async () => (await sandbox.said(/no corresponding command/)).length > 1,
   );
   expect(await sandbox.cluster.answers(ROLLED_BACK)).toMatchObject({ state: 'no' });
+
+  // The operator recognises this cause by the words that the finding quotes from the node's log.
+  const { findings } = await sandbox.cli.json(3, 'assess');
+  const { message } = findings.find(({ code }) => code === 'PARTITION_UNDER_REPLICATED');
+  const quoted = message.match(/If that log says "(.+)", .* restore the cluster/)?.[1];
+  expect(quoted).toBeDefined();
+  expect(await sandbox.said(new RegExp(quoted))).not.toEqual([]);
 });

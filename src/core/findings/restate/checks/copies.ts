@@ -4,7 +4,7 @@ import { copiesIn, listGivenUp, mostCopies } from '../../../restate/logs/endLog.
 import { isLeaderKnown } from '../../../restate/rebuild/rebuildPartitions.ts';
 import type { SetEvidence } from '../../../restate/rebuild/setEvidence.ts';
 import { type Chains, formatReplication, nodeName } from '../../../restate/values.ts';
-import { inflect, listed, plural } from '../../../text.ts';
+import { inflect, listed, listOf, plural } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { PartitionCopies, RestateState } from '../clusterState.ts';
 import { listAhead, reportAhead } from './aheadOfLog.ts';
@@ -287,10 +287,15 @@ function explainShortfall(
         'The command takes a new one.',
       next: REPAIR,
     };
+  // A record that Restate cannot apply stops every replica, and only the nodes' own logs show that cause.
   return {
-    message:
+    message: listOf(
       `${state}. The cause is unknown: read the log of restate-server on ${name}. Unless it is still ` +
-      "downloading a snapshot, run the command, which rebuilds that node's partition store.",
+        "downloading a snapshot, run the command, which rebuilds that node's partition store.",
+      working === 0 &&
+        'If that log says "no corresponding command in the journal", a new store would stop at the same record. ' +
+          'In that case, restore the cluster to an earlier moment instead.',
+    ).join(' '),
     next: reset,
   };
 }
