@@ -2,6 +2,7 @@ import { refusal } from '../../../core/errors.ts';
 import type { ServerAnswer } from '../../../core/evidence.ts';
 import { FIRST_GENERATION } from '../../../core/generation.ts';
 import type { ClusterId, ServerId, StoreId } from '../../../core/ids.ts';
+import { isEnsemble } from '../../../core/logletKinds.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
 import { isUnfinished } from '../../../core/restoreState.ts';
 import { askAll, askStatus, describeReplies, valuesIn } from '../../../log/askAll.ts';
@@ -76,14 +77,26 @@ export async function admitStores(
   stores: readonly { readonly server: ServerId; readonly storeId: StoreId }[],
 ): Promise<void> {
   for (const { server: id, storeId } of stores) {
-    const replies = await askAll(logServers, [id], (server) =>
-      admitTo(server, { clusterId, generation: FIRST_GENERATION, storeId }),
+    const replies = await askAll(logServers, [id], async (server) =>
+      admitTo(server, {
+        clusterId,
+        generation: FIRST_GENERATION,
+        storeId: (await findMovedStore(server, clusterId)) ?? storeId,
+      }),
     );
     if (valuesIn(replies).length > 0) continue;
     throw refusal(replies[0]?.kind === 'no' ? 'E_PLAN_OUT_OF_DATE' : 'E_UNREACHABLE', {
       message: `${id} was not admitted: ${describeReplies(replies)}.`,
     });
   }
+}
+
+/** The default path of an ensemble contains the cluster's id, so a new id leads to another, empty store than the planned one. */
+async function findMovedStore(server: LogServer, clusterId: ClusterId): Promise<StoreId | undefined> {
+  const status = await server.status();
+  return isEnsemble(status) && status.clusterId === clusterId && status.pledged === 0
+    ? status.storeId
+    : undefined;
 }
 
 /** The id is sent only to a store that has another one, because servers of earlier releases reject the field. */

@@ -1,5 +1,5 @@
 import { writeFile } from 'node:fs/promises';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { CliSandbox } from '../../../../support/cli.ts';
 import { describeWith } from '../../../../support/programs.ts';
@@ -106,5 +106,28 @@ describeWith('zookeeper', 'a log on a real ensemble', () => {
     await apply('retire', 'zk');
     await sandbox.must(0, 'sandbox', 'kill', 'zk1', 'zk2', 'zk3');
     expect((await sandbox.here(0, ['log', 'read', '1'])).trim().split('\n')).toHaveLength(10);
+  });
+});
+
+describeWith('zookeeper', 'a cluster with an ensemble', () => {
+  test('is restored after a total loss, although the new cluster id moves the store to another znode', async () => {
+    const sandbox = await CliSandbox.up('--zookeeper', '--servers', '3', '--repo', 'file:///REPO');
+    onTestFinished(() => sandbox.down());
+    const apply = (...args: string[]) => sandbox.must(0, ...args, '--apply', '--yes');
+    await apply('reconfigure', '1', '--kind', 'zookeeper');
+    await sandbox.must(0, 'sandbox', 'load', '--entries', '20');
+    await sandbox.must(0, 'restore-point', 'create');
+    const servers = ['s1', 's2', 's3', 'zk1', 'zk2', 'zk3'];
+    await sandbox.must(0, 'sandbox', 'wipe', ...servers);
+    await sandbox.must(0, 'sandbox', 'lose-metastore');
+    await sandbox.must(0, 'sandbox', 'start', ...servers);
+
+    await apply('restore', '--to', 'latest');
+    await apply('reconfigure', '1', '--kind', 'zookeeper');
+    await sandbox.must(0, 'sandbox', 'load', '--entries', '20');
+    expect(await sandbox.json(0, 'verify', '--acked', sandbox.file('acked.jsonl'))).toMatchObject({
+      checked: 40,
+      lost: [],
+    });
   });
 });
