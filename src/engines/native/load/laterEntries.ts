@@ -1,8 +1,9 @@
 import { positionsIn, within, without } from '../../../core/archive.ts';
-import { findSegment } from '../../../core/chain.ts';
+import { type Chain, findSegment } from '../../../core/chain.ts';
 import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
-import { ascending, largest } from '../../../core/compare.ts';
+import { ascending, largest, smallest } from '../../../core/compare.ts';
 import { attempt, isPortError, usageError } from '../../../core/errors.ts';
+import { compareMoments } from '../../../core/generation.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import type { Holding } from '../../../core/reconstruct/holdings.ts';
 import { describeRestoreAs } from '../../../core/restorePoint.ts';
@@ -10,7 +11,7 @@ import { exportLaterCommand } from '../../../core/restoreState.ts';
 import { readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
-import { type Origin, readOrigin } from '../../../repository/native/origins.ts';
+import { type Origin, type OriginLog, readOrigin, toOriginLog } from '../../../repository/native/origins.ts';
 import { documentRefs, findLastSnapshot } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { Cluster } from '../cluster.ts';
@@ -19,19 +20,39 @@ import { displacedLines, toHolding } from '../observe/displacedEntries.ts';
 import type { ExportSummary } from '../observe/heldEntries.ts';
 import { mapLimit, type PointState } from '../observe/observePoint.ts';
 
-/** Lists a log's backed-up entries from the end of a cut on, in the order of their positions. */
-async function listEntriesAfter(archive: LogArchive, logId: LogId, end: Position): Promise<Difference[]> {
+type CutLog = Omit<OriginLog, 'logId'>;
+
+/** The cut of a log that was created after it. */
+const EMPTY_CUT: CutLog = { end: 0n };
+
+function isInCut({ loglets }: CutLog, logletId: LogletId): boolean {
+  return loglets?.some((one) => one.logletId === logletId) ?? true;
+}
+
+/**
+ * Finds where a loglet's entries after a cut begin. That is normally the end of the cut. If the servers were rolled
+ * back after the cut, a later loglet has assigned some of the cut's positions again.
+ */
+function findFirstAfter(cut: CutLog, logletId: LogletId, chain: Chain | undefined): Position {
+  if (chain === undefined || cut.chain === undefined || compareMoments(chain, cut.chain) <= 0) return cut.end;
+  const segment = isInCut(cut, logletId) ? undefined : findSegment(chain, logletId);
+  return segment === undefined ? cut.end : smallest(cut.end, largest(segment.start, chain.trimPoint));
+}
+
+/** Lists the backed-up entries that a log got after a cut, in the order of their positions. */
+async function listEntriesAfter(archive: LogArchive, logId: LogId, cut: CutLog): Promise<Difference[]> {
   const loglets = new Set<LogletId>();
   for await (const named of archive.names(logId))
-    if (named.kind === 'object' && named.object.to > end) loglets.add(named.logletId);
+    if (named.kind === 'object' && (named.object.to > cut.end || !isInCut(cut, named.logletId)))
+      loglets.add(named.logletId);
   if (loglets.size === 0) return [];
-  const snapshot = await findLastSnapshot(archive, await documentRefs(archive, logId));
+  const { chain } = (await findLastSnapshot(archive, await documentRefs(archive, logId))) ?? {};
   const ranges: Difference[] = [];
   for (const logletId of loglets) {
     // Entries beyond the end of their segment were given up by an earlier recovery.
-    const { index = 0, end: to = MAX_POSITION } = (snapshot && findSegment(snapshot.chain, logletId)) ?? {};
+    const { index = 0, end: to = MAX_POSITION } = (chain && findSegment(chain, logletId)) ?? {};
     const objects = await archive.objects(logId, logletId);
-    for (const span of within({ from: end, to }, objects))
+    for (const span of within({ from: findFirstAfter(cut, logletId, chain), to }, objects))
       ranges.push({ ...span, logId, logletId, index, objects });
   }
   return ranges.sort((a, b) => ascending(a.from, b.from));
@@ -43,14 +64,14 @@ export async function countLaterEntries(
   { point, logs, knownLogs }: PointState,
 ): Promise<{ readonly logId: LogId; readonly entries: number }[]> {
   const archive = new LogArchive({ repository, clusterId: point.cluster.id });
-  const ends = new Map(knownLogs.map((logId) => [logId, 0n]));
-  for (const { log, heldTo } of logs) {
-    if (heldTo > log.end) ends.set(log.logId, log.end);
-    else ends.delete(log.logId);
+  const cuts = new Map(knownLogs.map((logId) => [logId, EMPTY_CUT]));
+  for (const { log, heldTo, isOverlapped } of logs) {
+    if (heldTo > log.end || isOverlapped) cuts.set(log.logId, toOriginLog(log));
+    else cuts.delete(log.logId);
   }
-  const counts = await mapLimit([...ends], async ([logId, end]) => ({
+  const counts = await mapLimit([...cuts], async ([logId, cut]) => ({
     logId,
-    entries: Number(positionsIn(await listEntriesAfter(archive, logId, end))),
+    entries: Number(positionsIn(await listEntriesAfter(archive, logId, cut))),
   }));
   return counts.filter(({ entries }) => entries > 0);
 }
@@ -75,16 +96,14 @@ async function adviseAfterExport(
   { clusterId, logs }: Origin,
   exported: LogId,
 ): Promise<NextCommand> {
-  const ends = new Map(logs.map(({ logId, end }) => [logId, end]));
-  const later = (await source.loglets()).filter(
-    ({ logId, to }) => logId > exported && to > (ends.get(logId) ?? 0n),
-  );
+  const cuts = new Map<LogId, CutLog>(logs.map((log) => [log.logId, log]));
+  const later = (await source.loglets()).filter(({ logId, logletId, to }) => {
+    const cut = cuts.get(logId) ?? EMPTY_CUT;
+    return logId > exported && (to > cut.end || !isInCut(cut, logletId));
+  });
   for (const logId of new Set(later.map((loglet) => loglet.logId).sort())) {
-    const entries = await listEntriesAfter(
-      await viewWithBatches(source, logId),
-      logId,
-      ends.get(logId) ?? 0n,
-    );
+    const view = await viewWithBatches(source, logId);
+    const entries = await listEntriesAfter(view, logId, cuts.get(logId) ?? EMPTY_CUT);
     if (entries.length > 0) return exportLaterCommand(clusterId, logId);
   }
   return nextCommand('verify');
@@ -103,8 +122,8 @@ export async function openLaterEntries(
       `--loglet is required, unless the cluster was restored with \`restore --to\`. ${describeRestoreAs(logId)}`,
     );
   const source = await viewWithBatches({ repository: archive.repository, clusterId: origin.source }, logId);
-  const end = origin.logs.find((log) => log.logId === logId)?.end;
-  const ranges = await listEntriesAfter(source, logId, end ?? 0n);
+  const cut = origin.logs.find((log) => log.logId === logId);
+  const ranges = await listEntriesAfter(source, logId, cut ?? EMPTY_CUT);
   const [first] = ranges;
   if (first === undefined) {
     // They may have been pruned since the restore.
@@ -113,7 +132,10 @@ export async function openLaterEntries(
       `The repository has no entries of log ${logId} after the restored moment. To export a loglet, pass --loglet. ${describeRestoreAs(logId)}`,
     );
   }
-  const whole = { from: end ?? first.from, to: ranges.map(({ to }) => to).reduce(largest) };
+  const whole = {
+    from: smallest(cut?.end ?? first.from, first.from),
+    to: ranges.map(({ to }) => to).reduce(largest),
+  };
   written.missing.push(...without(whole, ranges));
   async function* readLines(): AsyncGenerator<string> {
     for (const range of ranges) yield* displacedLines(source, range, written);

@@ -1,4 +1,4 @@
-import { coverageOf } from '../../../core/archive.ts';
+import { coverageOf, within } from '../../../core/archive.ts';
 import type { Chain } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
 import { isPortError } from '../../../core/errors.ts';
@@ -28,6 +28,8 @@ export interface HeldLog {
   readonly problems: readonly string[];
   /** The position after the last entry of the log in the repository. */
   readonly heldTo: Position;
+  /** Whether a loglet outside the point has entries at positions of the point, as after a rollback. */
+  readonly isOverlapped: boolean;
 }
 
 export interface PointState {
@@ -101,7 +103,8 @@ export async function readAllRegisters({
 export async function heldLog(archive: LogArchive, log: NativePoint['logs'][number]): Promise<HeldLog> {
   const { logId, segments, end } = log;
   const problems: string[] = [];
-  const there = objectsIn(await toArray(archive.names(logId)));
+  const stored = await toArray(archive.names(logId));
+  const there = objectsIn(stored);
   const names = new Set(there.map(({ sha256 }) => sha256));
   let objects = 0;
   let bytes = 0;
@@ -120,7 +123,10 @@ export async function heldLog(archive: LogArchive, log: NativePoint['logs'][numb
     }
   }
   const heldTo = there.map(({ to }) => to).reduce(largest, end);
-  return { log, objects, bytes, problems, heldTo };
+  const own = new Set(segments.map(({ logletId }) => logletId));
+  const others = objectsIn(stored.filter(({ logletId }) => !own.has(logletId)));
+  const isOverlapped = within({ from: log.from, to: end }, others).length > 0;
+  return { log, objects, bytes, problems, heldTo, isOverlapped };
 }
 
 /**
