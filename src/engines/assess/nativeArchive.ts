@@ -14,6 +14,7 @@ import {
 } from '../../repository/native/moments/check.ts';
 import { rankMoment } from '../../repository/native/moments/moment.ts';
 import { findArchivedMoment, newestFirst } from '../../repository/native/moments/moments.ts';
+import { mayLackOlderEntries } from '../../repository/native/moments/olderMoments.ts';
 import {
   type ArchiveLocation,
   listBatchedSpans,
@@ -66,10 +67,13 @@ async function observeMoments(archive: ArchiveLocation, now: number): Promise<Ar
   const common = { batched, isFollowed: !period.isStopped };
   const isListed = periods.some(({ id, batches }) => id === period.id && batches >= period.batches);
   if (isListed && (await checkNewestMoment(intact, periods)).length === 0) {
-    const restorable = joinRanges([
-      ...skipped.times,
-      ...newestFirst(periods).map(({ firstAt, lastAt }) => ({ from: firstAt, until: lastAt })),
-    ]);
+    const isDoubtful = await mayLackOlderEntries(intact, { periods, skipped });
+    const restorable = isDoubtful
+      ? ((await checkMoments(archive, intact))?.restorable ?? [])
+      : joinRanges([
+          ...skipped.times,
+          ...newestFirst(periods).map(({ firstAt, lastAt }) => ({ from: firstAt, until: lastAt })),
+        ]);
     const report = { histories: [], problems: [], restorable, ...times };
     return { ...common, report, newest: { at: period.lastAt, entries: period.rank[2] } };
   }

@@ -1,0 +1,60 @@
+import { type Span, without } from '../../../core/archive.ts';
+import type { LogId } from '../../../core/ids.ts';
+import { listData } from '../catalogue/listData.ts';
+import type { SkippedPeriods } from '../catalogue/listPeriodKeys.ts';
+import { allDataPrefix, logletOfKey } from '../data/format.ts';
+import { parseSummary } from './format.ts';
+import { type Moment, replayMoments } from './moment.ts';
+import { newestFirst } from './moments.ts';
+import { type ArchiveLocation, type Period, readBatch } from './periods.ts';
+import { groupStored, isCurrent, listHeldSpans } from './stored.ts';
+
+/**
+ * Older moments also need entries that have since been trimmed or dismissed, which the check of the newest moment
+ * does not cover. This tests with few requests whether such entries may be missing. Only `checkMoments` can tell
+ * which moments that affects.
+ */
+export async function mayLackOlderEntries(
+  location: ArchiveLocation,
+  { periods, skipped }: { readonly periods: readonly Period[]; readonly skipped: SkippedPeriods },
+): Promise<boolean> {
+  const byAge = newestFirst(periods);
+  const newest = await readMoment(location, byAge[0]);
+  if (newest === undefined) return true;
+  const layouts = [...newest.logs.values()].map(({ layout }) => layout);
+  const hasDismissed = layouts.some(({ segments }) =>
+    segments.some(({ setAside }) => setAside !== undefined),
+  );
+  if (hasDismissed) return true;
+  if (layouts.every(({ from }) => from === 0n)) return false;
+  const oldest = await readMoment(location, byAge.at(-1), 1);
+  if (oldest === undefined) return true;
+
+  const listing = await listData(location, allDataPrefix(location.clusterId));
+  const stored = groupStored(listing);
+  const isHeld = (span: SkippedPeriods['needs'][number]): boolean =>
+    isCurrent(span, stored) && without(span, listHeldSpans(stored.get(span.logletId))).length === 0;
+  if (!skipped.needs.every(isHeld)) return true;
+  // A loglet may have been created and trimmed between the two moments, so the loglets of a log are taken together.
+  const loglets = [...listing.skipped, ...listing.keys.flatMap((key) => logletOfKey(key) ?? [])];
+  const held = new Map<LogId, Span[]>();
+  for (const [logletId, logId] of new Map(loglets.map((one) => [one.logletId, one.logId]))) {
+    const loglet = stored.get(logletId);
+    if (loglet?.setAside === 0) held.set(logId, [...(held.get(logId) ?? []), ...listHeldSpans(loglet)]);
+  }
+  return layouts.some(({ logId, from: to }) => {
+    const from = oldest.logs.get(logId)?.layout.from ?? 0n;
+    return from < to && without({ from, to }, held.get(logId) ?? []).length > 0;
+  });
+}
+
+/** Replays the first `count` moments of a period's index, or of its first batch that has any. */
+async function readMoment(
+  { repository }: ArchiveLocation,
+  period: Period | undefined,
+  count?: number,
+): Promise<Moment | undefined> {
+  const key = period?.sources.find((one) => parseSummary(one)?.firstAt !== 0);
+  const read = key === undefined ? undefined : await readBatch(repository, key);
+  return read?.ok ? replayMoments(read.value.moments.slice(0, count)) : undefined;
+}
