@@ -3,7 +3,7 @@ import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { usageError } from '../../core/errors.ts';
+import { ignorePortError, usageError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { logId } from '../../core/ids.ts';
 import { type ClusterNode, EPOCH_PREFIX } from '../../core/restate/values.ts';
@@ -19,6 +19,7 @@ import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';
 import { decodeSet } from '../../engines/restate/format/decode.ts';
 import { type LocatedNode, verifyLog } from '../../engines/restate/observe/verifyLog.ts';
+import { assertNotRestoring } from '../../log/restoreState.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { App } from '../app.ts';
 import { nextAfterVerify, verifyText } from './text.ts';
@@ -47,6 +48,9 @@ async function verifyAll(app: App, options: Options<'verify'>): Promise<ExitCode
     connection.engine === 'restate'
       ? await verifyRestate({ ...connection, probe })
       : await verify(connection.cluster, { release, acceptLoss: losses.expand });
+  // The logs of an unfinished restore have no registers yet, so the check has not seen them.
+  if (result.ok && connection.engine !== 'restate')
+    await ignorePortError(() => assertNotRestoring(connection.cluster));
   app.out.result(result, () => verifyText(result), nextAfterVerify(result));
   return VERDICT_EXIT[result.verdict];
 }
