@@ -1,12 +1,16 @@
 import { describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { logletId } from '../../../src/core/ids.ts';
+import { backupData } from '../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../src/engines/native/backup/createPoint.ts';
 import { findPrunableData } from '../../../src/engines/native/backup/pruneData.ts';
+import { prepareDataBackup } from '../../../src/engines/native/backup/repairData.ts';
 import { openExport } from '../../../src/engines/native/observe/heldEntries.ts';
 import { heldLog } from '../../../src/engines/native/observe/observePoint.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
 import { verify } from '../../../src/engines/native/verify/verify.ts';
+import { reportDamage } from '../../../src/repository/checks/knownDamage.ts';
+import { objectKey } from '../../../src/repository/native/data/format.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { RestorePoints } from '../../../src/repository/restorePoints.ts';
 import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';
@@ -167,6 +171,21 @@ describe('a ZooKeeper loglet that has assigned backed-up positions again', () =>
     await append('new', 'heartbeat');
     expect(await backUp()).toMatchObject({ outcome: 'partly', upTo: 1n });
     expect((await verify(ops)).problems).toMatchObject([{ code: 'BACKUP_DIFFERS' }]);
+  });
+
+  test('is found by backup although the old object is known to be damaged', async () => {
+    const { ops, archive, last, append } = await rolledBack('zookeeper');
+    const [object] = await archive.objects(LOG, last.logletId);
+    const key = objectKey(archive.clusterId, LOG, last.logletId, object);
+    await archive.repository.put(key, Buffer.from('rot'));
+    await reportDamage(ops, archive, new Map([[key, 'It has rotted.']]));
+    await append('w', 'x', 'y', 'z');
+    const backUp = async () => (await backupData(await prepareDataBackup(ops), [LOG]))[0];
+
+    // Older moments name only positions, so they would be restored with the new entries.
+    expect(await backUp()).toMatchObject({ problem: { code: 'E_CONTRADICTION' }, sentObjects: 0 });
+    expect(await followAdvice(ops)).toEqual(['log export', 'log dismiss']);
+    expect(await backUp()).toMatchObject({ outcome: 'done', upTo: 7n });
   });
 
   test('gets no restore point until the dismissal, which leaves the older points intact', async () => {

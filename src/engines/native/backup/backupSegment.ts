@@ -6,7 +6,7 @@ import { MERGE_LIMITS, MergePlanner } from '../../../core/merging.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { DataObjectBuilder, entryBytes } from '../../../repository/native/data/dataObject.ts';
 import { mergeObjects } from '../../../repository/native/data/merge.ts';
-import { listLoglet } from '../../../repository/native/moments/stored.ts';
+import { listHidden, listLoglet } from '../../../repository/native/moments/stored.ts';
 import type { TaskPool } from '../../../system/concurrency.ts';
 import { readSpan, type Unread } from '../client/readSpan.ts';
 import type { DataBackup } from '../cluster.ts';
@@ -54,9 +54,7 @@ export async function backupSegment(work: SegmentWork): Promise<SegmentOutcome> 
   const { objects, pages } = await listLoglet(archive, { logId, logletId }, () => !mayReassignPositions);
   // Readers get an archived segment from the repository, so its objects are the log's own entries.
   const compared: Comparison =
-    segment.kind === 'archive'
-      ? { isComplete: true }
-      : await compareWithBackup(work, chain, { segment, objects, depth: 'held' });
+    segment.kind === 'archive' ? { isComplete: true } : await compare(work, objects);
   const refused = { index, wanted, unread: [], whole: false };
   if (compared.difference !== undefined) {
     const { from } = compared.difference;
@@ -93,6 +91,18 @@ export async function backupSegment(work: SegmentWork): Promise<SegmentOutcome> 
     await archive.putManifest(logId, { ...segment, end }, held);
   }
   return { index, wanted, missing, unread: missing.length > 0 ? unread : [], whole };
+}
+
+/**
+ * The name of a damaged object still has the digest of its entries. If the servers hold other entries, uploading them
+ * would change the older moments, which name only positions.
+ */
+async function compare(work: SegmentWork, objects: readonly DataObject[]): Promise<Comparison> {
+  const { archive, chain, segment } = work;
+  const damaged = await listHidden(archive, { logId: chain.logId, logletId: segment.logletId });
+  const ofDamaged = await compareWithBackup(work, chain, { segment, objects: damaged, depth: 'all' });
+  if (ofDamaged.difference !== undefined || ofDamaged.rolledBack !== undefined) return ofDamaged;
+  return await compareWithBackup(work, chain, { segment, objects, depth: 'held' });
 }
 
 /** Frequent backups leave many small objects. Only the newest are merged, because a follower merges a backlog. */

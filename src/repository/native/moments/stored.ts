@@ -40,6 +40,18 @@ export async function listLoglet(
   return groupStored(listing).get(logletId) ?? createEmpty();
 }
 
+/** Lists the objects that `listLoglet` omits only because this view of the repository hides them as damaged. */
+export async function listHidden(
+  { repository, clusterId }: ArchiveLocation,
+  { logId, logletId }: LogletRef,
+): Promise<DataObject[]> {
+  const prefix = objectsPrefix(clusterId, logId, logletId);
+  const hidden = (repository.hiddenKeys?.() ?? []).filter((key) => key.startsWith(prefix));
+  if (hidden.length === 0) return [];
+  const markers = (await toArray(repository.list(prefix))).filter((key) => key.endsWith(SET_ASIDE));
+  return groupStored({ keys: [...hidden, ...markers], skipped: [] }).get(logletId)?.objects ?? [];
+}
+
 /** Like `listLoglet`, for the objects that begin within a span. */
 export async function listStartingIn(
   { repository, clusterId }: ArchiveLocation,

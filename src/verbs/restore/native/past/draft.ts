@@ -10,7 +10,13 @@ import type { OpenCut } from '../../../../engines/native/load/cuts.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
-import { describeDamage, plannedLogSchema, plannedPointSchema, toPlannedPoint } from '../point/draft.ts';
+import {
+  describeDamage,
+  NO_REFILLED_POSITIONS,
+  plannedLogSchema,
+  plannedPointSchema,
+  toPlannedPoint,
+} from '../point/draft.ts';
 import type { Timing } from '../timing.ts';
 import { timingShape } from '../timing.ts';
 
@@ -69,7 +75,11 @@ export function draftRestoreAs(observed: PastObservation, acceptLoss: AcceptedLo
     ),
     needs,
     given,
-    assumptions: listOf(...unsignedAssumption(repository), findPointDoubt({ ...point, logs: [source] })),
+    assumptions: listOf(
+      ...unsignedAssumption(repository),
+      findPointDoubt({ ...point, logs: [source] }),
+      observed.isArchived && NO_REFILLED_POSITIONS,
+    ),
     repository: repository.url,
     point: toPlannedPoint(point, observed.isArchived),
     ...observed.timing,

@@ -204,6 +204,7 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
             NO_NEWER_DATA,
             ...unsignedAssumption(observed),
             findPointDoubt(point),
+            observed.isArchived && NO_REFILLED_POSITIONS,
             isLost &&
               unreachable.length > 0 &&
               `The disks of ${listed(unreachable)} are lost too. They could not be examined, and are left out.`,
@@ -291,6 +292,9 @@ const REPLACED_IS_UNUSED =
   'The restored cluster is a separate cluster, and does not get its later entries.';
 const NO_NEWER_DATA =
   'Data that applications keep outside the logs (snapshots, databases) is not newer than the restored moment.';
+/** A moment records only positions. A restore point has the digests of its objects. */
+export const NO_REFILLED_POSITIONS: string =
+  'No lost object of this moment was replaced with entries from servers that had been rolled back.';
 
 function plannedLog(observed: PointInput, held: HeldLog): RestorePointPlan['logs'][number] {
   const { log, objects, bytes, heldTo } = held;
