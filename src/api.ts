@@ -98,7 +98,8 @@ export interface Log {
    * unreachable servers may have more entries. An entry that has been returned disappears only if an operator
    * accepts its loss. A read that continues after such an entry throws `E_READER_DIVERGED`, whose
    * `context.position` is the first position that differs. On a host without access to the repository, a restored
-   * entry that no server has yet causes `E_REPOSITORY_UNAVAILABLE`, and the read can be retried.
+   * entry that no server has yet causes `E_REPOSITORY_UNAVAILABLE`, and the read can be retried. It can also be
+   * retried after `E_RESTORING`.
    */
   read(options?: ReadOptions): AsyncIterable<ReadEntry>;
   /**

@@ -140,10 +140,22 @@ export async function* readToEnd(ctx: LogContext, options: ReadOptions): Chunks<
  */
 export async function* readWhole(ctx: LogContext, options: ReadOptions): Chunks<void> {
   const unread = yield* readToEnd(ctx, options);
-  if (unread === undefined || unread.servers.length === 0) return;
+  if (unread === undefined) return;
+  if (unread.servers.length === 0) return await assertNotRestored(ctx, unread.from);
   throw refusal('E_UNREACHABLE', {
     message: unreadText(ctx.logId, unread),
     context: { logId: ctx.logId, position: String(unread.from), servers: unread.servers },
+  });
+}
+
+/** The entries of a restored loglet were all acknowledged, but are determined only once the log has continued. */
+async function assertNotRestored(ctx: LogContext, position: Position): Promise<void> {
+  const segment = segmentAt(await ctx.view.usable(), position);
+  const { copies = [] } = segment ? await storesOf(segment, ctx.logServers).states() : {};
+  if (!copies.some(({ state }) => position < (state.descriptor.restored?.end ?? 0n))) return;
+  throw refusal('E_RESTORING', {
+    message: `The restore of log ${ctx.logId} has not finished, so its entries cannot be read yet.`,
+    context: { logId: ctx.logId, position: String(position) },
   });
 }
 

@@ -9,6 +9,7 @@ import { clientPorts } from '../../../../src/engines/native/cluster.ts';
 import { listArchiveWindows } from '../../../../src/engines/native/load/cuts.ts';
 import { VirtualLog } from '../../../../src/log/client/virtualLog.ts';
 import { listRecords } from '../../../../src/repository/native/origins.ts';
+import { toArray } from '../../../../src/system/concurrency.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { observeAndPlanPoint } from '../../../../src/verbs/restore/native/point/observe.ts';
@@ -318,4 +319,18 @@ test('a log that automation has created again never takes the place of the lost 
   await expect(createNativePoint(site.open())).rejects.toMatchObject({ code: 'E_CONTRADICTION' });
   site.lose();
   expect(await site.restore()).toBe('ab');
+});
+
+test.each([
+  ['compareAndSet', 1],
+  ['activate', 0],
+])('a reader does not take a log for empty if its restore has stopped at %s %i', async (method, after) => {
+  const site = await RestoredSite.start();
+  await site.archive('a', 'b');
+  site.lose();
+  await site.killRestore('latest', method, { after });
+  const read = async () => (await toArray(site.log().reader().readWhole())).flat();
+  await expect(read()).rejects.toMatchObject({ code: 'E_RESTORING' });
+  await site.restore();
+  expect(await read()).toHaveLength(2);
 });
