@@ -26,7 +26,7 @@ async function createSite() {
   };
 }
 
-/** Starts two logs with an archive of three days. Log 2 is much larger, so its restore ends last. */
+/** Starts two logs with an archive of three days. Log 2 also has some large entries. */
 async function startProduction() {
   const { old, current } = await createSite();
   await old.run('sandbox up --servers 4 --logs 2 --repo file://DIR/repository');
@@ -75,8 +75,10 @@ async function loseEveryDisk(operator: Operator) {
   await operator.run(`sandbox start ${MEMBERS}`);
 }
 
+/** Kills a restore that has opened log 1, while it waits for the entries of log 2. */
 async function interruptRestore(old: Operator) {
-  expect(await old.killAtRecord('restore --to latest --apply --yes', 2, 'log 1: restore')).toBe(true);
+  const stall = { TEST_STALL_READS: '/data/2/objects/' };
+  expect(await old.killAtRecord('restore --to latest --apply --yes', 2, 'log 1: restore', stall)).toBe(true);
 }
 
 /** Finishes a restore with the command that `assess` prints. */

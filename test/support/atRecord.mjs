@@ -4,6 +4,7 @@
 //   - TEST_AT_RECORD is N.
 //   - If TEST_AT_RECORD_LIKE is set, only records that contain its text are counted.
 //   - If TEST_AT_RECORD_DO is `hold`, the run instead waits until the test writes to file descriptor 3.
+//   - If TEST_STALL_READS is set, a run never finishes reading a file whose path contains its text.
 import fs from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
@@ -11,12 +12,18 @@ import net from 'node:net';
 const at = Number(process.env.TEST_AT_RECORD);
 const isHeld = process.env.TEST_AT_RECORD_DO === 'hold';
 const like = process.env.TEST_AT_RECORD_LIKE ?? '';
-const { open } = fs;
+const stalled = process.env.TEST_STALL_READS;
+const { open, readFile } = fs;
 let records = 0;
+let isRunning = false;
+
+fs.readFile = (path, ...rest) =>
+  isRunning && stalled && String(path).includes(stalled) ? new Promise(() => {}) : readFile(path, ...rest);
 
 fs.open = async (path, ...rest) => {
   const file = await open(path, ...rest);
   if (!String(path).endsWith('journal.jsonl')) return file;
+  isRunning = true;
   const datasync = file.datasync.bind(file);
   const appendFile = file.appendFile.bind(file);
   let written = '';

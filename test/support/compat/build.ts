@@ -85,12 +85,13 @@ export class Build {
    * Kills a command right after the given number of journal records that contain `like` are durable.
    * Returns false if the command finished before that.
    */
-  async killAtRecord(args: readonly string[], record: number, like = ''): Promise<boolean> {
+  async killAtRecord(args: readonly string[], record: number, like = '', env = {}): Promise<boolean> {
     const preload = `--import=${join(CHECKOUT, 'test/support/atRecord.mjs')}`;
     const { code, stdout, stderr } = await this.start(args, {
       NODE_OPTIONS: `${this.#env.NODE_OPTIONS ?? ''} ${preload}`,
       TEST_AT_RECORD: String(record),
       TEST_AT_RECORD_LIKE: like,
+      ...env,
     }).ended;
     if (code === null || code === 0 || code === 3) return code === null;
     throw new Error(`vlog-dr ${args.join(' ')}: exit ${code}\n${stdout}\n${stderr}`);
@@ -125,8 +126,8 @@ export class Operator {
     return this.build.start(this.args(line));
   }
 
-  killAtRecord(line: string, record: number, like = ''): Promise<boolean> {
-    return this.build.killAtRecord(this.args(line), record, like);
+  killAtRecord(line: string, record: number, like = '', env = {}): Promise<boolean> {
+    return this.build.killAtRecord(this.args(line), record, like, env);
   }
 }
 
