@@ -85,12 +85,13 @@ export class Bucket {
   }
 
   /** Deletes an object, or truncates one that is not a data object. Unlike `damageOne`, it excuses no missing entry. */
-  spoilOne(pattern: RegExp): void {
+  spoilOne(pattern: RegExp): string {
     const { rng } = this.#world;
     const [key, object] = rng.pick([...this.#objects].filter(([name]) => pattern.test(name)));
     if (objectOfKey(key) || rng.chance(0.5)) this.#objects.delete(key);
     else this.#objects.set(key, { ...object, bytes: object.bytes.subarray(0, -1) });
     this.#world.note('archive damaged', key);
+    return key;
   }
 
   /** The calls of a process go through the network. Without a process, they are direct. */

@@ -10,9 +10,9 @@ import { type ArchiveLocation, type Period, readBatch } from './periods.ts';
 import { groupStored, isCurrent, listHeldSpans } from './stored.ts';
 
 /**
- * Older moments also need entries that have since been trimmed or dismissed, which the check of the newest moment
- * does not cover. This tests with few requests whether such entries may be missing. Only `checkMoments` can tell
- * which moments that affects.
+ * Older moments also need entries that have since been trimmed, given up or dismissed, which the check of the newest
+ * moment does not cover. This tests with few requests whether such entries may be missing. Only `checkMoments` can
+ * show which moments that affects.
  */
 export async function mayLackOlderEntries(
   location: ArchiveLocation,
@@ -26,7 +26,7 @@ export async function mayLackOlderEntries(
     segments.some(({ setAside }) => setAside !== undefined),
   );
   if (hasDismissed) return true;
-  if (layouts.every(({ from }) => from === 0n)) return false;
+  if (layouts.every(({ from, gaps }) => from === 0n && gaps === undefined)) return false;
   const oldest = await readMoment(location, byAge.at(-1), 1);
   if (oldest === undefined) return true;
 
@@ -42,9 +42,12 @@ export async function mayLackOlderEntries(
     const loglet = stored.get(logletId);
     if (loglet?.setAside === 0) held.set(logId, [...(held.get(logId) ?? []), ...listHeldSpans(loglet)]);
   }
-  return layouts.some(({ logId, from: to }) => {
-    const from = oldest.logs.get(logId)?.layout.from ?? 0n;
-    return from < to && without({ from, to }, held.get(logId) ?? []).length > 0;
+  return layouts.some(({ logId, from, gaps = [] }) => {
+    const first = oldest.logs.get(logId)?.layout;
+    const neverNeeded = [{ from: 0n, to: first?.from ?? 0n }, ...(first?.gaps ?? [])];
+    return [{ from: 0n, to: from }, ...gaps].some(
+      (span) => without(span, [...neverNeeded, ...(held.get(logId) ?? [])]).length > 0,
+    );
   });
 }
 

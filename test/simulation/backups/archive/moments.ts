@@ -3,6 +3,7 @@ import { toJson } from '../../../../src/core/codec/common.ts';
 import { ignorePortError } from '../../../../src/core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../../src/core/ids.ts';
 import { formatTime } from '../../../../src/core/moment.ts';
+import { observeArchive } from '../../../../src/engines/assess/nativeArchive.ts';
 import { viewWithBatches } from '../../../../src/repository/native/moments/batchedEntries.ts';
 import { reportArchive } from '../../../../src/repository/native/moments/check.ts';
 import { viewIncomplete } from '../../../../src/repository/native/moments/incomplete.ts';
@@ -136,7 +137,7 @@ function fingerprint({ logs }: Moment): string {
 export async function restoreAfterDamage(history: History, moments: readonly Moment[]): Promise<void> {
   const { world, site } = history;
   const bucket = site.bucket.copy();
-  bucket.spoilOne(new RegExp(`${site.clusterId}/.*\\.(batch|index|open|entries)$`));
+  const spoiled = bucket.spoilOne(new RegExp(`${site.clusterId}/.*\\.(batch|index|open|entries)$`));
   const before = new Map(moments.map((moment) => [moment.id, fingerprint(moment)]));
   for await (const moment of listMoments({ repository: bucket.open(), clusterId: site.clusterId }))
     world.require(
@@ -145,6 +146,11 @@ export async function restoreAfterDamage(history: History, moments: readonly Mom
       moment.id,
     );
   const times = await listRestorable(site, bucket, moments);
+  // `assess` does not read every index, so it must agree with the list only about a deleted data object.
+  if (spoiled.endsWith('.entries')) {
+    const promised = (await listAssessed(history, bucket, moments)).filter((at) => !times.includes(at));
+    world.require('assess promises only listed moments', promised.length === 0, `${spoiled}: ${promised}`);
+  }
   // Listed ranges bridge short interruptions, so an earlier moment may replace a lost one.
   for (const to of world.rng.some(times.slice(-3), world.hasRivalMoments ? 3 : 1))
     await restoreMoment(history, bucket.copy(), { to, promisedAt: 0 });
@@ -158,9 +164,20 @@ async function listRestorable(
   moments: readonly Moment[],
 ): Promise<number[]> {
   const { archive } = await reportArchive({ repository: bucket.open(), clusterId });
+  return listTimesIn(archive?.restorable, moments);
+}
+
+/** Like `listRestorable`, for `assess`. */
+async function listAssessed({ world, site }: History, bucket: Bucket, moments: readonly Moment[]) {
+  const archive = { repository: bucket.open(), clusterId: site.clusterId };
+  const state = await observeArchive({ archive, clock: { now: () => world.scheduler.now } }, undefined);
+  return listTimesIn(state?.report?.restorable, moments);
+}
+
+function listTimesIn(ranges: readonly { from: number; until: number }[] = [], moments: readonly Moment[]) {
   return moments
     .map(({ at }) => at)
-    .filter((at) => archive?.restorable.some(({ from, until }) => from <= at && at <= until));
+    .filter((at) => ranges.some(({ from, until }) => from <= at && at <= until));
 }
 
 interface Request {

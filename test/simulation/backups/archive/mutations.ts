@@ -15,6 +15,11 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
     '!cut.fixed.has(logId) && limit !== end',
     'false',
   ),
+  mutation(
+    'archive: assess judges all moments by the newest one',
+    'await mayLackOlderEntries(intact, { periods, skipped })',
+    'false',
+  ),
   mutation('archive: an abandoned log prevents all moments', 'this.#abandoned.check(watch);', ';'),
   mutation(
     'archive: a pause never expires',
