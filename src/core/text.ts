@@ -19,6 +19,12 @@ export function momentText(at: number): string {
     .replace(/\.\d+Z$/, ' UTC');
 }
 
+/** Describes a restorable range. Its start is rounded up, because a restore selects the last moment up to its time. */
+export function rangeText({ from, until }: { readonly from: number; readonly until: number }): string {
+  const start = Math.ceil(from / 1_000) * 1_000;
+  return `from ${momentText(start)} to ${momentText(Math.max(start, until))}`;
+}
+
 /** A width that fits every terminal and is not rewrapped in a ticket. */
 const WIDTH = 80;
 

@@ -1,5 +1,5 @@
 import { attempt, DrError, isFailure, isPortError, reasonOf } from '../../core/errors.ts';
-import { durationText, momentText } from '../../core/text.ts';
+import { durationText, momentText, rangeText } from '../../core/text.ts';
 import { type BackendOptions, repositoryScheme } from '../../repository/backends/schemes.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
 import { KnownDamage, withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
@@ -51,9 +51,7 @@ async function checkArchive(archive: RecordArchive, now: number): Promise<Doctor
   const report = await describeArchive(archive);
   if (report === undefined) return [];
   const newest = report.restorable.at(-1);
-  const range = newest
-    ? `restorable from ${momentText(newest.from)} to ${momentText(newest.until)}`
-    : 'no moment is restorable';
+  const range = newest ? `restorable ${rangeText(newest)}` : 'no moment is restorable';
   const detail = `${range}, judging by a listing at ${momentText(now)}`;
   const [problem] = report.problems;
   if (problem === undefined) return [{ check, state: newest ? 'ok' : 'warning', detail }];

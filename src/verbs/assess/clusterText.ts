@@ -14,6 +14,7 @@ import {
   momentText,
   names,
   plural,
+  rangeText,
 } from '../../core/text.ts';
 import { SEVERITY_WORD } from '../../plans/text.ts';
 import { bytesText } from '../../system/progress.ts';
@@ -142,9 +143,7 @@ function archiveText({ archive, findings }: Assessment): string[] {
   if (archive === undefined) return [];
   const isOk = findings.every(({ code, severity }) => !code.startsWith('ARCHIVE_') || severity === 'info');
   const newest = archive.restorable.at(-1);
-  const range = newest
-    ? `restorable from ${momentText(newest.from)} to ${momentText(newest.until)}`
-    : 'nothing is restorable';
+  const range = newest ? `restorable ${rangeText(newest)}` : 'nothing is restorable';
   const more = archive.restorable.length > 1 ? `, and ${archive.restorable.length - 1} earlier ranges` : '';
   const older =
     archive.olderCheckedAt === undefined ? '' : ` (older objects at ${momentText(archive.olderCheckedAt)})`;

@@ -2,7 +2,7 @@ import type { ClusterId } from '../../core/ids.ts';
 import { describeGap, listGaps } from '../../core/moment.ts';
 import { DAY_MS } from '../../core/quantities.ts';
 import { type ArchiveReport, describeGaps } from '../../core/restate/restore/archiveReport.ts';
-import { listOf, momentText, plural, truncateLines } from '../../core/text.ts';
+import { listOf, momentText, plural, rangeText, truncateLines } from '../../core/text.ts';
 import { describeRetention, formatDuration } from '../../engines/clusters/retention.ts';
 import type { SourceReport } from '../../engines/common/backupReports.ts';
 import type { BranchReport } from '../../engines/common/restateReports.ts';
@@ -100,9 +100,7 @@ export function archiveText(
 ): string[] {
   const { histories = [], restorable, problems, checkedAt } = report;
   const checked = checkedAt === undefined ? '' : `, checked at ${momentText(checkedAt)}`;
-  const ranges = restorable.map(
-    ({ from, until }) => `Restorable: any moment from ${momentText(from)} to ${momentText(until)}${checked}`,
-  );
+  const ranges = restorable.map((range) => `Restorable: any moment ${rangeText(range)}${checked}`);
   const breaks = histories.flatMap(({ reason, startedAt, gaps }) => {
     if (reason === 'first') return [];
     const why = reason === 'gap' ? describeGaps(gaps) : 'A recovery or a restore changed the logs.';

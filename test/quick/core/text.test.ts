@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { inlineCommand, shellText, shellWords } from '../../../src/core/commandLine.ts';
-import { inflect, plural } from '../../../src/core/text.ts';
+import { inflect, plural, rangeText } from '../../../src/core/text.ts';
 
 test('a noun agrees with its count', () => {
   expect([0, 1, 1n, 2].map((count) => plural(count, 'node'))).toEqual([
@@ -23,5 +23,14 @@ test('shellWords returns the words that shellText joined', () => {
     fc.property(fc.array(fc.string()), (words) => {
       expect(shellWords(shellText(words))).toEqual(words);
     }),
+  );
+});
+
+test('a restorable range never starts before its first moment', () => {
+  expect(rangeText({ from: 6_038, until: 9_900 })).toBe(
+    'from 1970-01-01 00:00:07 UTC to 1970-01-01 00:00:09 UTC',
+  );
+  expect(rangeText({ from: 6_038, until: 6_900 })).toBe(
+    'from 1970-01-01 00:00:07 UTC to 1970-01-01 00:00:07 UTC',
   );
 });
