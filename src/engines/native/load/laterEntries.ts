@@ -8,12 +8,15 @@ import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../..
 import type { Holding } from '../../../core/reconstruct/holdings.ts';
 import { describeRestoreAs } from '../../../core/restorePoint.ts';
 import { exportLaterCommand } from '../../../core/restoreState.ts';
+import { intervals } from '../../../core/text.ts';
 import { readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
+import { dataPrefix, objectOfKey, SET_ASIDE } from '../../../repository/native/data/format.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
 import { type Origin, type OriginLog, readOrigin, toOriginLog } from '../../../repository/native/origins.ts';
 import { documentRefs, findLastSnapshot } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
+import { toArray } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Difference } from '../observe/compareBackup.ts';
 import { displacedLines, toHolding } from '../observe/displacedEntries.ts';
@@ -25,8 +28,9 @@ type CutLog = Omit<OriginLog, 'logId'>;
 /** The cut of a log that was created after it. */
 const EMPTY_CUT: CutLog = { end: 0n };
 
-function isInCut({ loglets }: CutLog, logletId: LogletId): boolean {
-  return loglets?.some((one) => one.logletId === logletId) ?? true;
+/** Returns `undefined` if the cut has no entries of the loglet. An origin of 0.6.0 may not list its loglets. */
+function findEndInCut({ loglets, end }: CutLog, logletId: LogletId): Position | undefined {
+  return loglets === undefined ? end : loglets.find((one) => one.logletId === logletId)?.end;
 }
 
 /**
@@ -35,27 +39,61 @@ function isInCut({ loglets }: CutLog, logletId: LogletId): boolean {
  */
 function findFirstAfter(cut: CutLog, logletId: LogletId, chain: Chain | undefined): Position {
   if (chain === undefined || cut.chain === undefined || compareMoments(chain, cut.chain) <= 0) return cut.end;
-  const segment = isInCut(cut, logletId) ? undefined : findSegment(chain, logletId);
+  const segment = findEndInCut(cut, logletId) === undefined ? findSegment(chain, logletId) : undefined;
   return segment === undefined ? cut.end : smallest(cut.end, largest(segment.start, chain.trimPoint));
 }
 
-/** Lists the backed-up entries that a log got after a cut, in the order of their positions. */
+/**
+ * Finds where a loglet's entries begin that a rollback has cut off from the log, unless the cut has them, or an
+ * operator has already dealt with them.
+ */
+function findFirstDisplaced(cut: CutLog, logletId: LogletId, chain: Chain | undefined): Position {
+  const { end, loss } = (chain && findSegment(chain, logletId)) ?? {};
+  if (end === undefined || loss !== undefined || chain?.dismissed?.includes(logletId)) return MAX_POSITION;
+  return largest(end, findEndInCut(cut, logletId) ?? 0n);
+}
+
+/** Lists the backed-up entries of a log that a cut lacks, in the order in which they were appended. */
 async function listEntriesAfter(archive: LogArchive, logId: LogId, cut: CutLog): Promise<Difference[]> {
   const loglets = new Set<LogletId>();
   for await (const named of archive.names(logId))
-    if (named.kind === 'object' && (named.object.to > cut.end || !isInCut(cut, named.logletId)))
+    if (named.kind === 'object' && named.object.to > (findEndInCut(cut, named.logletId) ?? 0n))
       loglets.add(named.logletId);
   if (loglets.size === 0) return [];
   const { chain } = (await findLastSnapshot(archive, await documentRefs(archive, logId))) ?? {};
-  const ranges: Difference[] = [];
+  const ranges: (Difference & { readonly order: Position })[] = [];
   for (const logletId of loglets) {
-    // Entries beyond the end of their segment were given up by an earlier recovery.
-    const { index = 0, end: to = MAX_POSITION } = (chain && findSegment(chain, logletId)) ?? {};
+    const { index = 0, end = MAX_POSITION } = (chain && findSegment(chain, logletId)) ?? {};
     const objects = await archive.objects(logId, logletId);
-    for (const span of within({ from: findFirstAfter(cut, logletId, chain), to }, objects))
-      ranges.push({ ...span, logId, logletId, index, objects });
+    const spans = [
+      ...within({ from: findFirstAfter(cut, logletId, chain), to: end }, objects),
+      ...within({ from: findFirstDisplaced(cut, logletId, chain), to: MAX_POSITION }, objects),
+    ];
+    for (const span of spans)
+      ranges.push({ ...span, logId, logletId, index, objects, order: smallest(span.from, end) });
   }
-  return ranges.sort((a, b) => ascending(a.from, b.from));
+  return ranges.sort((a, b) => ascending(a.order, b.order) || a.index - b.index);
+}
+
+/**
+ * A dismissal lets a loglet have other entries at the same positions. Nothing records whether the cut has the
+ * earlier or the later ones.
+ */
+async function warnOfReassigned(
+  { reporter }: Cluster,
+  source: LogArchive,
+  { logId, end }: OriginLog,
+): Promise<void> {
+  const keys = await toArray(source.repository.list(dataPrefix(source.clusterId, logId)));
+  const dismissed = keys.flatMap((key) =>
+    key.endsWith(SET_ASIDE) ? (objectOfKey(key.slice(0, -SET_ASIDE.length)) ?? []) : [],
+  );
+  const spans = within({ from: 0n, to: end }, dismissed);
+  if (spans.length > 0)
+    reporter.warn(
+      `After a rollback, the lost cluster assigned some of the positions ${intervals(spans)} of log ${logId} again. ` +
+        'If the restore point is older than that rollback, this export lacks the new entries at those positions.',
+    );
 }
 
 /** Counts the backed-up entries that follow a cut, including those of logs that were created after it. */
@@ -97,10 +135,10 @@ async function adviseAfterExport(
   exported: LogId,
 ): Promise<NextCommand> {
   const cuts = new Map<LogId, CutLog>(logs.map((log) => [log.logId, log]));
-  const later = (await source.loglets()).filter(({ logId, logletId, to }) => {
-    const cut = cuts.get(logId) ?? EMPTY_CUT;
-    return logId > exported && (to > cut.end || !isInCut(cut, logletId));
-  });
+  const later = (await source.loglets()).filter(
+    ({ logId, logletId, to }) =>
+      logId > exported && to > (findEndInCut(cuts.get(logId) ?? EMPTY_CUT, logletId) ?? 0n),
+  );
   for (const logId of new Set(later.map((loglet) => loglet.logId).sort())) {
     const view = await viewWithBatches(source, logId);
     const entries = await listEntriesAfter(view, logId, cuts.get(logId) ?? EMPTY_CUT);
@@ -124,6 +162,7 @@ export async function openLaterEntries(
   const source = await viewWithBatches({ repository: archive.repository, clusterId: origin.source }, logId);
   const cut = origin.logs.find((log) => log.logId === logId);
   const ranges = await listEntriesAfter(source, logId, cut ?? EMPTY_CUT);
+  if (cut !== undefined) await warnOfReassigned(cluster, source, cut);
   const [first] = ranges;
   if (first === undefined) {
     // They may have been pruned since the restore.
@@ -133,7 +172,7 @@ export async function openLaterEntries(
     );
   }
   const whole = {
-    from: smallest(cut?.end ?? first.from, first.from),
+    from: ranges.map(({ from }) => from).reduce(smallest, cut?.end ?? first.from),
     to: ranges.map(({ to }) => to).reduce(largest),
   };
   written.missing.push(...without(whole, ranges));

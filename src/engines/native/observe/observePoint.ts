@@ -1,4 +1,4 @@
-import { coverageOf, within } from '../../../core/archive.ts';
+import { coverageOf } from '../../../core/archive.ts';
 import type { Chain } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
 import { isPortError } from '../../../core/errors.ts';
@@ -28,7 +28,7 @@ export interface HeldLog {
   readonly problems: readonly string[];
   /** The position after the last entry of the log in the repository. */
   readonly heldTo: Position;
-  /** Whether a loglet outside the point has entries at positions of the point, as after a rollback. */
+  /** Whether the repository has other entries than the point's at some of its positions, as after a rollback. */
   readonly isOverlapped: boolean;
 }
 
@@ -123,9 +123,10 @@ export async function heldLog(archive: LogArchive, log: NativePoint['logs'][numb
     }
   }
   const heldTo = there.map(({ to }) => to).reduce(largest, end);
-  const own = new Set(segments.map(({ logletId }) => logletId));
-  const others = objectsIn(stored.filter(({ logletId }) => !own.has(logletId)));
-  const isOverlapped = within({ from: log.from, to: end }, others).length > 0;
+  const ends = new Map(segments.map(({ logletId, to }) => [logletId, to]));
+  const isOverlapped = stored.some(
+    (named) => named.kind === 'object' && named.object.to > (ends.get(named.logletId) ?? log.from),
+  );
   return { log, objects, bytes, problems, heldTo, isOverlapped };
 }
 
