@@ -48,6 +48,8 @@ describe.runIf(needs('etcd'))('a Restate cluster', () => {
   test('prints the fields and metrics of the old release, with the same values', async () => {
     const { old, current } = await start();
     await current.run('backup');
+    // The next backup may store a newer register set, so both releases assess the cluster before it.
+    const [assessed, before] = [await current.json('assess', 0, 3), await old.json('assess', 0, 3)];
     const lines = [
       ['assess', 'assess', 'snapshotRepository'],
       ['backup', 'backup --data --check-every 5', 'cluster'],
@@ -65,8 +67,7 @@ describe.runIf(needs('etcd'))('a Restate cluster', () => {
       expect(await validate(checkout, name, document), name).toEqual([]);
       printed.set(name, document);
     }
-    const before = await old.json('assess', 0, 3);
-    expect(printed.get('assess')).toMatchObject({
+    expect(assessed).toMatchObject({
       logServers: before.logServers.map(({ name, address, storage }: Record<string, unknown>) => ({
         name,
         address,
