@@ -42,7 +42,7 @@ import { assessReplacement, assessRestore, findRestoredCut, readRestoredLogs } f
 
 interface AssessOptions {
   readonly chooseNext?: (state: ClusterState, findings: readonly Finding[]) => Assessment['next'];
-  /** A follower repeats the assessment, so it leaves out the checks that read other clusters' backups. */
+  /** A follower repeats the assessment, so it reads neither other clusters' backups nor every open batch. */
   readonly isRoutine?: boolean;
 }
 
@@ -77,7 +77,7 @@ export async function assessNative(
     : withUnfinishedRestores(opened.state, opened.findings, await readRestoredLogs(cluster, opened.state));
   const takenAt = cluster.clock.now();
   const point = await newestPoint(repository, cluster.clusterId, takenAt);
-  const archived = await observeArchive(cluster, point.restorePoint);
+  const archived = await observeArchive(cluster, point.restorePoint, { isRoutine });
   const isInUse = !running && state.observation.registers.length > 0;
   const [data, tested, restore = [], replaced = [], namesakes = []] = await Promise.all([
     assessData(cluster, state, archived?.batched ?? []),

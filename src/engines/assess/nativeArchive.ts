@@ -10,6 +10,7 @@ import {
   checkMoments,
   checkNewestIncomplete,
   checkNewestMoment,
+  checkNewestPeriod,
   joinRanges,
 } from '../../repository/native/moments/check.ts';
 import { rankMoment } from '../../repository/native/moments/moment.ts';
@@ -31,11 +32,13 @@ import type { Cluster } from '../native/cluster.ts';
 export async function observeArchive(
   { archive, clock }: Cluster,
   point: Assessment['restorePoint'],
+  { isRoutine = false }: { readonly isRoutine?: boolean } = {},
 ): Promise<ArchiveState | undefined> {
   if (archive === undefined) return { batched: [] };
-  const found = await Promise.all([observeMoments(archive, clock.now()), readPoint(archive, point)]).catch(
-    asFailure,
-  );
+  const found = await Promise.all([
+    observeMoments(archive, clock.now(), isRoutine),
+    readPoint(archive, point),
+  ]).catch(asFailure);
   if (isFailure(found)) return undefined;
   const [complete, ofPoint] = found;
   const later = await checkNewestIncomplete(archive, complete.newest?.at ?? 0).catch(asFailure);
@@ -51,7 +54,11 @@ export async function observeArchive(
     : state;
 }
 
-async function observeMoments(archive: ArchiveLocation, now: number): Promise<ArchiveState> {
+async function observeMoments(
+  archive: ArchiveLocation,
+  now: number,
+  isRoutine: boolean,
+): Promise<ArchiveState> {
   const { clusterId } = archive;
   const all = await listRecentPeriods(archive);
   const [period] = newestFirst(all);
@@ -66,8 +73,10 @@ async function observeMoments(archive: ArchiveLocation, now: number): Promise<Ar
   };
   const common = { batched, isFollowed: !period.isStopped };
   const isListed = periods.some(({ id, batches }) => id === period.id && batches >= period.batches);
-  if (isListed && (await checkNewestMoment(intact, periods)).length === 0) {
-    const isDoubtful = await mayLackOlderEntries(intact, { periods, skipped });
+  const checkNewest = isRoutine ? checkNewestPeriod : checkNewestMoment;
+  const newest = isListed ? await checkNewest(intact, periods) : undefined;
+  if (newest?.moment !== undefined && newest.problems.length === 0) {
+    const isDoubtful = await mayLackOlderEntries(intact, newest.moment, { periods, skipped });
     const restorable = isDoubtful
       ? ((await checkMoments(archive, intact))?.restorable ?? [])
       : joinRanges([

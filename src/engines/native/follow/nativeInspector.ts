@@ -13,7 +13,7 @@ import { rewriteSnapshot } from '../../../repository/checks/rewriteSnapshot.ts';
 import { decodeIdentity, loadConfig } from '../../../repository/identity.ts';
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import type { ArchiveLocation } from '../../../repository/native/location.ts';
-import { checkNewestMoment } from '../../../repository/native/moments/check.ts';
+import { checkNewestPeriod } from '../../../repository/native/moments/check.ts';
 import { batchesPrefix } from '../../../repository/native/moments/format.ts';
 import { outlinePeriods } from '../../../repository/native/moments/periods.ts';
 import {
@@ -133,7 +133,7 @@ export class NativeInspector implements Inspector {
     const written = this.#deps.archiver.writer.progress;
     const { periods, skipped } = await outlinePeriods(location);
     const keys = periods.flatMap(({ isOpen, sources }) => (isOpen ? [] : sources));
-    const problems = await checkNewestMoment(location, periods);
+    const { problems } = await checkNewestPeriod(location, periods);
     if (
       written !== undefined &&
       !periods.some(({ id, batches }) => id === written.id && batches >= written.batches)

@@ -14,6 +14,7 @@ import {
   compareRanks,
   type LogLayout,
   listNeededSpans,
+  type Moment,
   type MomentChange,
   type MomentLog,
   type Rank,
@@ -84,30 +85,54 @@ class HeldEntries {
   }
 }
 
-/**
- * Checks with few requests that the objects of the newest moment exist. For an open period it checks the first
- * moment, and that no batch is missing. The data objects are listed last, because they replace batches.
- */
+interface CheckedMoment {
+  /** Absent if there is no moment, or if it cannot be read. */
+  readonly moment?: Moment | undefined;
+  readonly problems: MomentProblem[];
+}
+
+/** Checks the newest moment. It reads every batch of the open periods, but only lists the data objects. */
 export async function checkNewestMoment(
   location: ArchiveLocation,
   periods: readonly Period[],
-): Promise<MomentProblem[]> {
+): Promise<CheckedMoment> {
+  const [newest] = newestFirst(periods);
+  let moment: Moment | undefined;
+  for (const period of periods.filter((one) => one.isOpen || one === newest)) {
+    const { changes, damage } = await readPeriod(location, period);
+    if (damage.length > 0) return { problems: damage.map((one) => ({ ...one, state: 'damaged' })) };
+    if (period === newest) moment = replayMoments(changes);
+  }
+  return {
+    moment,
+    problems: await findMissingEntries(location, [...(moment?.logs.values() ?? [])], periods),
+  };
+}
+
+/**
+ * Like `checkNewestMoment`, with so few requests that a follower can repeat it often. Of an open period it checks
+ * only the first moment, and that no batch is missing.
+ */
+export async function checkNewestPeriod(
+  location: ArchiveLocation,
+  periods: readonly Period[],
+): Promise<CheckedMoment> {
   const [newest] = newestFirst(periods);
   const key = newest?.sources.find((one) => parseSummary(one)?.firstAt !== 0);
-  if (newest === undefined || key === undefined) return [];
-  const isWhole = ({ isOpen, sources, batches }: Period): boolean => !isOpen || sources.length === batches;
-  if (!isWhole(newest))
-    return [
-      toMissing(batchesPrefix(location.clusterId, newest.id), 'One of these batches is lost or damaged.'),
-    ];
+  if (newest === undefined || key === undefined) return { problems: [] };
+  if (!isWhole(newest)) {
+    const prefix = batchesPrefix(location.clusterId, newest.id);
+    return { problems: [toMissing(prefix, 'One of these batches is lost or damaged.')] };
+  }
   const read = await readBatch(location.repository, key);
-  if (!read.ok) return [{ key, state: 'damaged', problem: read.problem }];
-  const batched = await listBatchedSpans(location, periods.filter(isWhole));
-  return await findMissingEntries(
-    location,
-    [...(replayMoments(read.value.moments)?.logs.values() ?? [])],
-    batched,
-  );
+  if (!read.ok) return { problems: [{ key, state: 'damaged', problem: read.problem }] };
+  const moment = replayMoments(read.value.moments);
+  const logs = [...(moment?.logs.values() ?? [])];
+  return { moment, problems: await findMissingEntries(location, logs, periods.filter(isWhole)) };
+}
+
+function isWhole({ isOpen, sources, batches }: Period): boolean {
+  return !isOpen || sources.length === batches;
 }
 
 interface CheckedIncomplete {
@@ -126,7 +151,7 @@ export async function checkNewestIncomplete(
   if (moment?.incomplete === undefined) return { problems };
   const { at, incomplete, logs } = moment;
   const whole = [...logs.values()].filter(({ layout }) => !incomplete.includes(layout.logId));
-  const missing = await findMissingEntries(location, whole, await listBatchedSpans(location));
+  const missing = await findMissingEntries(location, whole);
   return missing.length === 0
     ? { problems, newer: { at, incomplete, entries: rankMoment(moment)[2] } }
     : { problems: [...problems, ...missing.map(({ key, problem }) => toMissing(key, problem))] };
@@ -140,11 +165,13 @@ export function addProblems<Report extends { readonly problems: readonly ObjectP
   return { ...report, problems: [...report.problems, ...added] };
 }
 
+/** The data objects are listed after the batches of the periods, because they replace batches. */
 async function findMissingEntries(
   location: ArchiveLocation,
   logs: readonly MomentLog[],
-  batched: readonly LogletSpan[],
+  periods?: readonly Period[],
 ): Promise<MomentProblem[]> {
+  const batched = await listBatchedSpans(location, periods);
   const findProblems = async (view: ArchiveLocation): Promise<MomentProblem[]> => {
     const held = new HeldEntries(location, batched, await listStored(view));
     return logs.flatMap(({ layout, end }) => {

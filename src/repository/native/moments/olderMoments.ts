@@ -16,18 +16,16 @@ import { groupStored, isCurrent, listHeldSpans } from './stored.ts';
  */
 export async function mayLackOlderEntries(
   location: ArchiveLocation,
+  newest: Moment,
   { periods, skipped }: { readonly periods: readonly Period[]; readonly skipped: SkippedPeriods },
 ): Promise<boolean> {
-  const byAge = newestFirst(periods);
-  const newest = await readMoment(location, byAge[0]);
-  if (newest === undefined) return true;
   const layouts = [...newest.logs.values()].map(({ layout }) => layout);
   const hasDismissed = layouts.some(({ segments }) =>
     segments.some(({ setAside }) => setAside !== undefined),
   );
   if (hasDismissed) return true;
   if (layouts.every(({ from, gaps }) => from === 0n && gaps === undefined)) return false;
-  const oldest = await readMoment(location, byAge.at(-1), 1);
+  const oldest = await readFirstMoment(location, newestFirst(periods).at(-1));
   if (oldest === undefined) return true;
 
   const listing = await listData(location, allDataPrefix(location.clusterId));
@@ -51,13 +49,11 @@ export async function mayLackOlderEntries(
   });
 }
 
-/** Replays the first `count` moments of a period's index, or of its first batch that has any. */
-async function readMoment(
+async function readFirstMoment(
   { repository }: ArchiveLocation,
   period: Period | undefined,
-  count?: number,
 ): Promise<Moment | undefined> {
   const key = period?.sources.find((one) => parseSummary(one)?.firstAt !== 0);
   const read = key === undefined ? undefined : await readBatch(repository, key);
-  return read?.ok ? replayMoments(read.value.moments.slice(0, count)) : undefined;
+  return read?.ok ? replayMoments(read.value.moments.slice(0, 1)) : undefined;
 }

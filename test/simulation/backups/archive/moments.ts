@@ -146,8 +146,8 @@ export async function restoreAfterDamage(history: History, moments: readonly Mom
       moment.id,
     );
   const times = await listRestorable(site, bucket, moments);
-  // `assess` does not read every index, so it must agree with the list only about a deleted data object.
-  if (spoiled.endsWith('.entries')) {
+  // `assess` does not read every index, so it may overlook a damaged one.
+  if (!spoiled.endsWith('.index')) {
     const promised = (await listAssessed(history, bucket, moments)).filter((at) => !times.includes(at));
     world.require('assess promises only listed moments', promised.length === 0, `${spoiled}: ${promised}`);
   }

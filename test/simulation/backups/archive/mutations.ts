@@ -17,8 +17,13 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'archive: assess judges all moments by the newest one',
-    'await mayLackOlderEntries(intact, { periods, skipped })',
+    'await mayLackOlderEntries(intact, newest.moment, { periods, skipped })',
     'false',
+  ),
+  mutation(
+    'archive: assess judges an open period by its first moment',
+    'moment = replayMoments(changes);',
+    'moment = replayMoments(changes.slice(0, 1));',
   ),
   mutation('archive: an abandoned log prevents all moments', 'this.#abandoned.check(watch);', ';'),
   mutation(

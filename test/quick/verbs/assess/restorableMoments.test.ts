@@ -1,0 +1,56 @@
+import { expect, test } from 'vitest';
+import { checkMoments } from '../../../../src/repository/native/moments/check.ts';
+import { assess } from '../../../../src/verbs/assess/native.ts';
+import { payloads } from '../../../support/cluster.ts';
+import { RestoredSite } from '../../../support/restoredSite.ts';
+
+/** Archives `abcdefg`, and trims it before a last moment. */
+async function startTrimmedSite(): Promise<RestoredSite> {
+  const site = await RestoredSite.withHistory();
+  await site.compact();
+  await site.log().trim(6n);
+  await site.archive('h');
+  await site.compact();
+  return site;
+}
+
+test.each([0, 1, 2])(
+  'assess calls no moment restorable that needs the lost, trimmed object %i',
+  async (lost) => {
+    const site = await startTrimmedSite();
+    const before = (await assess(site.open().cluster)).archive?.restorable;
+    await site.world.repository.delete((await site.listObjects())[lost]);
+
+    const { archive } = await assess(site.open().cluster);
+    expect(archive?.restorable).not.toEqual(before);
+    expect(archive?.restorable).toEqual((await checkMoments(site.open().archive))?.restorable);
+    expect(archive?.restorable.at(-1)?.until).toBe(before?.at(-1)?.until);
+  },
+);
+
+test('assess sees the loss of an object that only the later moments of an open period need', async () => {
+  const site = await RestoredSite.withHistory();
+  await site.log('late').create({ clusterId: site.configured });
+  await site.log('late').append(payloads('x'));
+  await site.archive('h');
+  const before = (await assess(site.open().cluster)).archive?.restorable;
+  await site.world.repository.delete((await site.listObjects()).find((key) => key.includes('/late/')));
+
+  const { archive } = await assess(site.open().cluster);
+  expect(archive?.restorable.at(-1)?.until).toBeLessThan(before?.at(-1)?.until);
+  expect(archive?.restorable).toEqual((await checkMoments(site.open().archive))?.restorable);
+  expect(archive?.problems).toMatchObject([{ problem: 'No intact object holds position 0 of log late.' }]);
+});
+
+test('assess calls no moment restorable that follows a damaged batch', async () => {
+  const site = await RestoredSite.withHistory();
+  await site.archive('h');
+  await site.archive('i');
+  const batches = (await site.listArchiveKeys(site.configured)).filter((key) => key.endsWith('.batch'));
+  const before = (await assess(site.open().cluster)).archive?.restorable;
+  await site.rot(batches.toSorted().at(-2));
+
+  const { archive } = await assess(site.open().cluster);
+  expect(archive?.restorable.at(-1)?.until).toBeLessThan(before?.at(-1)?.until);
+  expect(archive?.restorable).toEqual((await checkMoments(site.open().archive))?.restorable);
+});
