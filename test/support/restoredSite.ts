@@ -137,9 +137,13 @@ export class RestoredSite {
     await this.world.repository.put(key, bytes);
   }
 
-  lose(servers: Iterable<string> = this.world.servers.keys()): void {
+  killFollower(): void {
     this.#archiver?.abandon();
     this.#archiver = undefined;
+  }
+
+  lose(servers: Iterable<string> = this.world.servers.keys()): void {
+    this.killFollower();
     this.#metaStore = new MemoryMetaStore();
     for (const id of servers) wipe(this.world, id);
   }

@@ -76,7 +76,8 @@ async function observeMoments(
   const checkNewest = isRoutine ? checkNewestPeriod : checkNewestMoment;
   const newest = isListed ? await checkNewest(intact, periods) : undefined;
   if (newest?.moment !== undefined && newest.problems.length === 0) {
-    const isDoubtful = await mayLackOlderEntries(intact, newest.moment, { periods, skipped });
+    const isDoubtful =
+      newest.hasOlderDamage || (await mayLackOlderEntries(intact, newest.moment, { periods, skipped }));
     const restorable = isDoubtful
       ? ((await checkMoments(archive, intact))?.restorable ?? [])
       : joinRanges([

@@ -89,6 +89,8 @@ interface CheckedMoment {
   /** Absent if there is no moment, or if it cannot be read. */
   readonly moment?: Moment | undefined;
   readonly problems: MomentProblem[];
+  /** True if an older open period is damaged, which may affect other moments. */
+  readonly hasOlderDamage?: boolean;
 }
 
 /** Checks the newest moment. It reads every batch of the open periods, but only lists the data objects. */
@@ -97,15 +99,15 @@ export async function checkNewestMoment(
   periods: readonly Period[],
 ): Promise<CheckedMoment> {
   const [newest] = newestFirst(periods);
-  let moment: Moment | undefined;
-  for (const period of periods.filter((one) => one.isOpen || one === newest)) {
-    const { changes, damage } = await readPeriod(location, period);
-    if (damage.length > 0) return { problems: damage.map((one) => ({ ...one, state: 'damaged' })) };
-    if (period === newest) moment = replayMoments(changes);
-  }
+  if (newest === undefined) return { problems: [] };
+  const { open, batched } = await readOpenPeriods(location, periods);
+  const { changes, damage } = open.get(newest) ?? (await readPeriod(location, newest));
+  if (damage.length > 0) return { problems: damage.map((one) => ({ ...one, state: 'damaged' })) };
+  const moment = replayMoments(changes);
   return {
     moment,
-    problems: await findMissingEntries(location, [...(moment?.logs.values() ?? [])], periods),
+    problems: await findMissingEntries(location, [...(moment?.logs.values() ?? [])], batched),
+    hasOlderDamage: [...open.values()].some((content) => content.damage.length > 0),
   };
 }
 
@@ -128,7 +130,8 @@ export async function checkNewestPeriod(
   if (!read.ok) return { problems: [{ key, state: 'damaged', problem: read.problem }] };
   const moment = replayMoments(read.value.moments);
   const logs = [...(moment?.logs.values() ?? [])];
-  return { moment, problems: await findMissingEntries(location, logs, periods.filter(isWhole)) };
+  const batched = await listBatchedSpans(location, periods.filter(isWhole));
+  return { moment, problems: await findMissingEntries(location, logs, batched) };
 }
 
 function isWhole({ isOpen, sources, batches }: Period): boolean {
@@ -151,7 +154,7 @@ export async function checkNewestIncomplete(
   if (moment?.incomplete === undefined) return { problems };
   const { at, incomplete, logs } = moment;
   const whole = [...logs.values()].filter(({ layout }) => !incomplete.includes(layout.logId));
-  const missing = await findMissingEntries(location, whole);
+  const missing = await findMissingEntries(location, whole, await listBatchedSpans(location));
   return missing.length === 0
     ? { problems, newer: { at, incomplete, entries: rankMoment(moment)[2] } }
     : { problems: [...problems, ...missing.map(({ key, problem }) => toMissing(key, problem))] };
@@ -165,13 +168,12 @@ export function addProblems<Report extends { readonly problems: readonly ObjectP
   return { ...report, problems: [...report.problems, ...added] };
 }
 
-/** The data objects are listed after the batches of the periods, because they replace batches. */
+/** The data objects must be listed after the batches, because they replace batches. */
 async function findMissingEntries(
   location: ArchiveLocation,
   logs: readonly MomentLog[],
-  periods?: readonly Period[],
+  batched: readonly LogletSpan[],
 ): Promise<MomentProblem[]> {
-  const batched = await listBatchedSpans(location, periods);
   const findProblems = async (view: ArchiveLocation): Promise<MomentProblem[]> => {
     const held = new HeldEntries(location, batched, await listStored(view));
     return logs.flatMap(({ layout, end }) => {
@@ -208,13 +210,7 @@ async function checkOnce(
   const hasDamagedIndex = intact.repository.hiddenKeys?.().some((key) => key.startsWith(prefix));
   const { periods, skipped } = await outlinePeriods(location, () => !hasDamagedIndex);
   if (periods.length === 0) return undefined;
-  const open = new Map<Period, Omit<PeriodContent, 'batches'>>();
-  const batched: LogletSpan[] = [];
-  for (const period of periods.filter(({ isOpen }) => isOpen)) {
-    const { batches, ...content } = await readPeriod(location, period);
-    open.set(period, content);
-    batched.push(...mergeSpans(batches.flatMap(({ runs }) => runs)));
-  }
+  const { open, batched } = await readOpenPeriods(location, periods);
   const held = new HeldEntries(location, batched, await listStored(intact));
   if (!skipped.needs.every((span) => held.holds(span)))
     return await checkOnce(withoutCatalogue(location), intact);
@@ -238,6 +234,18 @@ async function checkOnce(
     ...groupByState(judgeTimes(ranked.flat())),
   ];
   return { histories: [], restorable: joinRanges(ranges), problems: [...problems.values()] };
+}
+
+/** `batched` lists the entries in the intact batches. */
+async function readOpenPeriods(location: ArchiveLocation, periods: readonly Period[]) {
+  const open = new Map<Period, Omit<PeriodContent, 'batches'>>();
+  const batched: LogletSpan[] = [];
+  for (const period of periods.filter(({ isOpen }) => isOpen)) {
+    const { batches, ...content } = await readPeriod(location, period);
+    open.set(period, content);
+    batched.push(...mergeSpans(batches.flatMap(({ runs }) => runs)));
+  }
+  return { open, batched };
 }
 
 const PERIODS_AT_A_TIME = 8;

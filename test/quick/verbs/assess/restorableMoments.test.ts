@@ -54,3 +54,16 @@ test('assess calls no moment restorable that follows a damaged batch', async () 
   expect(archive?.restorable.at(-1)?.until).toBeLessThan(before?.at(-1)?.until);
   expect(archive?.restorable).toEqual((await checkMoments(site.open().archive))?.restorable);
 });
+
+test('the damaged batch of a killed follower shortens the range, but is no finding after a new moment', async () => {
+  const site = await RestoredSite.withHistory();
+  await site.archive('h');
+  const batches = (await site.listArchiveKeys(site.configured)).filter((key) => key.endsWith('.batch'));
+  await site.rot(batches.toSorted().at(-1));
+  site.killFollower();
+  await site.archive('i');
+
+  const { archive } = await assess(site.open().cluster);
+  expect(archive?.restorable).toEqual((await checkMoments(site.open().archive))?.restorable);
+  expect(await site.codes()).toEqual([]);
+});
