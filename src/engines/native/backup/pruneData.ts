@@ -1,4 +1,4 @@
-import type { DataObject } from '../../../core/archive.ts';
+import { coverageOf, type DataObject } from '../../../core/archive.ts';
 import { type Chain, findSegment } from '../../../core/chain.ts';
 import { grouped } from '../../../core/compare.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
@@ -48,7 +48,7 @@ export interface Superseded extends LogletRef {
 }
 
 export interface PrunableData {
-  /** The keys below the needed positions, and the objects that the manifest of their segment does not list. */
+  /** The keys below the needed positions, and the objects that the intact ones in their segment's manifest replace. */
   readonly unneeded: readonly string[];
   /** The keys of the manifests of expired points. */
   readonly expired: readonly string[];
@@ -109,16 +109,35 @@ async function examineLoglet(
   const keptFrom = await findKeptStart(archive, loglet, needs.from);
   const trimmed = objects.filter((object) => object.to <= keptFrom && mayDelete(object));
   const unlisted = manifests.unlisted.filter(mayDelete);
-  const others = unlisted.filter((object) => !isDuplicate(object));
+  const surplus = new Set(manifests.unlisted);
+  const listed = untrimmed.filter((object) => !surplus.has(object));
+  const duplicates = unlisted.filter((object) => isDuplicate(object) && !enclosed.has(object));
+  const replaced = await filterReplaced(archive, loglet, duplicates, listed);
   const superseded: Superseded[] = [];
-  for (const [by, inside] of grouped(others, (object) => enclosed.get(object)))
+  for (const [by, inside] of grouped(unlisted, (object) => enclosed.get(object)))
     if (await isStoredBefore(archive, toKey(by), needs.storedBefore))
       superseded.push({ logId, logletId, by, objects: inside });
   return {
-    unneeded: [...[...trimmed, ...unlisted.filter(isDuplicate)].map(toKey), ...manifests.trimmed],
+    unneeded: [...[...trimmed, ...replaced].map(toKey), ...manifests.trimmed],
     expired: manifests.expired,
     superseded,
   };
+}
+
+/** Returns the objects whose positions are all held by intact `others`. It downloads those that it relies on. */
+async function filterReplaced(
+  archive: LogArchive,
+  { logId, logletId }: LogletRef,
+  objects: readonly DataObject[],
+  others: readonly DataObject[],
+): Promise<DataObject[]> {
+  const coverages = objects.map((object) => ({ object, ...coverageOf(others, object) }));
+  const intact = new Set<DataObject>();
+  for (const other of new Set(coverages.flatMap(({ used }) => used)))
+    if (await archive.isIntact(logId, logletId, other)) intact.add(other);
+  return coverages
+    .filter(({ used, gaps }) => gaps.length === 0 && used.every((other) => intact.has(other)))
+    .map(({ object }) => object);
 }
 
 /** A damaged merged object can be reassembled only as a whole, so its trimmed parts are still needed. */

@@ -1,6 +1,6 @@
 import { ascending, omitUndefined } from '../../../core/compare.ts';
 import { refusal } from '../../../core/errors.ts';
-import { compareGenerations } from '../../../core/generation.ts';
+import { compareGenerations, sameGeneration } from '../../../core/generation.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import {
   formatTime,
@@ -22,6 +22,7 @@ import {
   openMoment,
 } from '../../../repository/native/moments/moments.ts';
 import { listPeriods, outlinePeriods, readPeriod } from '../../../repository/native/moments/periods.ts';
+import { asSnapshot, findDocument } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import { type PointItem, RestorePoints } from '../../../repository/restorePoints.ts';
@@ -86,7 +87,8 @@ export async function findNewestCut(
   if ('problem' in item && archived !== undefined && archived.at >= ref.at) return archived;
   const point = 'point' in item ? item.point : await points.find(ref.id, clusterId);
   if (point.engine !== 'native') return undefined;
-  return archived !== undefined && compareCuts(archived, point) > 0 ? archived : { ...point, damage };
+  const isMomentLater = archived !== undefined && (await compareCuts(points.repository, archived, point)) > 0;
+  return isMomentLater ? archived : { ...point, damage };
 }
 
 export interface IncompleteCut extends MomentCut {
@@ -154,15 +156,37 @@ function toCut(clusterId: ClusterId, moment: ArchivedMoment): MomentCut {
 }
 
 /** Different machines have dated the two cuts, so their times decide only if their logs are the same. */
-function compareCuts(a: StoredCut, b: StoredCut): number {
-  const others = new Map(b.logs.map((log) => [log.logId, log]));
-  for (const log of a.logs) {
+async function compareCuts(repository: Repository, cut: MomentCut, point: NativePoint): Promise<number> {
+  const others = new Map(point.logs.map((log) => [log.logId, log]));
+  let byVersions = 0;
+  for (const log of cut.logs) {
     const other = others.get(log.logId);
     if (other === undefined) continue;
     const order = compareLogs(log, other);
-    if (order !== 0) return order;
+    if (order === 0) continue;
+    const byEnds = ascending(log.end, other.end);
+    if (Math.sign(order) === byEnds || !(await hasSameLastSegment(repository, cut, other))) return order;
+    if (byEnds !== 0) return byEnds;
+    byVersions ||= order;
   }
-  return a.logs.length - b.logs.length || a.at - b.at;
+  return cut.logs.length - point.logs.length || byVersions || cut.at - point.at;
+}
+
+/**
+ * A cut reads the chains before it fixes the ends, so it can miss a trim that an earlier cut has seen. A higher
+ * version therefore shows the later cut only if it has a new segment.
+ */
+async function hasSameLastSegment(
+  repository: Repository,
+  { cluster, moment }: MomentCut,
+  { logId, chain }: NativePoint['logs'][number],
+): Promise<boolean> {
+  const layout = moment.logs.get(logId)?.layout;
+  if (layout === undefined || !sameGeneration(layout.chain.generation, chain.generation)) return false;
+  const found = await findDocument({ repository, clusterId: cluster.id }, { logId, ...chain });
+  const snapshot = found && asSnapshot(found);
+  if (snapshot === undefined || 'problem' in snapshot) return false;
+  return snapshot.document.chain.segments.at(-1)?.logletId === layout.segments.at(-1)?.logletId;
 }
 
 function compareLogs({ chain, end }: MomentCut['logs'][number], other: MomentCut['logs'][number]): number {

@@ -87,7 +87,16 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
     'this.#changedAt.set(write.record.logletId, this.#commits + 1)',
     'this.#changedAt.set(write.record.logletId, 0)',
   ),
-  mutation('archive: a restore point hides later moments', 'compareCuts(archived, point) > 0', 'false'),
+  mutation(
+    'archive: a restore point hides later moments',
+    '(await compareCuts(points.repository, archived, point)) > 0',
+    'false',
+  ),
+  mutation(
+    'archive: a trim that a moment has missed makes a point the later cut',
+    '!(await hasSameLastSegment(repository, cut, other))',
+    'true',
+  ),
   mutation('archive: a moment without its entries is listed as restorable', 'broken.size > 0', 'false'),
   mutation(
     'archive: an intact moment hides the broken one of another follower',
@@ -115,6 +124,17 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
     'await archive.filterHeldBy(superseded, superseded.by, superseded.objects)',
     'superseded.objects',
   ),
+  {
+    name: 'aged: the parts of a merged object in a manifest are deleted without a read of it',
+    profiles: ['aged'],
+    edits: [
+      {
+        code: 'await filterReplaced(archive, loglet, duplicates, listed)',
+        instead: 'unlisted.filter(isDuplicate)',
+      },
+      { code: 'grouped(unlisted,', instead: 'grouped(unlisted.filter((object) => !isDuplicate(object)),' },
+    ],
+  },
   aged('aged: the catalogue hides that a prune has deleted objects', '!starts.has(from)', 'false'),
   aged('aged: the catalogue hides that periods have expired', '!hasEarlier || !hasLater', 'false'),
   aged(

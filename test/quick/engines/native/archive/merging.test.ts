@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
 import { MERGE_LIMITS, MergePlanner } from '../../../../../src/core/merging.ts';
 import { formatTime } from '../../../../../src/core/moment.ts';
+import { backupData } from '../../../../../src/engines/native/backup/backupData.ts';
 import { GRACE_MS } from '../../../../../src/engines/native/backup/pruneData.ts';
+import { prepareDataBackup } from '../../../../../src/engines/native/backup/repairData.ts';
 import { verify } from '../../../../../src/engines/native/verify/verify.ts';
 import { logletOfKey, objectOfKey } from '../../../../../src/repository/native/data/format.ts';
 import { withMethods } from '../../../../../src/system/ports.ts';
@@ -18,6 +20,12 @@ async function start() {
     ...logletOfKey(small[0]),
     findMerged: async () => (await aged.listKeys('.entries')).find((key) => !small.includes(key)),
     count: async () => (await aged.listKeys('.entries')).length,
+    /** Ends the segment, and writes its manifest. */
+    async archiveSegment() {
+      await aged.site.log().reconfigure();
+      const { logId } = logletOfKey(small[0]);
+      await backupData(await prepareDataBackup(aged.site.open().cluster), [logId]);
+    },
     async mergeAndDelete() {
       await aged.upkeep();
       await aged.clock.sleep(GRACE_MS + 1);
@@ -75,6 +83,45 @@ test.each(['upkeep', 'prune'])(
     expect(await aged.site.restore()).toBe(aged.text);
   },
 );
+
+test.each([
+  ['damaged', 41],
+  ['intact', 2],
+])(
+  "a prune reads the %s merged object in a segment's manifest before it deletes the parts",
+  async (state, left) => {
+    const aged = await start();
+    await aged.upkeep();
+    await aged.catalogue();
+    await aged.archiveSegment();
+    if (state === 'damaged') await aged.repository.put(await aged.findMerged(), Buffer.from('rotten'));
+    await aged.clock.sleep(GRACE_MS + 1);
+    await aged.prune();
+    expect(await aged.count()).toBe(left);
+    aged.site.lose();
+    expect(await aged.site.restore()).toBe(aged.text);
+  },
+);
+
+test.each([
+  ['damaged', true],
+  ['deleted', true],
+  ['intact', false],
+])('if an object in a manifest is %s, a prune keeps an overlapping one: %s', async (state, isKept) => {
+  const { archive, logId, logletId, small, ...aged } = await start();
+  const put = (from: number, to: number) =>
+    archive.putObject(logId, logletId, small.map((_, position) => agedEntry(position)).slice(from, to));
+  await put(0, 20);
+  await put(20, 40);
+  for (const key of small) await aged.repository.delete(key);
+  await aged.archiveSegment();
+  await put(15, 25);
+  const [first, overlapping] = await aged.listKeys('.entries');
+  if (state === 'damaged') await aged.repository.put(first, Buffer.from('rotten'));
+  if (state === 'deleted') await aged.repository.delete(first);
+  await aged.prune();
+  expect((await aged.listKeys('.entries')).includes(overlapping)).toBe(isKept);
+});
 
 test('an object with other entries at the same positions replaces nothing', async () => {
   const { archive, logId, logletId, small, ...aged } = await start();
