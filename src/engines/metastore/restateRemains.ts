@@ -1,10 +1,14 @@
 import { attempt, isPortError, refusal } from '../../core/errors.ts';
+import type { RegisterSet } from '../../core/registerSet.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
 import type { RegisterStoreAdmin, SurvivorSet } from './admin.ts';
 import { inspectRemains, type MetaStoreRemains, type RegisterRules, type RemainsRequest } from './remains.ts';
 
 /** Everything that survives of an etcd cluster that holds Restate's registers. */
-export type EtcdRemains = MetaStoreRemains<SurvivorSet>;
+export interface EtcdRemains extends MetaStoreRemains<SurvivorSet> {
+  /** Present if members keep serving. It asks only those, because another member may answer with other data. */
+  readonly readServed?: () => Promise<RegisterSet>;
+}
 
 const RULES: RegisterRules<RegisterStore, SurvivorSet> = {
   async isFilled(store) {
@@ -27,7 +31,13 @@ const RULES: RegisterRules<RegisterStore, SurvivorSet> = {
 
 /** Read-only: originals are copied, and only copies are opened. */
 export async function observeEtcd(admin: RegisterStoreAdmin, request: RemainsRequest): Promise<EtcdRemains> {
-  return await inspectRemains({ ...request, admin, rules: RULES, members: await admin.observe() });
+  const remains = await inspectRemains({ ...request, admin, rules: RULES, members: await admin.observe() });
+  if (remains.serving.length === 0) return remains;
+  const readServed = async (): Promise<RegisterSet> => {
+    const registers = admin.registers(remains.serving);
+    return await registers.readAll().finally(() => registers.close());
+  };
+  return { ...remains, readServed };
 }
 
 function countNewer({ registers }: SurvivorSet, than: SurvivorSet): number {

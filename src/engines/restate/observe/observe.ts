@@ -75,7 +75,7 @@ export async function observeRestate(
   remains?: EtcdRemains,
 ): Promise<RestateObservation> {
   const { cluster, processControl } = deps;
-  const [nodes, ownStore] = await Promise.all([cluster.observe(), observeStore(cluster)]);
+  const [nodes, ownStore] = await Promise.all([cluster.observe(), observeStore(cluster, remains)]);
   const store = remains?.chosen?.contents
     ? { ...ownStore, registers: remains.chosen.contents.registers }
     : ownStore;
@@ -174,10 +174,13 @@ export function detectStoreKind({ description: { kind } }: RegisterStore): Store
   return kind === 'etcd' || kind === 'object-store' ? kind : 'builtin';
 }
 
-async function observeStore({ registers }: RestateCluster): Promise<RestateObservation['store']> {
+async function observeStore(
+  { registers }: RestateCluster,
+  remains: EtcdRemains | undefined,
+): Promise<RestateObservation['store']> {
   const kind = detectStoreKind(registers);
   const health = await registers.health({ comparesMembers: true });
-  const set = await attempt(() => registers.readAll());
+  const set = await attempt(() => remains?.readServed?.() ?? registers.readAll());
   if (isPortError(set)) {
     const accessFailure = kind === 'etcd' ? classifyAccessFailure(set) : undefined;
     return {

@@ -30,6 +30,10 @@ test("names and replaces a member of Restate's etcd that has skipped writes", as
   const next = expect.stringContaining(`force-new-cluster --replace ${m1.name}`);
   await expect.poll(listFindings, { timeout: 60_000 }).toMatchObject([{ code: 'METASTORE_DIVERGED', next }]);
   expect((await cli.run(['doctor'])).stdout).toMatch(/FAILED +Metadata store/);
+  // m1 is the first address, and would report an outdated version of the chains.
+  const { stdout } = await cli.run(['force-new-cluster', '--replace', m1.name, '--json']);
+  const chains = JSON.parse(stdout).registers.find(({ key }) => key === 'bifrost_config');
+  expect(chains.action).not.toBe('write');
   await cli.must(0, 'force-new-cluster', '--replace', m1.name, '--apply', '--yes');
   expect(await listFindings()).toEqual([]);
   await sandbox.reconfigure(0);
