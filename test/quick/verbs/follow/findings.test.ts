@@ -7,7 +7,8 @@ import { watchFindings } from '../../../../src/engines/daemon/findings.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
-type Round = FindingCode[] | 'fails';
+/** A code may be followed by the names of servers. */
+type Round = string[] | 'fails';
 
 /** Runs one session for each list of assessments. Each event is prefixed by the number of its assessment. */
 async function watch(...sessions: Round[][]): Promise<string[]> {
@@ -22,7 +23,11 @@ async function watch(...sessions: Round[][]): Promise<string[]> {
       count += 1;
       if (rounds.length === 0) stop.abort();
       if (codes === 'fails') throw new PortError('unavailable', { subject: 'test', message: 'down' });
-      return { causes: groupByCause(codes.map((code) => reportFinding({ code, message: '' }))) };
+      const findings = codes.map((text) => {
+        const [code, ...serverIds] = text.split(' ');
+        return reportFinding({ code, serverIds, message: '' });
+      });
+      return { causes: groupByCause(findings) };
     };
     await watchFindings(context, { firstAfterMs: 0, everyMs: 60_000, assess }, stop.signal);
   }
@@ -37,6 +42,13 @@ test('every critical finding raises an alarm, and no other finding does', async 
 
 test('a finding that ends by the next assessment raises no alarm', async () => {
   expect(await watch([['LOG_NOT_WRITABLE'], [], ['LOG_NOT_WRITABLE'], ['LOG_STUCK_SEALED']])).toEqual([]);
+});
+
+test('a rolling restart raises an alarm only if a third assessment still reports its finding', async () => {
+  const without = (...servers: string[]) => servers.map((names) => [`LOG_NOT_WRITABLE ${names}`]);
+  expect(await watch([...without('s1', 's3'), []])).toEqual([]);
+  expect(await watch(without('s1', 's2', 's3', 's1'))).toEqual(['3 alarm LOG_NOT_WRITABLE']);
+  expect(await watch(without('s1', 's1 s2', 's3'))).toEqual(['2 alarm LOG_NOT_WRITABLE']);
 });
 
 test('an active alarm does not hide a second finding', async () => {
