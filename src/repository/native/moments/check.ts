@@ -112,8 +112,8 @@ export async function checkNewestMoment(
 }
 
 /**
- * Like `checkNewestMoment`, with so few requests that a follower can repeat it often. Of an open period it checks
- * only the first moment, and that no batch is missing.
+ * Like `checkNewestMoment`, with so few requests that a follower can repeat it often. If the period is open, it
+ * checks only the first moment, and that no batch is missing.
  */
 export async function checkNewestPeriod(
   location: ArchiveLocation,
