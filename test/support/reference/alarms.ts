@@ -27,6 +27,7 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
     'The MetaStore of a native cluster is not fully healthy, for example because a member does not answer. This alarm does not affect `/health`.',
   criticalFinding:
     'Two consecutive assessments failed, or reported the same critical [finding](findings.md). ' +
+    'If they name different servers, as during a rolling restart, a third must report it too. ' +
     'Run `vlog-dr guide`. ' +
     "Each finding raises a separate alarm, and a webhook receives the finding's code. " +
     'This alarm does not affect `/health`.',
