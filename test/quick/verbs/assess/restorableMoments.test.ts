@@ -55,7 +55,7 @@ test('assess calls no moment restorable that follows a damaged batch', async () 
   expect(archive?.restorable).toEqual((await checkMoments(site.open().archive))?.restorable);
 });
 
-test('the damaged batch of a killed follower shortens the range, but is no finding after a new moment', async () => {
+test('the damaged batch of a killed follower is no finding once there is a new moment', async () => {
   const site = await RestoredSite.withHistory();
   await site.archive('h');
   const batches = (await site.listArchiveKeys(site.configured)).filter((key) => key.endsWith('.batch'));
