@@ -25,7 +25,7 @@ const known: Readonly<Record<string, External>> = {
   s3: { find: () => findGateway()?.root, howToGet: 'run .ci/install-s3 as root' },
   minio: { find: () => inCache('minio/bin/minio') ?? inPath('minio'), howToGet: 'run .ci/install-minio' },
   azurite: {
-    find: () => inCache('azurite/node_modules/.bin/azurite-blob'),
+    find: () => inCache('azurite/node_modules/.bin/azurite'),
     howToGet: 'run .ci/install-azurite',
   },
   remote: { find: findRemotePrograms, howToGet: 'run .ci/install-remote, and the tests, as root' },

@@ -16,20 +16,27 @@ export interface Azurite extends CloudService {
   readonly client: BlobServiceClient;
 }
 
-/** Starts Azurite's blob service in memory, with an account of its own and without telemetry. */
+/**
+ * If the server closes an idle connection just as the SDK reuses it, the outcome of that write is unknown, and
+ * a test gets another error than it expects. `azurite-blob` ignores this option, so all three services run.
+ */
+const KEEP_IDLE_CONNECTIONS = ['--blobKeepAliveTimeout', '3600'];
+
+/** Starts Azurite in memory and on loopback, with an account of its own and without telemetry. */
 export async function startAzurite(): Promise<Azurite> {
-  const [port] = await freePorts(1);
+  const [port, queuePort, tablePort] = await freePorts(3);
+  const ports = ['--blobPort', port, '--queuePort', queuePort, '--tablePort', tablePort].map(String);
   const key = randomBytes(32).toString('base64');
   const cwd = await mkdtemp(join(tmpdir(), 'vlog-dr-azurite-'));
   const flags = ['--disableTelemetry', '--inMemoryPersistence', '--skipApiVersionCheck', '--silent'];
   const child = spawn(
     process.execPath,
-    [requireProgram('azurite') ?? '', ...flags, '--blobHost', '127.0.0.1', '--blobPort', String(port)],
+    [requireProgram('azurite') ?? '', ...flags, ...ports, ...KEEP_IDLE_CONNECTIONS],
     { cwd, env: { AZURITE_ACCOUNTS: `${ACCOUNT}:${key}` }, stdio: ['ignore', 'pipe', 'inherit'] },
   );
   const exited = once(child, 'exit');
   await new Promise<void>((resolve, reject) => {
-    child.stdout.on('data', (text) => String(text).includes('successfully listens') && resolve());
+    child.stdout.on('data', (text) => String(text).includes('successfully listening') && resolve());
     void exited.then(() => reject(new Error('Azurite exited before it listened')));
   });
   const endpoint = `http://127.0.0.1:${port}/${ACCOUNT}`;

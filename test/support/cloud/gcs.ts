@@ -24,7 +24,8 @@ type Reply = readonly [status: number, body?: object | string | Buffer];
  */
 export async function startGcs(): Promise<CloudService> {
   const buckets = new Map<string, Map<string, Stored>>();
-  const server = createServer(async (request, response) => {
+  // Closing an idle connection could race with a write, whose outcome would then be unknown.
+  const server = createServer({ keepAliveTimeout: 0 }, async (request, response) => {
     const [status, body] = answer(buckets, request, await buffer(request));
     const isRaw = typeof body === 'string' || Buffer.isBuffer(body);
     response.writeHead(status, { 'content-type': isRaw ? 'text/html' : 'application/json; charset=UTF-8' });

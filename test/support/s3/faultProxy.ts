@@ -48,7 +48,8 @@ export class FaultProxy {
   }
 
   static async start(upstream: string, seed: number): Promise<FaultProxy> {
-    const server = createServer();
+    // Closing an idle connection could race with a request, and add a fault that no test has asked for.
+    const server = createServer({ keepAliveTimeout: 0 });
     server.listen(0, '127.0.0.1');
     await once(server, 'listening');
     return new FaultProxy(server, upstream, seed);
