@@ -74,6 +74,11 @@ export const ERROR_CATALOGUE = {
       '`vlog-dr assess` lists the clusters. ' +
       'Stop the members of the outdated one, or remove their endpoints from the configuration.',
   },
+  E_METASTORE_DIVERGED: {
+    title: "The MetaStore's members hold different data",
+    exit: EXIT.refused,
+    hint: 'Run `vlog-dr assess`, which compares the members and names the next step.',
+  },
   E_SERVER_ALIVE: {
     title: 'The server is running',
     exit: EXIT.refused,

@@ -26,8 +26,8 @@ export interface PlanTarget {
   nameMetaStore(evidence: EvidenceOptions): string;
   /** Throws `E_WRONG_CLUSTER` if the plan was made for another cluster or another engine. */
   assertOwns(plan: Plan, isResumed?: boolean): void;
-  /** Throws if the running cluster must not be changed, whatever the plan says. */
-  assertChangeable(): Promise<void>;
+  /** Throws if the running cluster is in a state in which a plan of this kind must not change it. */
+  assertChangeable(saved: SavedPlan): Promise<void>;
   /** Opens the context of `PlanKind.apply`. After `assertOwns`, it is the context that the kind expects. */
   openContext(saved: SavedPlan, run: OpenRun): Promise<unknown>;
 }
@@ -161,7 +161,7 @@ export async function applyPlan<P extends Plan, Connection>(
     app.out.result({ ...plan, targetMetaStore, applied: false }, () => 'Nothing was changed.');
     return (kind.exitCode ?? exitByDecision)(plan);
   }
-  await target.assertChangeable();
+  await target.assertChangeable(saved);
   const recap = listOf(kind.recap?.(plan).join(' '), ...recapConsents(plan));
   if (recap.length > 0 && !app.flags.yes) app.reporter.text(recap.join('\n'));
   const sentence = `The ${inflect(plan.actions.length, 'step')} above will run.`;
@@ -180,7 +180,7 @@ export async function resumeRun<P extends Plan, Connection>(
 ): Promise<ExitCode> {
   const target = app.planTarget(connection);
   showPlan(app, target, saved, kind);
-  await target.assertChangeable();
+  await target.assertChangeable(saved);
   return print(app, await runPlan(app, connection, saved, kind));
 }
 

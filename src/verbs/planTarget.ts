@@ -7,6 +7,7 @@ import type { EvidenceOptions } from '../core/evidence.ts';
 import type { ClusterId } from '../core/ids.ts';
 import type { AnyConnection } from '../engines/clusters/connection.ts';
 import type { Drivers } from '../engines/clusters/drivers.ts';
+import { assertMembersAgree } from '../engines/common/memberAgreement.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/metastore/admin.ts';
 import type { Cluster } from '../engines/native/cluster.ts';
 import type { Connection } from '../engines/native/connection.ts';
@@ -16,6 +17,7 @@ import type { RegisterKeep } from '../engines/restate/cluster.ts';
 import type { RestateConnection } from '../engines/restate/connection.ts';
 import type { RestateContext } from '../engines/restate/context.ts';
 import type { MetaStore } from '../log/metaStore.ts';
+import type { SavedPlan } from '../plans/file.ts';
 import type { PlanKind, PlanTarget } from '../plans/flow.ts';
 import type { Plan } from '../plans/plan.ts';
 import { handOverRuns } from '../runs/directory.ts';
@@ -79,8 +81,12 @@ export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: R
     hasRepository: connection.config.repository !== undefined,
     nameMetaStore: (evidence) => nameTarget(connection.config, evidence),
     assertOwns: (plan, isResumed) => assertSameCluster(connection, plan, isResumed),
-    assertChangeable: async () => {
-      if (connection.engine === 'native') await assertOneCluster(connection.cluster);
+    assertChangeable: async (saved) => {
+      // After the loss of a zone, both checks can wait for a timeout.
+      await Promise.all([
+        connection.engine === 'native' && assertOneCluster(connection.cluster),
+        assertTargetAgrees(drivers, connection, saved),
+      ]);
     },
     openContext: async (saved, run) =>
       await openRun(drivers, connection, saved.evidence, {
@@ -88,6 +94,20 @@ export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: R
         journal: await journalFor(runs, saved, run),
       }),
   };
+}
+
+async function assertTargetAgrees(
+  drivers: Host,
+  connection: AnyConnection,
+  { plan, evidence: { into } }: SavedPlan,
+): Promise<void> {
+  // This command ends a difference between the members, and writes only through those that it keeps.
+  if ((plan.command ?? plan.kind) === 'force-new-cluster') return;
+  if (connection.engine === 'restate') return await assertMembersAgree(connection.cluster.registers);
+  const { cluster, config } = connection;
+  await assertMembersAgree(
+    into === undefined ? cluster.metaStore : await drivers.openMetaStore(into, config),
+  );
 }
 
 async function openRun(

@@ -12,6 +12,7 @@ import { type LogId, type LogletId, logletId, recoveryId } from '../../core/ids.
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
+import { assertMembersAgree } from '../../engines/common/memberAgreement.ts';
 import { observe } from '../../engines/native/observe/observe.ts';
 import { assertDestroyed } from '../../engines/native/observe/usableMetaStore.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -31,7 +32,10 @@ export const rebuildMetastoreCommand: Command<App, 'rebuild-metastore'> = async 
   const evidence = evidenceFrom(app, options);
   const { extra, into } = await openEvidence(app, connection, evidence);
   const stage = app.reporter.stage('querying every server');
-  const observation = await observe(cluster, { ...extra, ...parseCheckTime(options) }, into);
+  const [observation] = await Promise.all([
+    observe(cluster, { ...extra, ...parseCheckTime(options) }, into),
+    assertMembersAgree(into),
+  ]);
   const answering = observation.servers.filter(({ answer }) => answer.kind === 'answered' && !answer.offline);
   stage.done(`${answering.length} of ${observation.servers.length} answer`);
   requireEvidence(observation);

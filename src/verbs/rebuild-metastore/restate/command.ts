@@ -17,6 +17,7 @@ import { needsAttention } from '../../../core/restate/application/applicationTex
 import { isIncomplete } from '../../../core/restate/application/recoveredServices.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/rebuild/provisioning.ts';
 import { type Advice, adviceText, inflect, listOf, plural } from '../../../core/text.ts';
+import { refuseDivergence } from '../../../engines/common/memberAgreement.ts';
 import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
@@ -61,7 +62,10 @@ export async function rebuildRegisters(
   stage.done(
     `${answering.length} of ${plural(observation.nodes.length, 'node')} ${inflect(answering.length, 'answers', 'answer')}`,
   );
-  if (newEtcd === undefined) assertExamined(observation.store);
+  if (newEtcd === undefined) {
+    assertExamined(observation.store);
+    refuseDivergence(observation.store.health);
+  }
   if (answering.length === 0)
     throw refusal('E_UNREACHABLE', {
       message:

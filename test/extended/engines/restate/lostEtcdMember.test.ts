@@ -25,11 +25,14 @@ test("names and replaces a member of Restate's etcd that has skipped writes", as
     (await assessSandbox(cli)).findings.filter(({ code }) => code.startsWith('METASTORE'));
   await cli.killMember(m1.name);
   await sandbox.reconfigure(0);
+  await cli.must(0, 'reconfigure', '1', '--plan-out', cli.file('plan.json'));
   await skipWrites(resolve(cli.dir, m1.dataDir), m2.clientUrl);
   await cli.must(0, 'sandbox', 'start', m1.name);
   const next = expect.stringContaining(`force-new-cluster --replace ${m1.name}`);
   await expect.poll(listFindings, { timeout: 60_000 }).toMatchObject([{ code: 'METASTORE_DIVERGED', next }]);
   expect((await cli.run(['doctor'])).stdout).toMatch(/FAILED +Metadata store/);
+  for (const command of [['rebuild-metastore'], ['apply', cli.file('plan.json'), '--yes']])
+    expect((await cli.must(4, ...command)).stderr).toContain('E_METASTORE_DIVERGED');
   // m1 is the first address, and would report an outdated version of the chains.
   const { stdout } = await cli.run(['force-new-cluster', '--replace', m1.name, '--json']);
   const chains = JSON.parse(stdout).registers.find(({ key }) => key === 'bifrost_config');

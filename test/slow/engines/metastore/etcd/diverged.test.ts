@@ -95,6 +95,7 @@ describeWith(['etcd', 'etcdctl'], 'an etcd member that has skipped writes', () =
     await sandbox.killMember(m1.name);
     await expect.poll(listCodes, PATIENTLY).toEqual(['METASTORE_DEGRADED']);
     await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
+    await sandbox.must(0, 'reconfigure', '1', '--plan-out', sandbox.file('plan.json'));
     await skipWrites(resolve(sandbox.dir, m1.dataDir), m2.clientUrl);
     await sandbox.must(0, 'sandbox', 'start', m1.name);
     await expect.poll(listCodes, PATIENTLY).toEqual(['METASTORE_DIVERGED']);
@@ -108,6 +109,17 @@ describeWith(['etcd', 'etcdctl'], 'an etcd member that has skipped writes', () =
     await expect.poll(listMembers, PATIENTLY).toEqual([`${m1.name} from majority`]);
 
     const before = await assess();
+    // m1 is the first address. A write that is conditional on its data would take effect only on m1.
+    for (const command of [
+      ['rebuild-metastore', '--from-loglets'],
+      ['rebuild-metastore', '--from-loglets', '--apply', '--yes'],
+      ['apply', sandbox.file('plan.json'), '--yes'],
+    ]) {
+      const { stderr } = await sandbox.must(4, ...command);
+      expect(stderr).toContain('E_METASTORE_DIVERGED');
+      expect(stderr).toContain(`vlog-dr force-new-cluster --replace ${m1.name} `);
+    }
+    await sandbox.must(0, 'rebuild-metastore', '--from-loglets', '--into', sandbox.file('elsewhere'));
     const { stdout } = await sandbox.must(3, 'assess');
     expect(stdout).toContain(`Next: \`vlog-dr force-new-cluster --replace ${m1.name} `);
     const { problems } = await sandbox.json<{ problems: string[] }>(3, 'force-new-cluster');
