@@ -108,7 +108,8 @@ export function mergeLoglets(
     }
     return known;
   };
-  for (const copy of sound.copies) addCopy(draft, copy);
+  const unfilled = findUnfilled(sound.copies);
+  for (const copy of sound.copies) addCopy(draft, copy, unfilled);
   let previous: Descriptor | undefined;
   for (const { state } of sound.copies) {
     // The copies of a loglet are adjacent and usually share their descriptor. Reading it again adds no
@@ -127,7 +128,16 @@ export function mergeLoglets(
 
 type GetDraft = (claim: Pick<Draft, 'logletId' | 'index' | 'start' | 'nodeset'>, by: string) => Draft;
 
-function addCopy(draft: GetDraft, copy: Copy): void {
+/**
+ * Finds the restored loglets of which some copy is incomplete. A restore fills every copy before it installs the
+ * loglet, so their entries do not prove installation, and a seal could end them too early (protocol §10).
+ */
+function findUnfilled(copies: readonly Copy[]): Set<LogletId> {
+  const partial = copies.filter(({ state }) => state.localTail < (state.descriptor.restored?.end ?? 0n));
+  return new Set(partial.map(({ state }) => state.descriptor.logletId));
+}
+
+function addCopy(draft: GetDraft, copy: Copy, unfilled: ReadonlySet<LogletId>): void {
   const { state } = copy;
   const { descriptor } = state;
   const info = draft(descriptor, copy.serverId);
@@ -142,10 +152,7 @@ function addCopy(draft: GetDraft, copy: Copy): void {
   const predecessor = descriptor.lineage[0]?.logletId;
   if (predecessor !== undefined) info.predecessor = predecessor;
   if (state.activatedAt !== undefined) info.installed.push({ kind: 'activated', by: copy.serverId });
-  // A restore point's entries are written before the log exists, so a partial copy does not prove
-  // installation (protocol §10).
-  const leastTail = descriptor.restored?.end ?? descriptor.start + 1n;
-  if (state.localTail > descriptor.start && state.localTail >= leastTail)
+  if (state.localTail > descriptor.start && !unfilled.has(descriptor.logletId))
     info.installed.push({ kind: 'entries', by: copy.serverId });
   if (state.close !== undefined) {
     info.close = state.close;

@@ -190,8 +190,9 @@ export async function provisionFirst(
   ctx: LogContext,
   descriptor: Descriptor,
   lost?: readonly Span[],
+  generation: Generation = descriptor.generation,
 ): Promise<void> {
-  const replies = await provision(ctx.logServers, descriptor.generation, descriptor, lost);
+  const replies = await provision(ctx.logServers, generation, descriptor, lost);
   if (agreed(replies).size === descriptor.nodeset.length) return;
   throw new DrError('E_UNREACHABLE', {
     message:

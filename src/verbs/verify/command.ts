@@ -43,14 +43,13 @@ async function verifyAll(app: App, options: Options<'verify'>): Promise<ExitCode
   const connection = await app.connectAny();
   if (connection.engine === 'restate')
     options.refuse(['apply'], 'does not apply to Restate, because recoveries do not freeze its logs');
+  // The logs of an unfinished restore have no registers yet, so they would be overlooked or reported as lost.
+  if (connection.engine === 'native') await ignorePortError(() => assertNotRestoring(connection.cluster));
   const probe = options.flag('probe');
   const result =
     connection.engine === 'restate'
       ? await verifyRestate({ ...connection, probe })
       : await verify(connection.cluster, { release, acceptLoss: losses.expand });
-  // The logs of an unfinished restore have no registers yet, so the check has not seen them.
-  if (result.ok && connection.engine !== 'restate')
-    await ignorePortError(() => assertNotRestoring(connection.cluster));
   app.out.result(result, () => verifyText(result), nextAfterVerify(result));
   return VERDICT_EXIT[result.verdict];
 }

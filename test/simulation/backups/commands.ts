@@ -11,6 +11,7 @@ import { observeCluster } from '../../../src/engines/native/observe/clusterState
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { assertCurrent } from '../../../src/engines/native/registers/currentRegister.ts';
 import { observeSeal } from '../../../src/engines/native/registers/seal.ts';
+import { hasWork } from '../../../src/plans/plan.ts';
 import { withCatalogue } from '../../../src/repository/native/catalogue/store.ts';
 import { applyPeriodPrune } from '../../../src/repository/native/moments/prune.ts';
 import { planAllMomentsPrune } from '../../../src/repository/native/moments/retention.ts';
@@ -32,6 +33,7 @@ import { planRetire } from '../../../src/verbs/retire/plan.ts';
 import { applySeal } from '../../../src/verbs/seal/native/apply.ts';
 import { planSeal } from '../../../src/verbs/seal/native/plan.ts';
 import { memoryJournal } from '../../support/memoryJournal.ts';
+import { applied, planned } from '../../support/recovery.ts';
 import type { SimProcess } from '../sim/simProcess.ts';
 import type { Site } from './site.ts';
 
@@ -111,6 +113,13 @@ export async function restoreLog(cluster: BackedUpCluster, logId: LogId, accepts
   if (plan.decision === 'apply') await applyRestore({ ...toRun(cluster), archive, plan });
   for (const problem of plan.problems) cluster.reporter.warn(problem);
   return plan.decision === 'apply' ? plan.segments.flatMap(({ held }) => held) : [];
+}
+
+/** Runs `rebuild-metastore --apply` without any consent, and returns whether it had a log to install. */
+export async function rebuild(cluster: Cluster): Promise<boolean> {
+  const plan = await planned(cluster, { into: cluster.metaStore });
+  if (hasWork(plan)) await applied(cluster, plan, { into: cluster.metaStore });
+  return hasWork(plan);
 }
 
 export async function rebuildWithLoss(cluster: Cluster, logIds: readonly LogId[]): Promise<void> {

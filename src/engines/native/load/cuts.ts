@@ -11,6 +11,7 @@ import {
   resolveMoment,
 } from '../../../core/moment.ts';
 import { withReplacements } from '../../../repository/native/data/replacements.ts';
+import { SpareEntries } from '../../../repository/native/data/spareEntries.ts';
 import { viewForRestore } from '../../../repository/native/moments/batchedEntries.ts';
 import { joinRanges } from '../../../repository/native/moments/check.ts';
 import { findIncompleteMoment, viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
@@ -43,6 +44,7 @@ export interface OpenCut {
   readonly point: NativePoint;
   /** A read-only view in which the point's objects, and all later archived entries, can be read. */
   readonly repository: Repository;
+  readonly spares: SpareEntries;
   readonly isArchived: boolean;
   /** The logs that may lack entries on which the others depend. */
   readonly incomplete?: readonly LogId[] | undefined;
@@ -51,15 +53,23 @@ export interface OpenCut {
 
 export async function openCut(repository: Repository, { damage = [], ...cut }: StoredCut): Promise<OpenCut> {
   const location = { repository, clusterId: cut.cluster.id };
+  const spares = new SpareEntries(location, cut.id);
   if (cut.moment !== undefined)
     return {
-      ...(await openMoment(location, cut.moment)),
+      ...(await openMoment(location, cut.moment, spares)),
+      spares,
       isArchived: true,
       incomplete: cut.moment.incomplete,
       damage,
     };
   const { repository: view } = await viewForRestore(location);
-  return { point: await withReplacements(view, cut, 'point'), repository: view, isArchived: false, damage };
+  return {
+    point: await withReplacements(view, cut, 'point'),
+    repository: view,
+    spares,
+    isArchived: false,
+    damage,
+  };
 }
 
 /** The value of `--to` that selects this cut. */

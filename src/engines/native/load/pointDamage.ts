@@ -5,6 +5,7 @@ import type { Repository } from '../../../repository/repository.ts';
 import { Semaphore, TaskPool } from '../../../system/concurrency.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import type { PointState } from '../observe/observePoint.ts';
+import type { OpenCut } from './cuts.ts';
 import { listPointObjects, type PointLog } from './pointObjects.ts';
 
 /** The number of objects that are in memory at once. */
@@ -22,7 +23,7 @@ export interface PointDamage {
  */
 export async function findPointDamage(
   repository: Repository,
-  { point, registers }: Pick<PointState, 'point' | 'registers'>,
+  { point, registers, spares }: Pick<PointState, 'point' | 'registers'> & Pick<OpenCut, 'spares'>,
   reporter: Reporter,
   suspects?: ReadonlySet<string>,
 ): Promise<PointDamage> {
@@ -39,8 +40,11 @@ export async function findPointDamage(
     );
     unread += objects.length - selected.length;
     await TaskPool.each(selected, DOWNLOADS, async ({ logletId, object, from, to }) => {
-      if (!(await downloads.take(() => archive.isRecoverable(log.logId, logletId, object))))
-        gaps.push({ from, to });
+      const { logId } = log;
+      const isReadable = async (): Promise<boolean> =>
+        (await archive.isRecoverable(logId, logletId, object)) ||
+        (await spares.find({ logId, logletId, object, from, to })) !== undefined;
+      if (!(await downloads.take(isReadable))) gaps.push({ from, to });
       bytes += object.sizeBytes;
       stage.update(`${bytes} bytes`);
     });

@@ -1,9 +1,10 @@
-import { type ArchiveRef, coverageOf } from '../../../core/archive.ts';
+import { type ArchiveRef, coverageOf, type DataObject } from '../../../core/archive.ts';
 import { canonicalJson } from '../../../core/canonical.ts';
 import type { Chain, Entry } from '../../../core/chain.ts';
 import { largest, smallest, sumBy } from '../../../core/compare.ts';
 import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
 import { attempt, DrError, isPortError, type PortError } from '../../../core/errors.ts';
+import { compareGenerations, type Generation } from '../../../core/generation.ts';
 import type { LogId, Position, ServerId } from '../../../core/ids.ts';
 import {
   describeFullDisks,
@@ -17,12 +18,13 @@ import { agreed, askAll, askStatus, describeReplies, valuesIn } from '../../../l
 import type { LogContext } from '../../../log/client/context.ts';
 import { firstChain, firstDescriptor, provisionFirst } from '../../../log/client/createLog.ts';
 import { replaceChain } from '../../../log/client/reconfigure/install.ts';
-import { probeServers } from '../../../log/client/reconfigure/provision.ts';
+import { type LiveServers, probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../log/loglets/kinds.ts';
 import { askStates, type Copy, stopIfFenced } from '../../../log/loglets/stores.ts';
 import { objectKey } from '../../../repository/native/data/format.ts';
 import { LogArchive, OBJECTS_AHEAD } from '../../../repository/native/data/logArchive.ts';
+import { readSpan, type SpareEntries } from '../../../repository/native/data/spareEntries.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
@@ -36,6 +38,7 @@ interface Refill {
   readonly cluster: Cluster;
   /** The entries of the lost cluster. */
   readonly archive: LogArchive;
+  readonly spares: SpareEntries | undefined;
   /** The id of the point, and the name from which the id of the first loglet is derived. */
   readonly pointId: string;
   readonly owner: string;
@@ -70,6 +73,7 @@ export interface RefillRequest {
   readonly cluster: Cluster;
   readonly repository: Repository;
   readonly point: NativePoint;
+  readonly spares?: SpareEntries;
   readonly goal?: RefillGoal;
   /** The sizes of the logs, for an estimate of the remaining time. */
   readonly sizes?: readonly SizedLog[];
@@ -91,7 +95,7 @@ export type RefillLog = (logId: LogId) => Promise<unknown>;
  * step.
  */
 export async function refillLogs<Item>(
-  { cluster, repository, point, goal = 'open', as, assertWanted, onUnreadable, sizes }: RefillRequest,
+  { cluster, repository, point, spares, goal = 'open', as, assertWanted, onUnreadable, sizes }: RefillRequest,
   items: readonly Item[],
   run: (item: Item, refill: RefillLog) => Promise<unknown>,
 ): Promise<void> {
@@ -117,6 +121,7 @@ export async function refillLogs<Item>(
       onUnreadable,
       cluster,
       archive,
+      spares,
       pointId: point.id,
       owner,
       log,
@@ -149,19 +154,18 @@ async function refillLog(refill: Refill, goal: RefillGoal): Promise<void> {
   let chain = await cluster.metaStore.get(logId);
   if (chain === undefined) {
     const isAttached = goal === 'attach' && log.segments.length > 0;
-    const { descriptor, isHeir } = await begin(refill, ctx, isAttached);
-    const { copies, replies } = await openLoglet(toSegment(descriptor), cluster.logServers).seal(
-      descriptor.generation,
-    );
+    const { descriptor, generation, isHeir } = await begin(refill, ctx, isAttached);
+    const { copies, replies } = await openLoglet(toSegment(descriptor), cluster.logServers).seal(generation);
     if (copies.length < descriptor.nodeset.length && !isHeir)
       throw await notEverywhere(refill, describeReplies(replies));
     await refill.assertWanted?.();
-    if (!isAttached) await fill(refill, descriptor, copies);
+    if (!isAttached) await fill(refill, { logletId: descriptor.logletId, generation }, copies);
     if (goal === 'copy') return;
     const bare = firstChain(descriptor);
     const lost = log.gaps;
     const first = {
       ...bare,
+      generation,
       segments: bare.segments.map((segment) => ({ ...segment, ...(lost && { lost }) })),
     };
     const to = isAttached
@@ -173,12 +177,15 @@ async function refillLog(refill: Refill, goal: RefillGoal): Promise<void> {
   if (goal !== 'copy') await continueLog(ctx, chain, log.end);
 }
 
-async function inherit({ cluster, archive, log }: Refill, descriptor: Descriptor): Promise<ArchiveRef> {
+async function inherit(
+  { cluster, archive, spares, log }: Refill,
+  descriptor: Descriptor,
+): Promise<ArchiveRef> {
   const repositoryId = await cluster.snapshots?.ensureRepositoryIdentity();
   if (repositoryId === undefined) throw new Error('a history cannot be attached without a repository');
   return {
     repositoryId,
-    ...(await inheritEntries(archive, requireArchive(cluster), log, toSegment(descriptor))),
+    ...(await inheritEntries(archive, requireArchive(cluster), log, toSegment(descriptor), spares)),
   };
 }
 
@@ -191,7 +198,7 @@ async function begin(
   refill: Refill,
   ctx: LogContext,
   mayBeHeir: boolean,
-): Promise<{ readonly descriptor: Descriptor; readonly isHeir: boolean }> {
+): Promise<{ readonly descriptor: Descriptor; readonly generation: Generation; readonly isHeir: boolean }> {
   const { cluster, pointId, owner, log } = refill;
   const { clusterId, logServers } = cluster;
   const live = await probeServers(ctx, clusterId);
@@ -204,7 +211,7 @@ async function begin(
     const held = states[0]?.descriptor;
     const heir = { clusterId, logId: log.logId, logletId };
     if (mayBeHeir && held && (await cluster.archive?.repository.inheritances?.find(heir)))
-      return { descriptor: held, isHeir: true };
+      return { descriptor: held, generation: await findGeneration(cluster, held, live), isHeir: true };
     const hasOtherGaps = states.some(
       ({ corrupt = [] }) => canonicalJson(corrupt) !== canonicalJson(log.gaps ?? []),
     );
@@ -213,24 +220,46 @@ async function begin(
     const restored = { point: pointId, end: log.end };
     const request = { clusterId, retired, start: log.from, logletId, restored };
     const descriptor = held ?? firstDescriptor(ctx, live, request);
+    const generation = await findGeneration(cluster, descriptor, live);
     await refill.assertWanted?.();
-    await provisionFirst(ctx, descriptor, log.gaps);
-    return { descriptor, isHeir: false };
+    await provisionFirst(ctx, descriptor, log.gaps, generation);
+    return { descriptor, generation, isHeir: false };
   }
   throw await notEverywhere(refill, live.complaints);
 }
 
+/**
+ * A recovery may have fenced the servers since an earlier run created the loglet. The restore takes the new
+ * generation only if a register shows that the recovery wrote to this MetaStore, and not to another one.
+ */
+async function findGeneration(
+  { metaStore }: Cluster,
+  { generation: created }: Descriptor,
+  { generation: current = created }: LiveServers,
+): Promise<Generation> {
+  if (compareGenerations(current, created) <= 0) return created;
+  for (const logId of await metaStore.list()) {
+    const chain = await metaStore.get(logId);
+    if (chain !== undefined && compareGenerations(chain.generation, current) === 0) return current;
+  }
+  return created;
+}
+
 /** Each object is fetched once, and written to all stores that lack it. */
-async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Copy[]): Promise<void> {
+async function fill(
+  refill: Refill,
+  { logletId, generation }: Pick<Descriptor, 'logletId' | 'generation'>,
+  copies: readonly Copy[],
+): Promise<void> {
   const { cluster, log } = refill;
   const tails = new Map(copies.map(({ serverId, state }) => [serverId, state.localTail]));
   for await (const entries of readChunks(refill, [...tails.values()].reduce(smallest, log.end))) {
     const last = entries.at(-1)?.position ?? log.from;
     const lagging = [...tails].filter(([, tail]) => tail <= last).map(([serverId]) => serverId);
     const replies = await askAll(cluster.logServers, lagging, (server) =>
-      server.repair(descriptor.generation, descriptor.logletId, entries),
+      server.repair(generation, logletId, entries),
     );
-    stopIfFenced(descriptor.generation, replies);
+    stopIfFenced(generation, replies);
     if (agreed(replies).size < lagging.length) throw await notEverywhere(refill, describeReplies(replies));
     for (const reply of replies) if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
     refill.progress(entries);
@@ -247,7 +276,7 @@ const CHUNK = { bytes: 4 * 1024 * 1024, entries: 8_192 };
  * against its digest.
  */
 async function* readChunks(
-  { archive, log, onUnreadable }: Refill,
+  { archive, spares, log, onUnreadable }: Refill,
   from: Position,
 ): AsyncGenerator<readonly Entry[]> {
   let next = from;
@@ -255,16 +284,16 @@ async function* readChunks(
     next = largest(next, start);
     if (to <= next) continue;
     const { objects } = await archive.manifest(manifest.key, manifest.digest);
+    const read = (object: DataObject) => {
+      const span = { from: largest(object.from, start), to: smallest(object.to, to) };
+      return readSpan(archive, { logId: log.logId, logletId, object, ...span }, spares);
+    };
     const downloads = mapAhead(
       coverageOf(objects, { from: next, to }).used,
       OBJECTS_AHEAD,
       async (object) => ({
         object,
-        entries: await attempt(
-          () => archive.recoverObject(log.logId, logletId, object),
-          'corrupt',
-          'notFound',
-        ),
+        entries: await attempt(() => read(object), 'corrupt', 'notFound'),
       }),
     );
     for await (const { object, entries } of downloads) {
@@ -272,7 +301,7 @@ async function* readChunks(
         await onUnreadable?.(objectKey(archive.clusterId, log.logId, logletId, object), entries);
         throw entries;
       }
-      const wanted = entries.filter(({ position }) => position >= next && position < to);
+      const wanted = entries.filter(({ position }) => position >= next);
       yield* toPieces(wanted);
       next = smallest(object.to, to);
     }

@@ -18,13 +18,21 @@ const LOGS_AT_A_TIME = 8;
 
 /** Lists the restores that replace one of these clusters, finished or not. A copy never changes what expires. */
 export async function listHeirs(repository: Repository, sources: readonly ClusterId[]): Promise<Origin[]> {
+  return (await listRestoresFrom(repository, sources)).filter(({ intent }) => intent?.replaces.length);
+}
+
+/** Like `listHeirs`, but includes the copies. */
+export async function listRestoresFrom(
+  repository: Repository,
+  sources: readonly ClusterId[],
+): Promise<Origin[]> {
   const restored = new Set((await unlessSigned(listRecords(repository))).map(({ clusterId }) => clusterId));
-  const heirs: Origin[] = [];
+  const origins: Origin[] = [];
   for (const clusterId of restored) {
     const origin = await readOrigin(repository, clusterId);
-    if (origin?.intent?.replaces.length && sources.includes(origin.source)) heirs.push(origin);
+    if (origin !== undefined && sources.includes(origin.source)) origins.push(origin);
   }
-  return heirs;
+  return origins;
 }
 
 /** For the prune of a cluster that is still running, although a restore has replaced it. */

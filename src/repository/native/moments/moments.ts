@@ -1,4 +1,4 @@
-import { coverageOf, without } from '../../../core/archive.ts';
+import { coverageOf, coverageOfAll, without } from '../../../core/archive.ts';
 import { ascending } from '../../../core/compare.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -8,6 +8,7 @@ import type { NativePoint } from '../../restorePoint.ts';
 import { withoutCatalogue } from '../catalogue/store.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import { withReplacements } from '../data/replacements.ts';
+import type { SpareEntries } from '../data/spareEntries.ts';
 import { withDigest } from '../snapshots/format.ts';
 import { viewForRestore } from './batchedEntries.ts';
 import { type Batch, MOMENTS_PREFIX, parsePeriodKey } from './format.ts';
@@ -91,11 +92,13 @@ function momentAt({ batches: [batch], changes }: PeriodContent, index: number): 
 /**
  * Presents a moment as a restore point, without writing anything. The point's manifests and its newest entries
  * exist only in the returned view of the repository, which must not be used for writing. Entries that the
- * repository has lost are missing from the manifests, so the checks of a restore point report them.
+ * repository has lost are missing from the manifests, so the checks of a restore point report them. With
+ * `spares`, the manifests name the objects of other clusters for those entries, which only `spares` can read.
  */
 export async function openMoment(
   location: ArchiveLocation,
   { logs, clusterName, incomplete: _, ...head }: ArchivedMoment,
+  spares?: SpareEntries,
 ): Promise<{ readonly point: NativePoint; readonly repository: Repository }> {
   const view = await viewForRestore(location);
   const sorted = [...logs.values()].sort((a, b) => ascending(a.layout.logId, b.layout.logId));
@@ -103,21 +106,26 @@ export async function openMoment(
     ...({ schemaVersion: 1, kind: 'restore-point', engine: 'native' } as const),
     ...head,
     cluster: { id: location.clusterId, name: clusterName },
-    logs: await TaskPool.each(sorted, LOGS_AT_A_TIME, (log) => describeLog(view, log)),
+    logs: await TaskPool.each(sorted, LOGS_AT_A_TIME, (log) => describeLog(view, log, spares)),
   });
   return { point: await withReplacements(view.repository, point, 'moment'), repository: view.repository };
 }
 
-async function describeLog(view: LogArchive, log: MomentLog): Promise<NativePoint['logs'][number]> {
+async function describeLog(
+  view: LogArchive,
+  log: MomentLog,
+  spares: SpareEntries | undefined,
+): Promise<NativePoint['logs'][number]> {
   const { logId } = log.layout;
   const segments: NativePoint['logs'][number]['segments'][number][] = [];
   for (const needed of listNeededSpans(log)) {
     const { logletId, from, to } = needed;
     const stored = await listLoglet(withoutCatalogue(view), { logId, logletId });
-    const { used, gaps } = coverageOf(
-      stored.setAside === (needed.setAside ?? 0) ? stored.objects : [],
-      needed,
-    );
+    const own = coverageOf(stored.setAside === (needed.setAside ?? 0) ? stored.objects : [], needed);
+    const others = own.gaps.length > 0 ? await spares?.listObjects({ logId, logletId }) : undefined;
+    const { used, gaps } = others
+      ? coverageOf([...own.used, ...coverageOfAll(others, own.gaps).used], needed)
+      : own;
     const [segment, spans] = [{ ...needed, end: to }, without(needed, gaps)];
     const { digest } = await view.putManifest(logId, segment, { spans, objects: used });
     const key = view.manifestKeyAt(logId, segment, { manifest: digest, spans });

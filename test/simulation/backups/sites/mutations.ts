@@ -7,6 +7,21 @@ function mutation(name: string, code: string, instead: string, profile = 'sites'
 /** Bugs with which a restore returns another history than the one that was asked for. Most are rules of 0.6.0. */
 export const SITE_MUTATIONS: readonly Mutation[] = [
   mutation('a restore under another name replaces its source', 'names.includes(destination.name);', 'true;'),
+  mutation(
+    'a rebuild installs a restored loglet of which only some copies are complete',
+    '!unfilled.has(descriptor.logletId)',
+    'state.localTail >= (descriptor.restored?.end ?? 0n)',
+  ),
+  mutation(
+    'a restore keeps its generation after a rebuild',
+    'if (compareGenerations(current, created) <= 0) return created;',
+    'return created;',
+  ),
+  mutation(
+    'a restore ignores the uploads of an earlier restore',
+    'for (const archive of this.#restored)',
+    'for (const archive of [])',
+  ),
   mutation('--as-copy is ignored', 'if (destination.asCopy) return [];', ''),
   mutation(
     'a source with a later moment turns its replacement into a copy',

@@ -1,10 +1,15 @@
+import { DAY_MS } from '../../../../src/core/quantities.ts';
 import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts';
 import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/native/backup/pruneReplaced.ts';
-import { declareProduction } from '../../../../src/engines/native/load/recordRestore.ts';
+import {
+  declareProduction,
+  prepareRestoredBackup,
+} from '../../../../src/engines/native/load/recordRestore.ts';
 import { closeAbandonedPeriods, pruneMoments } from '../../../../src/repository/native/moments/prune.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { Bucket } from '../bucket.ts';
+import { backUp } from '../commands.ts';
 import { Site } from '../site.ts';
 import type { BackupWorld } from '../world.ts';
 import type { Estate, Mark } from './deployment.ts';
@@ -252,8 +257,36 @@ const moveTwice: Event = async (estate) => {
   await work(estate);
 };
 
+const rebuildDuringRestore: Event = async (estate) => {
+  estate.production.destroy();
+  await estate.world.sleep(100);
+  await takeOver(estate, await restore(estate, estate.production.site, { rebuilds: true }));
+};
+
+/** A restored cluster uploads a lost inherited object again, and is itself lost before its first moment. */
+const loseInherited: Event = async (estate) => {
+  const { world, bucket, production: first } = estate;
+  first.destroy();
+  await world.sleep(100);
+  const { archive, clock } = first.site.open();
+  const now = clock.now() + DAY_MS;
+  await closeAbandonedPeriods(archive, { now });
+  await pruneMoments(archive, { now, keepMs: 2 * DAY_MS });
+  const second = await restore(estate, first.site, {});
+  if (world.violations.length > 0) return;
+  bucket.spoilOne(new RegExp(`${first.site.clusterId}/.*\\.entries$`));
+  await prepareRestoredBackup(second.site.open());
+  world.require('a backup replaces a lost object', await backUp(second.site.open()), 'it has failed');
+  estate.former.push(first);
+  estate.production = second;
+  // The other moments may need the lost object.
+  estate.marks = [];
+};
+
 /** Independent draws rarely reach these histories, so some seeds consist of one. */
 const SEQUENCES: Readonly<Record<number, readonly Event[]>> = {
+  8: [rebuildDuringRestore],
+  9: [loseInherited],
   13: [loseProduction, rehearseWithoutSayingSo],
   19: [moveTwice],
 };

@@ -22,11 +22,14 @@ interface PastApply extends Applying<RestoreAsPlan>, OpenCut {
 }
 
 export function restoreAsSteps({ source, logId }: Draft<RestoreAsPlan>): Procedure<PastApply, void> {
-  const refill = ({ cluster, repository, point }: PastApply, goal: 'copy' | 'open'): Promise<void> => {
+  const refill = (
+    { cluster, repository, spares, point }: PastApply,
+    goal: 'copy' | 'open',
+  ): Promise<void> => {
     const logs = point.logs
       .filter((log) => log.logId === source.logId)
       .map((log) => withoutPositions(log, source.unreadable ?? []));
-    const request = { cluster, repository, point: { ...point, logs }, goal, as: logId };
+    const request = { cluster, repository, spares, point: { ...point, logs }, goal, as: logId };
     return refillLogs(request, [source.logId], (id, run) => run(id));
   };
   const steps: Steps<PastApply> = [

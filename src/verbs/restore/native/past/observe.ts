@@ -69,6 +69,7 @@ export async function observePast(cluster: BackedUpCluster, request: PastRequest
   const toRead = {
     point: { ...point, logs: isInstalled || obstacles.length > 0 ? [] : [log] },
     registers: new Map(),
+    spares: chosen.spares,
   };
   const unreadable = (await findPointDamage(repository, toRead, cluster.reporter)).unreadable.get(source);
   const { objects, bytes } = await heldLog(new LogArchive({ repository, clusterId: point.cluster.id }), log);

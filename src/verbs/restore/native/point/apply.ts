@@ -30,6 +30,7 @@ import { readAllRegisters } from '../../../../engines/native/observe/observePoin
 import { readRestoreState } from '../../../../log/restoreState.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { applier, checkStep, type Procedure, runSteps } from '../../../../plans/steps.ts';
+import type { SpareEntries } from '../../../../repository/native/data/spareEntries.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import type { NativePoint } from '../../../../repository/restorePoint.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
@@ -43,6 +44,7 @@ import { cutTitle, newIdText } from './text.ts';
 interface PointApply extends Applying<RestorePointPlan> {
   readonly repository: Repository;
   readonly point: NativePoint;
+  readonly spares?: SpareEntries;
   /** The cluster under the id that the plan gives it. The default is `cluster`. */
   readonly target?: Cluster;
   /** Writes that id into the configuration. */

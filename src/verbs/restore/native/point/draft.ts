@@ -99,6 +99,8 @@ export const restorePointPlanSchema = z.strictObject({
   unread: z
     .strictObject({ objects: z.number().int().min(1), checkedAt: z.number().exactOptional() })
     .exactOptional(),
+  /** The keys of the unreadable objects whose entries the plan has found elsewhere in the repository. */
+  bypassed: z.array(z.string()).exactOptional(),
   /** An earlier run has begun this restore. */
   isResumed: z.literal(true).exactOptional(),
   /** The unfinished restore of another moment, which is given up. */
@@ -134,6 +136,7 @@ interface PointInput
   readonly newer?: IncompleteMoment | undefined;
   readonly appendFirst?: boolean | undefined;
   readonly unread?: RestorePointPlan['unread'] | undefined;
+  readonly bypassed?: readonly string[];
   readonly isEarlier?: boolean;
   readonly empty?: EmptyServers;
   readonly unfinished?: EarlierRestore | undefined;
@@ -148,7 +151,7 @@ interface PointInput
 
 /** Plans to restore all logs or none, because entries in one log may depend on entries in another. Pure. */
 export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan> {
-  const { cluster, point, repository, leftBehind = [], later, damage = [] } = observed;
+  const { cluster, point, repository, leftBehind = [], later, damage = [], bypassed = [] } = observed;
   const { isLost = false, joining = [], unreachable = [] } = observed.empty ?? {};
   const newClusterId = isLost ? deriveClusterId(cluster.clusterId, point.id, joining) : undefined;
   const clusterId = newClusterId ?? cluster.clusterId;
@@ -222,6 +225,7 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
       unread: observed.unread,
     }),
     ...(appendFirst && { appendFirst }),
+    ...(bypassed.length > 0 && { bypassed }),
     ...(isResumed && { isResumed }),
     ...(other && unabandoned.length === 0 && { abandons: other.point }),
     ...(newClusterId && { newClusterId }),
@@ -299,7 +303,7 @@ export const NO_REFILLED_POSITIONS: string =
 function plannedLog(observed: PointInput, held: HeldLog): RestorePointPlan['logs'][number] {
   const { log, objects, bytes, heldTo } = held;
   const { logId, from, end, gaps } = log;
-  const state = stateOf(observed, logId);
+  const state = stateOf(observed, log);
   const unreadable = observed.unreadable?.get(logId);
   return {
     logId,
@@ -314,11 +318,11 @@ function plannedLog(observed: PointInput, held: HeldLog): RestorePointPlan['logs
   };
 }
 
-function stateOf({ registers, point, activeOn, isEarlier }: PointInput, logId: LogId) {
+function stateOf({ registers, point, activeOn, isEarlier }: PointInput, { logId, end }: HeldLog['log']) {
   const chain = registers.get(logId);
   const first = chain?.segments[0];
   if (isEarlier && first !== undefined && first.index > 0) return 'there';
-  if (chain === undefined || first?.end === undefined || !isRestoredFrom(point.id, logId, first.logletId))
+  if (chain === undefined || first?.end !== end || !isRestoredFrom(point.id, logId, first.logletId))
     return 'to restore';
   const { logletId, durability, nodeset } = lastSegment(chain);
   const isActive = containsCommitQuorum(

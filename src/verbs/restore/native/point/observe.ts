@@ -113,7 +113,13 @@ export async function observeAndPlanPoint(
   );
   const pass = objects === 0 ? undefined : await openContentPasses(repository, source).newest();
   const unread = objects === 0 ? undefined : { objects, ...omitUndefined({ checkedAt: pass?.beganAt }) };
-  return planRestorePoint({ ...observed, unreadable, unread, acceptLoss });
+  return planRestorePoint({
+    ...observed,
+    unreadable,
+    unread,
+    bypassed: [...chosen.spares.bypassed].sort(),
+    acceptLoss,
+  });
 }
 
 /**

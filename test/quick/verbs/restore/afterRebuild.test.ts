@@ -1,0 +1,83 @@
+import { expect, test } from 'vitest';
+import { logId } from '../../../../src/core/ids.ts';
+import { firstChain } from '../../../../src/log/client/createLog.ts';
+import { hasWork } from '../../../../src/plans/plan.ts';
+import { toArray } from '../../../../src/system/concurrency.ts';
+import { refuseUnlessApplicable } from '../../../../src/verbs/rebuild-metastore/native/refusals.ts';
+import { CLUSTER_ID, LOG, payloads, texts } from '../../../support/cluster.ts';
+import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
+import { applied, planned } from '../../../support/recovery.ts';
+import { RestoredSite } from '../../../support/restoredSite.ts';
+
+const SECOND = logId('2');
+
+async function interruptRestore(method, options) {
+  const site = await RestoredSite.start();
+  await site.log(SECOND).create({ clusterId: CLUSTER_ID });
+  await site.log(SECOND).append(payloads('x'));
+  await site.archive('a');
+  await site.compact();
+  await site.archive('b');
+  site.lose();
+  await site.killRestore('latest', method, options);
+  return site;
+}
+
+async function rebuild(site, into = site.open().cluster.metaStore, consent = {}) {
+  const { cluster } = site.open();
+  const request = { into, consent, extra: { useRepository: true } };
+  const plan = await planned(cluster, request);
+  refuseUnlessApplicable(plan);
+  if (hasWork(plan)) await applied(cluster, plan, request);
+}
+
+test.each([
+  ['provision', { after: 4 }],
+  ['seal', { after: 4 }],
+  ['repair', { after: 3 }],
+  ['repair', { after: 6 }],
+  ['repair', { after: 7 }],
+  ['compareAndSet', { after: 0 }],
+  ['compareAndSet', { after: 1 }],
+  ['seal', { after: 3, appendFirst: true }],
+])(
+  'a restore that is killed at %s %o finishes after a recovery of the MetaStore',
+  async (method, options) => {
+    const site = await interruptRestore(method, options);
+    await rebuild(site);
+    expect(await site.restore('latest', options)).toBe('ab');
+    expect(await texts(site.log(SECOND))).toEqual(['x']);
+    await site.archive('c');
+    expect(await site.codes()).toEqual([]);
+    const { logs } = await planned(site.open().cluster, { extra: { useRepository: true } });
+    expect(logs.map(({ verdict }) => verdict)).toEqual(['proven', 'proven']);
+  },
+);
+
+test('a restore does not open a log that a recovery has continued in another MetaStore', async () => {
+  const site = await interruptRestore('compareAndSet', {});
+  const saved = await site.plan();
+  await rebuild(site, new MemoryMetaStore());
+  await expect(site.apply(saved)).rejects.toMatchObject({ code: 'E_STALE_GENERATION' });
+  expect(await site.open().cluster.metaStore.list()).toEqual([]);
+});
+
+test('a restore reports no success if an unproven rebuild has opened its logs without their history', async () => {
+  const site = await interruptRestore('compareAndSet', { appendFirst: true });
+  await expect(rebuild(site)).rejects.toMatchObject({ code: 'E_CONSENT_MISSING' });
+  const all = new Set([LOG, SECOND]);
+  await rebuild(site, undefined, { acceptUnproven: all, acceptLoss: all });
+  expect(await site.apply(await site.plan())).toMatchObject({ exit: 3 });
+  expect(await site.advice()).toBe('vlog-dr restore 1');
+});
+
+test('a restore fails if a log was continued before the end of its entries', async () => {
+  const site = await interruptRestore('repair', { after: 7 });
+  const { logServers, metaStore } = site.open().cluster;
+  const inventory = await toArray(logServers.get('s1').inventory({ logId: LOG }));
+  const { descriptor } = inventory.find(({ item }) => item === 'loglet').state;
+  // A rebuild by 0.6.0 installs the loglet if one of its copies is complete.
+  await metaStore.compareAndSet(LOG, undefined, firstChain(descriptor));
+  await site.log().append(payloads('X'));
+  await expect(site.restore()).rejects.toMatchObject({ code: 'E_CONTRADICTION' });
+});
