@@ -70,7 +70,7 @@ export async function planSourcesPrune(
   const expired: SourcePrune[] = [];
   for (const id of new Set([...replaced, ...sources])) {
     if (!replaced.includes(id))
-      expired.push(keep(id, 'This cluster is only a copy of it, so use its own configuration to prune it.'));
+      expired.push(keep(id, 'This cluster has not replaced it, so use its own configuration to prune it.'));
     else if (lineage.listReplacements(clusterId).length > 0)
       expired.push(
         keep(id, 'This cluster has been replaced too, so only its successor prunes earlier clusters.'),

@@ -147,6 +147,19 @@ async function adviseAfterExport(
   return nextCommand('verify');
 }
 
+/** Returns the end that a log's backups had at the restore, if no object reaches it any more. */
+async function findVanishedEnd(
+  source: LogArchive,
+  { sourceHad }: Origin,
+  logId: LogId,
+): Promise<Position | undefined> {
+  const end = sourceHad.logs?.find((log) => log.logId === logId)?.end;
+  if (end === undefined) return undefined;
+  for await (const named of source.names(logId))
+    if (named.kind === 'object' && named.object.to >= end) return undefined;
+  return end;
+}
+
 /** Opens, for `log export`, the entries that the lost cluster had backed up after the restored cut. */
 export async function openLaterEntries(
   cluster: Cluster,
@@ -173,7 +186,9 @@ export async function openLaterEntries(
   }
   const whole = {
     from: ranges.map(({ from }) => from).reduce(smallest, cut?.end ?? first.from),
-    to: ranges.map(({ to }) => to).reduce(largest),
+    to: ranges
+      .map(({ to }) => to)
+      .reduce(largest, (await findVanishedEnd(source, origin, logId)) ?? first.to),
   };
   written.missing.push(...without(whole, ranges));
   async function* readLines(): AsyncGenerator<string> {

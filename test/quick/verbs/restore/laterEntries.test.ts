@@ -43,6 +43,24 @@ test('does not export the entries that were trimmed before the point', async () 
   expect(await exportLater(site)).toBe('X');
 });
 
+test('reports the last entries as missing if their object has gone since the restore', async () => {
+  const site = await RestoredSite.start();
+  await site.log().append(payloads('a'));
+  const { point } = await createNativePoint(site.open());
+  for (const later of 'XY') {
+    await site.log().append(payloads(later));
+    await backupData(site.open(), [LOG]);
+  }
+  const newest = (await site.listObjects()).at(-1);
+  site.lose();
+  await site.restore(point.id);
+  await site.world.repository.delete(newest);
+
+  const written = { entries: 0, missing: [] };
+  await toArray((await openLaterEntries(site.open().cluster, LOG, written)).lines);
+  expect(written).toEqual({ entries: 1, missing: [{ from: 2n, to: 3n }] });
+});
+
 describe('entries that a rollback has displaced', () => {
   /** The log has `aBC` in the repository, and continues with `x` after a rollback. */
   async function rollBack() {
