@@ -7,6 +7,8 @@ import { realClock } from './realClock.ts';
 /** Follows the steps that `keys create` and `keys rotate` print. The commands run on the first machine. */
 export class KeyRing {
   settings?: { trusted?: string[]; file?: string; recipients?: string[]; identity?: string };
+  /** The number of times that the configuration was edited. */
+  edits = 0;
   readonly #cli: CliSandbox;
   readonly #configs: readonly string[];
 
@@ -52,6 +54,7 @@ export class KeyRing {
   }
 
   async configure(changes: KeyRing['settings']): Promise<void> {
+    this.edits += 1;
     this.settings = { ...this.settings, ...changes };
     for (const file of this.#configs) {
       const config = parse(await readFile(file, 'utf8'));

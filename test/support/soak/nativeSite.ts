@@ -182,7 +182,7 @@ export class NativeSite implements SoakSite {
       ...(await Promise.all([...this.#servers.keys()].map(({ name }) => disk(`data/${name}`, MIB)))),
       { name: 'etcd: bytes', value: await etcd.measureBytes(), slack: 64 * KIB },
       // The ledger is never trimmed, so all its entries are retained.
-      ...(await store.measure((kind) =>
+      ...(await store.measure(this.#keys.edits, (kind) =>
         /ledger\/(objects|segments)/.test(kind) ? undefined : kind.includes('/batches/') ? 40 : 8,
       )),
     ];

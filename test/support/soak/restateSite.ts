@@ -149,7 +149,9 @@ export class RestateSite implements SoakSite {
       { name: 'standby: untrimmed records', value: await this.#countUntrimmed(), slack: 1_000 },
       { name: 'standby: bytes of registers', value: await measureRegisters(standby.cluster), slack: KIB },
       // Restate deletes its own partition snapshots.
-      ...(await store.measure((kind) => (kind.startsWith('east/') ? undefined : findSlack(kind)))),
+      ...(await store.measure(this.#keys.edits, (kind) =>
+        kind.startsWith('east/') ? undefined : findSlack(kind),
+      )),
     ];
   }
 

@@ -93,9 +93,10 @@ export class SoakStore {
 
   /**
    * Counts the objects of each kind. A kind is a key without its numbers and ids. `findSlack` returns
-   * `undefined` for retained backups.
+   * `undefined` for retained backups. The repository keeps every version of the configuration, so one object is
+   * subtracted for each of the test's `edits`.
    */
-  async measure(findSlack: (kind: string) => number | undefined): Promise<Reading[]> {
+  async measure(edits: number, findSlack: (kind: string) => number | undefined): Promise<Reading[]> {
     const counts = new Map<string, number>();
     let bytes = 0;
     for await (const { Contents = [] } of paginateListObjectsV2({ client: this.#client }, { Bucket: BUCKET }))
@@ -106,7 +107,7 @@ export class SoakStore {
       }
     const kinds = [...counts].map(([kind, value]) => ({
       name: `objects ${kind}`,
-      value,
+      value: kind.endsWith('/config/*') ? value - edits : value,
       slack: findSlack(kind),
     }));
     return [...kinds, { name: 'bucket: bytes', value: bytes }];
