@@ -97,6 +97,11 @@ export function isRestoredFrom(pointId: string, owner: string, loglet: LogletId)
   return loglet.startsWith(restoredPrefix(pointId, owner));
 }
 
+/** Whether two loglets are attempts to restore the same log from the same point. */
+export function isSameRestore(a: LogletId, b: LogletId): boolean {
+  return a.slice(0, -TRY_LENGTH) === b.slice(0, -TRY_LENGTH);
+}
+
 /** Whether the id has the form of a restored loglet's. Hardly any other id has. */
 export function mayBeRestored(loglet: LogletId): boolean {
   return /^0+$/.test(loglet.slice(-TRY_LENGTH, -1));

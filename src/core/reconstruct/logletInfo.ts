@@ -1,12 +1,13 @@
 import { type ArchiveRef, type Span, union } from '../archive.ts';
 import { type Chain, endOfSegment, findSegment, lastSegment, type Segment } from '../chain.ts';
-import { grouped, largest } from '../compare.ts';
+import { ascending, grouped, largest } from '../compare.ts';
 import { type Descriptor, isStandIn, knownKind, type LineageEntry, type LogletKind } from '../descriptor.ts';
 import type { Durability, NodesetMember } from '../durability.ts';
 import type { ChainEvidence, Copy, ObservedArchive, RejectedEvidence } from '../evidence.ts';
 import { compareGenerations, compareMoments, type Generation, type RegisterMoment } from '../generation.ts';
 import type { LogletId, Position, StoreId } from '../ids.ts';
 import type { CloseRecord } from '../logletState.ts';
+import { isSameRestore } from '../restorePoint.ts';
 import { separateStripes } from '../stripes.ts';
 import { once } from './order.ts';
 
@@ -108,8 +109,7 @@ export function mergeLoglets(
     }
     return known;
   };
-  const unfilled = findUnfilled(sound.copies);
-  for (const copy of sound.copies) addCopy(draft, copy, unfilled);
+  for (const copy of sound.copies) addCopy(draft, copy);
   let previous: Descriptor | undefined;
   for (const { state } of sound.copies) {
     // The copies of a loglet are adjacent and usually share their descriptor. Reading it again adds no
@@ -119,6 +119,7 @@ export function mergeLoglets(
   }
   for (const copy of sound.copies) addClose(draft, copy);
   for (const evidence of chains) addChain(draft, evidence);
+  addRestoredEntries([...drafts.values()].filter(({ index }) => index === 0));
   for (const archived of archives) {
     const info = drafts.get(archived.logletId);
     if (info?.archive !== undefined) info.archived = archived;
@@ -128,16 +129,7 @@ export function mergeLoglets(
 
 type GetDraft = (claim: Pick<Draft, 'logletId' | 'index' | 'start' | 'nodeset'>, by: string) => Draft;
 
-/**
- * Finds the restored loglets of which some copy is incomplete. A restore fills every copy before it installs the
- * loglet, so their entries do not prove installation, and a seal could end them too early (protocol §10).
- */
-function findUnfilled(copies: readonly Copy[]): Set<LogletId> {
-  const partial = copies.filter(({ state }) => state.localTail < (state.descriptor.restored?.end ?? 0n));
-  return new Set(partial.map(({ state }) => state.descriptor.logletId));
-}
-
-function addCopy(draft: GetDraft, copy: Copy, unfilled: ReadonlySet<LogletId>): void {
+function addCopy(draft: GetDraft, copy: Copy): void {
   const { state } = copy;
   const { descriptor } = state;
   const info = draft(descriptor, copy.serverId);
@@ -152,12 +144,34 @@ function addCopy(draft: GetDraft, copy: Copy, unfilled: ReadonlySet<LogletId>): 
   const predecessor = descriptor.lineage[0]?.logletId;
   if (predecessor !== undefined) info.predecessor = predecessor;
   if (state.activatedAt !== undefined) info.installed.push({ kind: 'activated', by: copy.serverId });
-  if (state.localTail > descriptor.start && !unfilled.has(descriptor.logletId))
+  if (state.localTail > descriptor.start && descriptor.restored === undefined)
     info.installed.push({ kind: 'entries', by: copy.serverId });
   if (state.close !== undefined) {
     info.close = state.close;
     info.installed.push({ kind: 'closed', by: copy.serverId });
   }
+}
+
+/**
+ * Unlike appends, a restore writes its entries before it installs their loglet, so they are weaker evidence (protocol §10).
+ *
+ *   - It fills every copy first. If one is incomplete, a seal could end the loglet too early.
+ *   - If it loses a store, it fills another loglet with the same entries, and installs only one of the two. Without
+ *     other evidence, the later attempt counts.
+ */
+function addRestoredEntries(firstLoglets: readonly Draft[]): void {
+  const filled = firstLoglets.filter(isFilled).sort((a, b) => ascending(b.logletId, a.logletId));
+  for (const info of filled) {
+    const isRival = (other: Draft): boolean =>
+      other !== info && other.installed.length > 0 && isSameRestore(other.logletId, info.logletId);
+    if (firstLoglets.some(isRival)) continue;
+    for (const { serverId } of info.copies) info.installed.push({ kind: 'entries', by: serverId });
+  }
+}
+
+function isFilled({ start, copies, descriptor }: Draft): boolean {
+  const end = descriptor?.restored?.end ?? start;
+  return end > start && copies.every(({ state }) => state.localTail >= end);
 }
 
 /**

@@ -15,6 +15,7 @@ import {
 import {
   reportRecreation,
   reportUnexported,
+  withForgottenRestore,
   withReturnedServers,
   withRunningRestore,
   withUnopenedLogs,
@@ -31,6 +32,7 @@ import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { viewWithBatches } from '../../repository/native/moments/batchedEntries.ts';
 import { sumEnds } from '../../repository/native/succession.ts';
 import type { Cluster } from '../native/cluster.ts';
+import { findForgottenRestore } from '../native/load/forgottenRestore.ts';
 import { describeLostNamesakes } from '../native/load/namesakes.ts';
 import { judge } from '../native/observe/clusterState.ts';
 import { observeReturnedServers } from '../native/observe/returnedServers.ts';
@@ -79,20 +81,21 @@ export async function assessNative(
   const point = await newestPoint(repository, cluster.clusterId, takenAt);
   const archived = await observeArchive(cluster, point.restorePoint, { isRoutine });
   const isInUse = !running && state.observation.registers.length > 0;
-  const [data, tested, restore = [], replaced = [], namesakes = []] = await Promise.all([
+  const [data, tested, restore = [], replaced = [], namesakes = [], forgotten] = await Promise.all([
     assessData(cluster, state, archived?.batched ?? []),
     lastTestRestore(repository, cluster.clusterId, takenAt),
     // An unreachable repository is reported as a separate finding.
     running ? [] : ignorePortError(() => assessRestore(cluster, state)),
     ignorePortError(() => assessReplacement(cluster, state, !isRoutine)),
     isInUse && !isRoutine ? ignorePortError(() => describeLostNamesakes(cluster)) : [],
+    isInUse && restoreAfter === undefined ? ignorePortError(() => findForgottenRestore(cluster)) : undefined,
   ]);
   const hasForeign = isInUse && found.some(({ code }) => code === 'WRONG_CLUSTER');
   const returned = hasForeign ? await observeReturnedServers(cluster) : undefined;
   const findings = [
     ...(restore.some(({ code }) => code === 'CLUSTER_LOST') ? [] : replaced),
     ...restore,
-    ...withReturnedServers(state, dropLogFindings(found, restore), returned),
+    ...withReturnedServers(state, dropLogFindings(withForgottenRestore(found, forgotten), restore), returned),
     ...reportUnexported(restoreAfter, takenAt),
     ...reportRecreation(namesakes),
     ...findUnrestorable({ ...point, ...tested }),

@@ -10,6 +10,7 @@ import { createNativePoint } from '../../engines/native/backup/createPoint.ts';
 import { type PointOccasion, preparePointBackup } from '../../engines/native/backup/repairData.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
+import { assertNoForgottenRestore } from '../../engines/native/load/forgottenRestore.ts';
 import { createRestatePoint } from '../../engines/restate/backup/createPoint.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
@@ -62,6 +63,7 @@ async function createOfNative(
   occasion: PointOccasion,
   name?: string,
 ): Promise<CreatedPoint> {
+  await orInterrupted(app, assertNoForgottenRestore(connection.cluster));
   const data = await orInterrupted(app, preparePointBackup(requireRepository(connection), occasion));
   const deps = { ...data, points: openPoints(connection), writtenBy: `vlog-dr ${app.version}` };
   return await orInterrupted(app, createNativePoint(deps, name));

@@ -12,6 +12,7 @@ import type { Verification, VerifyProblem } from '../../core/verification.ts';
 import { heaviestFirst, problemsIn, weighProblems } from '../../core/verification.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
 import { openLog } from '../../engines/native/connection.ts';
+import { assertNoForgottenRestore } from '../../engines/native/load/forgottenRestore.ts';
 import { verify } from '../../engines/native/verify/verify.ts';
 import type { AckedVerdict, LostEntry } from '../../engines/native/verify/verifyAcked.ts';
 import { parseAcked, verifyAcked } from '../../engines/native/verify/verifyAcked.ts';
@@ -44,7 +45,10 @@ async function verifyAll(app: App, options: Options<'verify'>): Promise<ExitCode
   if (connection.engine === 'restate')
     options.refuse(['apply'], 'does not apply to Restate, because recoveries do not freeze its logs');
   // The logs of an unfinished restore have no registers yet, so they would be overlooked or reported as lost.
-  if (connection.engine === 'native') await ignorePortError(() => assertNotRestoring(connection.cluster));
+  if (connection.engine === 'native') {
+    await ignorePortError(() => assertNotRestoring(connection.cluster));
+    await assertNoForgottenRestore(connection.cluster);
+  }
   const probe = options.flag('probe');
   const result =
     connection.engine === 'restate'

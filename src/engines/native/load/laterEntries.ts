@@ -147,7 +147,7 @@ async function adviseAfterExport(
   return nextCommand('verify');
 }
 
-/** Returns the end that a log's backups had at the restore, if no object reaches it any more. */
+/** Returns the end that a log's backups had at the restore, if their objects no longer reach it. */
 async function findVanishedEnd(
   source: LogArchive,
   { sourceHad }: Origin,

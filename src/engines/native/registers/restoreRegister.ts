@@ -216,8 +216,8 @@ function isSetAside(replies: readonly Reply<LogletState>[]): boolean {
   return isSealQuorum(system, new Set(out.map(({ serverId }) => serverId)));
 }
 
-function tookAppends(state: LogletState): boolean {
-  return state.activatedAt !== undefined || state.localTail > state.descriptor.start;
+function tookAppends({ activatedAt, localTail, descriptor }: LogletState): boolean {
+  return activatedAt !== undefined || (localTail > descriptor.start && descriptor.restored === undefined);
 }
 
 export async function sealOtherSide(

@@ -9,8 +9,8 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   mutation('a restore under another name replaces its source', 'names.includes(destination.name);', 'true;'),
   mutation(
     'a rebuild installs a restored loglet of which only some copies are complete',
-    '!unfilled.has(descriptor.logletId)',
-    'state.localTail >= (descriptor.restored?.end ?? 0n)',
+    'copies.every(({ state }) => state.localTail >= end)',
+    'copies.some(({ state }) => state.localTail >= end)',
   ),
   mutation(
     'a restore keeps its generation after a rebuild',
@@ -22,6 +22,7 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     'for (const archive of this.#restored)',
     'for (const archive of [])',
   ),
+  mutation('two attempts of a restore count as a fork', 'if (firstLoglets.some(isRival)) continue;', ''),
   mutation('--as-copy is ignored', 'if (destination.asCopy) return [];', ''),
   mutation(
     'a source with a later moment turns its replacement into a copy',

@@ -4,7 +4,7 @@ import { formatTime } from '../../../../src/core/moment.ts';
 import { readRestoreState } from '../../../../src/log/restoreState.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import type { SimProcess } from '../../sim/simProcess.ts';
-import { rebuild, restoreTo } from '../commands.ts';
+import { restoreTo } from '../commands.ts';
 import { requireEntries } from '../oracle.ts';
 import { acknowledgedBefore, includes, readAll } from '../record.ts';
 import { Site } from '../site.ts';
@@ -15,8 +15,8 @@ export interface Request {
   /** Undefined stands for `latest`. */
   readonly mark?: Mark | undefined;
   readonly asCopy?: boolean;
-  /** The first attempt is killed, and the MetaStore is rebuilt before the second. */
-  readonly rebuilds?: boolean;
+  /** The first attempt is killed while it copies, and this happens before the second. */
+  readonly meanwhile?: (site: Site) => Promise<unknown>;
 }
 
 /** The configuration with which a restore is run. Without an id, it is a new one. */
@@ -47,7 +47,9 @@ export async function restore(
   site.isReadOnly = rng.chance(0.1);
   let wanted = request.mark === undefined ? 'latest' : formatTime(request.mark.at);
 
-  const interruption = request.rebuilds ? 'rebuild' : rng.pick(['none', 'none', 'repeated', 'other moment']);
+  const interruption = request.meanwhile
+    ? 'second failure'
+    : rng.pick(['none', 'none', 'repeated', 'other moment']);
   let wake: (() => Promise<unknown>) | undefined;
   if (interruption === 'repeated') {
     const relative = request.mark && `${scheduler.now - request.mark.at}ms ago`;
@@ -57,10 +59,10 @@ export async function restore(
       wanted = relative;
       world.note('relative time repeated');
     }
-  } else if (interruption === 'rebuild') {
+  } else if (interruption === 'second failure') {
     await runKilled(estate, site, wanted, request);
     await world.sleep(5_000);
-    if (await world.attempt(rebuild(site.open()))) world.note('rebuild during a restore');
+    await request.meanwhile(site);
   } else if (interruption === 'other moment') {
     const [mark] = rng.some(estate.marks, 1);
     const other = mark ? formatTime(mark.at) : 'latest';
@@ -118,7 +120,7 @@ async function runRestore(estate: Estate, site: Site, wanted: string, options, g
 async function runKilled(estate: Estate, site: Site, wanted: string, request: Request): Promise<void> {
   const { world } = estate;
   const process = world.process('restore');
-  const step = request.rebuilds
+  const step = request.meanwhile
     ? /^repair/
     : world.rng.pick([
         /^putIfAbsent/,
@@ -133,7 +135,7 @@ async function runKilled(estate: Estate, site: Site, wanted: string, request: Re
     // A site with read-only access never gets to write an object.
     if (!step.test(what) && !what.startsWith('compareAndSet 1')) return;
     process.beforeCall = undefined;
-    process.killAtCall(world.rng.between(1, request.rebuilds ? 12 : 3), world.rng.chance(0.5));
+    process.killAtCall(world.rng.between(1, request.meanwhile ? 12 : 3), world.rng.chance(0.5));
   };
   await process.whileAlive(world.attempt(runRestore(estate, site, wanted, request, process)));
   world.note(process.dead ? 'restore killed' : 'restore ended before the kill');

@@ -5,16 +5,17 @@ import {
   declareProduction,
   prepareRestoredBackup,
 } from '../../../../src/engines/native/load/recordRestore.ts';
+import { readRestoreState } from '../../../../src/log/restoreState.ts';
 import { closeAbandonedPeriods, pruneMoments } from '../../../../src/repository/native/moments/prune.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
 import { Bucket } from '../bucket.ts';
-import { backUp } from '../commands.ts';
+import { backUp, rebuild } from '../commands.ts';
 import { Site } from '../site.ts';
 import type { BackupWorld } from '../world.ts';
 import type { Estate, Mark } from './deployment.ts';
 import { Deployment } from './deployment.ts';
-import type { Destination } from './restore.ts';
+import type { Destination, Request } from './restore.ts';
 import { restore } from './restore.ts';
 
 type Event = (estate: Estate) => Promise<void>;
@@ -257,11 +258,28 @@ const moveTwice: Event = async (estate) => {
   await work(estate);
 };
 
-const rebuildDuringRestore: Event = async (estate) => {
-  estate.production.destroy();
-  await estate.world.sleep(100);
-  await takeOver(estate, await restore(estate, estate.production.site, { rebuilds: true }));
-};
+async function disturbRestore(estate: Estate, meanwhile: Request['meanwhile']): Promise<void> {
+  const { world, production } = estate;
+  production.destroy();
+  await world.sleep(100);
+  const restored = await restore(estate, production.site, { meanwhile });
+  const fork = (await assess(restored.site.open())).findings.find(({ code }) => code === 'FORK');
+  world.require('a restore leaves no fork', fork === undefined, `${fork?.message}`);
+  await takeOver(estate, restored);
+}
+
+const rebuildDuringRestore: Event = (estate) =>
+  disturbRestore(estate, async (site) => {
+    if (await site.world.attempt(rebuild(site.open()))) site.world.note('rebuild during a restore');
+  });
+
+const loseDiskDuringRestore: Event = (estate) =>
+  disturbRestore(estate, async (site) => {
+    const { stage } = (await readRestoreState(site.open())) ?? {};
+    if (stage !== 'copying') return;
+    site.addServer(site.world.rng.pick([...site.servers.keys()]), false);
+    site.world.note('disk lost during a restore');
+  });
 
 /** A restored cluster uploads a lost inherited object again, and is itself lost before its first moment. */
 const loseInherited: Event = async (estate) => {
@@ -287,6 +305,7 @@ const loseInherited: Event = async (estate) => {
 const SEQUENCES: Readonly<Record<number, readonly Event[]>> = {
   8: [rebuildDuringRestore],
   9: [loseInherited],
+  10: [loseDiskDuringRestore],
   13: [loseProduction, rehearseWithoutSayingSo],
   19: [moveTwice],
 };

@@ -62,6 +62,40 @@ export function withRunningRestore(
   return { state: { ...state, logs }, findings: [unfinished, ...others] };
 }
 
+/** An unfinished restore of which the MetaStore has no record. */
+export interface ForgottenRestore {
+  readonly point: RestoreState['point'];
+  /** The logs of the point that have no register. */
+  readonly missing: readonly LogId[];
+  /** The logs of the point that a client has created again, without their entries. */
+  readonly recreated: readonly LogId[];
+}
+
+/** Reports such a restore if the servers show no trace of it, or if new logs keep it from finishing. */
+export function withForgottenRestore(
+  findings: readonly Finding[],
+  restore: ForgottenRestore | undefined,
+): readonly Finding[] {
+  if (restore === undefined) return findings;
+  const { point, missing, recreated } = restore;
+  const code = 'RESTORE_UNFINISHED';
+  const next = nextCommand('restore', '--to', point.id);
+  const unfinished = `The restore of the moment ${formatTime(point.at)} is not finished`;
+  if (recreated.length === 0) {
+    // A log that was already open needs a rebuild instead, and it may be on an unreachable server.
+    if (findings.some((one) => one.code === code || one.code === 'METASTORE_LOST')) return findings;
+    const isComplete = findings.every((one) => one.code !== 'SERVER_UNREACHABLE');
+    const message = `${unfinished}, and the cluster lacks ${logsText(missing)}.`;
+    return [{ code, message, next: isComplete ? next : null }, ...findings];
+  }
+  const message =
+    `${unfinished}, and a client has created ${logsText(recreated)} without the backed-up entries. ` +
+    'To restore them, stop the applications, save the new entries of each log with `log read`, start the ' +
+    `MetaStore and the LogServers on empty directories, and run \`${next}\`. ` +
+    'If you have started over on purpose, run `vlog-dr backup --as-production`.';
+  return [{ code, message, next: null }, ...findings.filter((one) => one.code !== code)];
+}
+
 export function describeReplacement({
   clusterId,
   restoredAt,

@@ -237,6 +237,8 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
     name: 'copy the history',
     describe: 'Read every object, and write its entries to the servers. Appends continue meanwhile.',
     run: async (input) => {
+      // The cluster may have been lost again before this run was resumed.
+      await enterStage(toRestoring(input), 'finished');
       const { cluster } = toRestoring(input);
       cluster.reporter.note(
         listOf(
