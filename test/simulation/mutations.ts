@@ -361,8 +361,8 @@ export const MUTATIONS: readonly Mutation[] = [
     profiles: ['worst', 'undecided'],
     edits: [
       {
-        code: 'return state.activatedAt !== undefined || state.localTail > state.descriptor.start;',
-        instead: 'return state.localTail > state.descriptor.start;',
+        code: 'return activatedAt !== undefined || (localTail > descriptor.start && descriptor.restored === undefined);',
+        instead: 'return localTail > descriptor.start;',
       },
       {
         code: "if (state.activatedAt !== undefined) info.installed.push({ kind: 'activated', by: copy.serverId });",

@@ -127,7 +127,7 @@ export async function assessNative(
   const isUnexamined =
     state.logs.some(({ register }) => register === undefined) && archived?.newest === undefined;
   const ifAllLost =
-    isUnread || isUnexamined || (stale.length > 0 && cluster.archive !== undefined)
+    isUnread || isUnexamined || forgotten !== undefined || (stale.length > 0 && cluster.archive !== undefined)
       ? undefined
       : estimateTotalLoss(newest ? { newest } : archived, report.logs);
   return { ...report, ...point, ...tested, ...omitUndefined({ archive: archived?.report, ifAllLost }) };

@@ -2,11 +2,12 @@ import type { DataObject, Span } from '../../../core/archive.ts';
 import type { Entry } from '../../../core/chain.ts';
 import { smallest } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
-import type { LogId, LogletId } from '../../../core/ids.ts';
+import type { ClusterId, LogletId } from '../../../core/ids.ts';
 import { restoredPrefix } from '../../../core/restorePoint.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { listRestoresFrom } from '../inheritance/heirs.ts';
 import type { ArchiveLocation, LogletRef } from '../location.ts';
+import type { Origin } from '../origins.ts';
 import { dataPrefix, logletOfKey, objectKey } from './format.ts';
 import { LogArchive } from './logArchive.ts';
 import { hasFixedEntries } from './replacements.ts';
@@ -23,8 +24,9 @@ interface Spare {
 
 /**
  * Finds a point's entries elsewhere if one of its objects cannot be read (protocol §9). Two places hold the same
- * entries: the other objects of a loglet that never reassigns a position, and the backups of a loglet that was
- * restored from this point, which never takes an append. No request is made until an object has failed.
+ * entries: the objects of a loglet that never reassigns a position, including those that an heir has uploaded again,
+ * and the backups of a loglet that was restored from this point, which never takes an append. No request is made
+ * until an object has failed.
  */
 export class SpareEntries {
   /** The keys of the objects whose entries were found elsewhere. A restored cluster must not inherit them. */
@@ -32,7 +34,8 @@ export class SpareEntries {
   readonly #source: LogArchive;
   readonly #pointId: string;
   readonly #listings = new Map<LogletId, readonly Spare[]>();
-  #restored: readonly LogArchive[] | undefined;
+  readonly #archives = new Map<ClusterId, LogArchive>();
+  #restores: readonly Origin[] | undefined;
 
   constructor(source: ArchiveLocation, pointId: string) {
     this.#source = new LogArchive(source);
@@ -63,33 +66,42 @@ export class SpareEntries {
     return (await this.#list(loglet)).map(({ object }) => object);
   }
 
-  async #list({ logId, logletId }: LogletRef): Promise<readonly Spare[]> {
+  async #list(loglet: LogletRef): Promise<readonly Spare[]> {
+    const { logId, logletId } = loglet;
     const known = this.#listings.get(logletId);
     if (known !== undefined) return known;
-    const listings: Spare[][] = [];
-    if (await hasFixedEntries(this.#source, logId, logletId))
-      listings.push(await listSpares(this.#source, { logId, logletId }));
-    this.#restored ??= await this.#openRestored();
-    for (const archive of this.#restored)
-      for (const restored of await this.#listRestoredLoglets(archive, logId))
-        listings.push(await listSpares(archive, { logId, logletId: restored }));
+    const { repository, clusterId } = this.#source;
+    const isFixed = await hasFixedEntries(this.#source, logId, logletId);
+    const listings = isFixed ? [await listSpares(this.#source, loglet)] : [];
+    this.#restores ??= await listRestoresFrom(repository, [clusterId]);
+    for (const restore of this.#restores) {
+      if (!isFixed && restore.point.id !== this.#pointId) continue;
+      // An account may be limited to the prefixes of some clusters.
+      listings.push((await ignorePortError(() => this.#listRestored(restore, loglet), 'denied')) ?? []);
+    }
     const spares = listings.flat();
     this.#listings.set(logletId, spares);
     return spares;
   }
 
-  async #openRestored(): Promise<LogArchive[]> {
-    const { repository, clusterId: source } = this.#source;
-    return (await listRestoresFrom(repository, [source]))
-      .filter(({ point }) => point.id === this.#pointId)
-      .map(({ clusterId }) => new LogArchive({ repository, clusterId }));
-  }
-
-  /** An account may be limited to the prefixes of some clusters. */
-  async #listRestoredLoglets({ repository, clusterId }: LogArchive, logId: LogId): Promise<Set<LogletId>> {
-    const prefix = `${dataPrefix(clusterId, logId)}objects/${restoredPrefix(this.#pointId, logId)}`;
-    const keys = (await ignorePortError(() => toArray(repository.list(prefix)), 'denied')) ?? [];
-    return new Set(keys.flatMap((key) => logletOfKey(key)?.logletId ?? []));
+  /** Of the restore of another point, only the objects that were inherited from this loglet count. */
+  async #listRestored({ clusterId, point }: Origin, { logId, logletId }: LogletRef): Promise<Spare[]> {
+    const { repository } = this.#source;
+    const archive = this.#archives.get(clusterId) ?? new LogArchive({ repository, clusterId });
+    this.#archives.set(clusterId, archive);
+    const keys = await toArray(
+      repository.list(`${dataPrefix(clusterId, logId)}objects/${restoredPrefix(point.id, logId)}`),
+    );
+    const listings: Spare[][] = [];
+    for (const restored of new Set(keys.flatMap((key) => logletOfKey(key)?.logletId ?? []))) {
+      const heir = { clusterId, logId, logletId: restored };
+      const inheritance = await repository.inheritances?.find(heir);
+      const isInherited = ({ object }: Spare): boolean =>
+        inheritance?.findHolder(object)?.logletId === logletId;
+      const all = await listSpares(archive, heir);
+      listings.push(point.id === this.#pointId ? all : all.filter(isInherited));
+    }
+    return listings.flat();
   }
 }
 

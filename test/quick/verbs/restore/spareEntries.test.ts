@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { formatTime } from '../../../../src/core/moment.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import { prepareDataBackup } from '../../../../src/engines/native/backup/repairData.ts';
 import { reportDamage } from '../../../../src/repository/checks/knownDamage.ts';
@@ -56,6 +57,21 @@ describe.each(['moment', 'point'])('the restore of a %s', (kind) => {
     if (fault === 'known to be damaged') await report(original);
     await prepareDataBackup(cluster);
     await expectTwoRestores(site, options, 'abcdefgh');
+  });
+
+  test('uses an inherited object that a cluster from a later moment has uploaded again', async () => {
+    const site = await RestoredSite.withHistory();
+    await takeCut(site);
+    const earlier = formatTime(site.world.clock.now());
+    const { key } = await findFirstObject(site);
+    await site.world.clock.sleep(5_000);
+    await site.archive('i');
+    site.lose();
+    await site.restore();
+    await site.world.repository.delete(key);
+    await prepareDataBackup(site.open().cluster);
+    site.lose();
+    expect(await site.restore(earlier)).toBe('abcdefgh');
   });
 
   async function damageBesideDuplicate() {

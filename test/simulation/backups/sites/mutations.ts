@@ -19,8 +19,8 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'a restore ignores the uploads of an earlier restore',
-    'for (const archive of this.#restored)',
-    'for (const archive of [])',
+    'for (const restore of this.#restores)',
+    'for (const restore of [])',
   ),
   mutation('two attempts of a restore count as a fork', 'if (firstLoglets.some(isRival)) continue;', ''),
   mutation('--as-copy is ignored', 'if (destination.asCopy) return [];', ''),

@@ -34,7 +34,8 @@ test.each(['1', 'other'])(
     await lab.must(`log create ${created}`);
     for (const command of [['verify'], ['backup'], ['restore-point', 'create']])
       expect((await sandbox.must(6, ...command)).stderr).toContain('E_RESTORING');
-    const { findings, next } = await lab.assess();
+    const { findings, next, ifAllLost } = await lab.assess();
+    expect(ifAllLost).toBeUndefined();
     expect(findings[0]).toMatchObject({ code: 'RESTORE_UNFINISHED', severity: 'critical' });
 
     if (created === '1') {
