@@ -15,7 +15,7 @@ export const CONTROL_PLANE_FINDINGS = {
       summary: 'The restore of this cluster has not finished.',
       doNot: 'Do not repair its logs, and do not change `cluster.fingerprint` yet.',
     },
-    remedy: 'If that restore has stopped, run its command again.',
+    remedy: 'If that restore has stopped, run its command again, after any steps that the finding names.',
   },
   CLUSTER_REPLACED: {
     severity: 'critical',
