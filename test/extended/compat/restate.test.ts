@@ -22,6 +22,8 @@ const DIFFERENT = {
   verify: /^\/problems\//,
 };
 
+const nameChains = ({ logs }) => logs.map(({ version, lastLoglet }) => `${version} ${lastLoglet}`).join();
+
 describe.runIf(needs('etcd'))('a Restate cluster', () => {
   let build: Build;
   beforeAll(async () => {
@@ -49,7 +51,13 @@ describe.runIf(needs('etcd'))('a Restate cluster', () => {
     const { old, current } = await start();
     await current.run('backup');
     // The next backup may store a newer register set, so both releases assess the cluster before it.
-    const [assessed, before] = [await current.json('assess', 0, 3), await old.json('assess', 0, 3)];
+    const [assessed, before] = await until('chains that stay unchanged', async () => {
+      // Restate reconfigures its logs by itself, so the old release must see the same chains before and after.
+      const first = await old.json('assess', 0, 3);
+      const own = await current.json('assess', 0, 3);
+      const second = await old.json('assess', 0, 3);
+      return nameChains(first) === nameChains(second) && [own, second];
+    });
     const lines = [
       ['assess', 'assess', 'snapshotRepository'],
       ['backup', 'backup --data --check-every 5', 'cluster'],
