@@ -8,6 +8,16 @@ export const ABSENCE_MUTATIONS: readonly Mutation[] = [
     edits: [{ code: 'else hiddenSibling = doubt;', instead: '' }],
   },
   {
+    name: 'end a read at a loglet with a close record',
+    profiles: ['rollback'],
+    edits: [
+      {
+        code: 'return successors.find(({ chainVersion }) => chainVersion >= generationStart);',
+        instead: 'return undefined;',
+      },
+    ],
+  },
+  {
     name: 'list a store as checked without asking for its loglets',
     profiles: ['rollback'],
     edits: [{ code: '[...newest.values(), ...clean]', instead: '[...newest.values(), ...reports]' }],

@@ -1,4 +1,6 @@
+import { type Chain, lastSegment } from '../../src/core/chain.ts';
 import type { LogId, ServerId } from '../../src/core/ids.ts';
+import { toArray } from '../../src/system/concurrency.ts';
 import { MemoryMetaStore } from '../support/memory/metaStore.ts';
 import { admit, start, wipe } from './faults.ts';
 import { recover } from './recovery.ts';
@@ -44,6 +46,7 @@ export async function liveThroughRollback(world: World, plane: Plane): Promise<R
     await setDown(world, drawDown(informed, all, rng));
     await planOnly(world, `op${n}`);
   }
+  await readThroughOldRegister(world, copied);
   return { world, recoveries: [], aftermath: undefined, content: new Map(), plane: undefined };
 }
 
@@ -98,6 +101,25 @@ async function moveOn(world: World, log: LogId, metaStore: string): Promise<void
     await client.reconfigure({ servers });
     const text = `${process.name}/moved`;
     recordAppend(world, log, [text], await client.append([new TextEncoder().encode(text)]));
+  });
+}
+
+/** A new client may fail, but must not stop early while a server knows that the log has continued. */
+async function readThroughOldRegister(world: World, old: Chain): Promise<void> {
+  const { logId } = old;
+  const { logletId } = lastSegment(old);
+  await setDown(world, []);
+  const [close] = world.serverList().flatMap(({ disk }) => disk.loglets.get(logletId)?.close ?? []);
+  if (close === undefined) return;
+  const registers = new MemoryMetaStore();
+  await registers.compareAndSet(logId, undefined, old);
+  world.addMetaStore('restored again', registers);
+  const process = world.process('reader');
+  const client = world.client(logId, { metaStore: 'restored again', process, mayReconfigure: false });
+  await expected(world, async () => {
+    const end = ((await toArray(client.readWhole())).flat().at(-1)?.position ?? -1n) + 1n;
+    if (end <= close.end && close.end < world.oracle.ackedTail(logId))
+      world.oracle.violate('a read does not end early', `log ${logId} was read up to ${end}`);
   });
 }
 

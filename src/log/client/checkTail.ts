@@ -6,7 +6,7 @@ import { inflect } from '../../core/text.ts';
 import { describeReplies } from '../askAll.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';
 import { type LogContext, pause } from './context.ts';
-import { determinedTail, isKnownActive, showsUnsealed } from './finality.ts';
+import { determinedTail, findRecordedSuccessor, isKnownActive, showsUnsealed } from './finality.ts';
 import { complete, reconfigure, successorStart } from './reconfigure/reconfigure.ts';
 
 export type Tail =
@@ -142,6 +142,12 @@ export async function unreadFrom(ctx: LogContext, from: Position): Promise<Unrea
   // The log ends at the position at which an operator accepted a loss.
   if (last.loss !== undefined && from >= last.loss.from) return undefined;
   const { copies } = await storesOf(last, ctx.logServers).states();
+  const successor = findRecordedSuccessor(chain, copies);
+  if (successor !== undefined) {
+    const isFollowed = lastSegment(await ctx.view.refreshed()).logletId !== last.logletId;
+    if (isFollowed) return await unreadFrom(ctx, from);
+    return { from, servers: successor.nodeset.map(({ serverId }) => serverId) };
+  }
   const end = inferTailWithoutSeal(last, tailAnswers(copies));
   const to = end.kind === 'tail' && end.contradiction === undefined ? end.tail : undefined;
   if (to !== undefined && to <= from) return undefined;

@@ -1,6 +1,7 @@
 import { type Chain, endOfSegment, type Segment } from '../../core/chain.ts';
 import { largest } from '../../core/compare.ts';
 import type { Position } from '../../core/ids.ts';
+import type { CloseRecord } from '../../core/logletState.ts';
 import { containsCommitQuorum, quorumSystem } from '../../core/quorum.ts';
 import { committedLowerBound, tailAnswers } from '../../core/tail.ts';
 import { storesOf } from '../loglets/kinds.ts';
@@ -23,6 +24,19 @@ export function showsActive(segment: Segment, copies: readonly Copy[]): boolean 
 export function showsUnsealed(segment: Segment, copies: readonly Copy[]): boolean {
   const open = copies.filter((copy) => !copy.state.sealed).map((copy) => copy.serverId);
   return containsCommitQuorum(quorumSystem(segment.durability, segment.nodeset), new Set(open));
+}
+
+/**
+ * Returns the successor that a close record names, unless that successor predates this generation. If the
+ * chain lacks an older successor, a recovery left it out after fencing, with the operator's consent. The
+ * chain then overrules the close record and is not outdated, so the log must be able to continue.
+ */
+export function findRecordedSuccessor(
+  { generationStart }: Chain,
+  copies: readonly Copy[],
+): CloseRecord['successor'] | undefined {
+  const successors = copies.flatMap(({ state }) => state.close?.successor ?? []);
+  return successors.find(({ chainVersion }) => chainVersion >= generationStart);
 }
 
 /** Returns P for one loglet (protocol §4): a commit quorum of the responders stored every entry below it. */

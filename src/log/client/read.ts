@@ -18,9 +18,10 @@ import { describeRestoreAs } from '../../core/restorePoint.ts';
 import { describeReplies, type Reply } from '../askAll.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';
 import type { LogletRead } from '../loglets/readCopy.ts';
+import type { Copy } from '../loglets/stores.ts';
 import { type Unread, unreadFrom, unreadText } from './checkTail.ts';
 import type { LogContext } from './context.ts';
-import { commitBound, endIsFinal } from './finality.ts';
+import { commitBound, endIsFinal, findRecordedSuccessor } from './finality.ts';
 
 export interface ReadOptions {
   /** Inclusive. Defaults to the start of the log. */
@@ -244,8 +245,28 @@ async function determinedEnd(
   end: Position,
 ): Promise<Position> {
   if (await endIsFinal(ctx, chain, segment)) return end;
-  const bound = commitBound(segment, (await storesOf(segment, ctx.logServers).states()).copies);
+  const { copies } = await storesOf(segment, ctx.logServers).states();
+  if (endOfSegment(segment) === undefined) await assertNotOutdated(ctx, chain, copies);
+  const bound = commitBound(segment, copies);
   return bound < end ? bound : end;
+}
+
+/**
+ * Throws if the register lacks a successor that the copies of the last loglet name. The reader would otherwise take
+ * the end of that loglet for the end of the log.
+ */
+async function assertNotOutdated(ctx: LogContext, chain: Chain, copies: readonly Copy[]): Promise<void> {
+  const successor = findRecordedSuccessor(chain, copies);
+  if (successor === undefined) return;
+  const register = await ctx.view.observe();
+  if (register.kind !== 'read' || register.chain.version >= successor.chainVersion) return;
+  const { version } = register.chain;
+  throw refusal('E_STALE_REGISTER', {
+    message:
+      `Log ${ctx.logId} continues in loglet ${successor.logletId}, which is not in version ${version} of its ` +
+      'register. The register is out of date, so the log cannot be read to its end.',
+    context: { logId: ctx.logId, successor: successor.logletId, registerVersion: version },
+  });
 }
 
 /**

@@ -4,6 +4,7 @@ import { DrError, PortError } from '../../../src/core/errors.ts';
 import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { recoveryId, serverId } from '../../../src/core/ids.ts';
 import type { MetaStore } from '../../../src/log/metaStore.ts';
+import { toArray } from '../../../src/system/concurrency.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
 
@@ -241,6 +242,28 @@ describe('an out-of-date register', () => {
     expect(await texts(log)).toEqual(['a', 'b']);
   });
 
+  test.each(['read', 'readWhole'])('does not end the %s of a new client early', async (method) => {
+    const { cluster, before } = await extended();
+    const fresh = cluster.client({ metaStore: holding(cluster.metaStore, before) });
+    await expect(toArray(fresh[method]())).rejects.toEqual(failsWith('E_STALE_REGISTER'));
+  });
+
+  test('does not pass for the whole log if the register is lost and the successor is unreachable', async () => {
+    const cluster = await TestCluster.start({ servers: 6 });
+    const [writer, reader] = [cluster.client(), cluster.client()];
+    await writer.append(payloads('a'));
+    const old = lastSegment(await reader.chain()).nodeset.map(({ serverId }) => serverId);
+    const others = [...cluster.servers.keys()].filter((id) => !old.includes(id));
+    await writer.reconfigure({ servers: others });
+    await writer.append(payloads('b'));
+    cluster.metaStore.lose();
+    for (const id of others) cluster.server(id).kill();
+    await expect(toArray(reader.readWhole())).rejects.toMatchObject({
+      code: 'E_UNREACHABLE',
+      context: { position: '1', servers: expect.arrayContaining(others) },
+    });
+  });
+
   test('is accepted if a recovery wrote it without the successor, and the log continues at the recorded end', async () => {
     const { cluster, before } = await extended();
     const generation = { number: 2, recoveryId: recoveryId('0000000000000000000000000A') };
@@ -249,6 +272,7 @@ describe('an out-of-date register', () => {
     cluster.metaStore.lose();
     await cluster.metaStore.compareAndSet(LOG, undefined, recovered);
     const fresh = cluster.client();
+    expect((await toArray(fresh.readWhole())).flat()).toHaveLength(1);
     expect(await fresh.reconfigure()).toMatchObject({ outcome: 'installed', sealed: { tail: 1n } });
     expect(await fresh.append(payloads('c'))).toEqual({ outcome: 'acknowledged', positions: [1n] });
     expect(await texts(fresh)).toEqual(['a', 'c']);

@@ -9,7 +9,7 @@ import { openLoglet, storesOf } from '../../loglets/kinds.ts';
 import type { Copy, Responses } from '../../loglets/stores.ts';
 import { metaStoreFailed } from '../chainView.ts';
 import type { LogContext } from '../context.ts';
-import { isKnownActive } from '../finality.ts';
+import { findRecordedSuccessor, isKnownActive } from '../finality.ts';
 import { writeRequired } from './install.ts';
 import { type LiveServers, probeServers, stopIfLater } from './provision.ts';
 
@@ -39,7 +39,7 @@ export async function sealLast(ctx: LogContext, chain: Chain): Promise<SealOutco
   // with its servers.
   if (segment.loss !== undefined)
     return acceptedEnd(ctx, { chain, segment, answers, end: segment.loss.from });
-  const successor = closedBy(chain, answers.copies);
+  const successor = findRecordedSuccessor(chain, answers.copies)?.logletId;
   if (successor !== undefined) return { sealed: 'closed', successor };
   const inferred = inferTail(segment, answers.copies.map(answerOf));
   if (inferred.kind === 'unsealable')
@@ -72,16 +72,6 @@ async function acceptedEnd(
 
 function answerOf({ serverId, state }: Copy) {
   return tailAnswer(serverId, state);
-}
-
-/**
- * Returns the successor that a close record names, unless that successor predates this generation. If the
- * chain lacks an older successor, a recovery left it out after fencing, with the operator's consent. The
- * chain then overrules the close record and is not outdated, so the log must be able to continue.
- */
-function closedBy({ generationStart }: Chain, copies: readonly Copy[]): LogletId | undefined {
-  const successors = copies.flatMap(({ state }) => state.close?.successor ?? []);
-  return successors.find(({ chainVersion }) => chainVersion >= generationStart)?.logletId;
 }
 
 function unsealable(
