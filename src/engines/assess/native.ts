@@ -13,6 +13,7 @@ import {
   withUnfinishedRestores,
 } from '../../core/findings/native/checks/clusterLost.ts';
 import {
+  lacksLogs,
   reportRecreation,
   reportUnexported,
   withForgottenRestore,
@@ -92,9 +93,10 @@ export async function assessNative(
   ]);
   const hasForeign = isInUse && found.some(({ code }) => code === 'WRONG_CLUSTER');
   const returned = hasForeign ? await observeReturnedServers(cluster) : undefined;
+  const isBegun = found.some(({ code, next }) => code === 'RESTORE_UNFINISHED' && next);
   const findings = [
     ...(restore.some(({ code }) => code === 'CLUSTER_LOST') ? [] : replaced),
-    ...restore,
+    ...restore.filter(({ code }) => code !== 'RESTORE_AVAILABLE' || !isBegun),
     ...withReturnedServers(state, dropLogFindings(withForgottenRestore(found, forgotten), restore), returned),
     ...reportUnexported(restoreAfter, takenAt),
     ...reportRecreation(namesakes),
@@ -127,7 +129,7 @@ export async function assessNative(
   const isUnexamined =
     state.logs.some(({ register }) => register === undefined) && archived?.newest === undefined;
   const ifAllLost =
-    isUnread || isUnexamined || forgotten !== undefined || (stale.length > 0 && cluster.archive !== undefined)
+    isUnread || isUnexamined || lacksLogs(forgotten) || (stale.length > 0 && cluster.archive !== undefined)
       ? undefined
       : estimateTotalLoss(newest ? { newest } : archived, report.logs);
   return { ...report, ...point, ...tested, ...omitUndefined({ archive: archived?.report, ifAllLost }) };

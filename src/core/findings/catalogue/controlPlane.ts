@@ -9,8 +9,8 @@ export const CONTROL_PLANE_FINDINGS = {
     severity: 'critical',
     engines: ['native', 'restate'],
     meaning: '`restore --to` is running, or was interrupted.',
-    summary: 'A restore has not finished: logs are missing.',
-    doNot: 'Do not create the missing logs, and do not start the applications that use them yet.',
+    summary: 'A restore has not finished.',
+    doNot: 'Do not create a log that is missing, and do not start the applications that use it yet.',
     onRestate: {
       summary: 'The restore of this cluster has not finished.',
       doNot: 'Do not repair its logs, and do not change `cluster.fingerprint` yet.',

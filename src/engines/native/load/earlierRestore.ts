@@ -16,10 +16,10 @@ export interface EarlierRestore
   extends Pick<RestoreState, 'source' | 'formerId' | 'point' | 'stage' | 'servers'>,
     Partial<Pick<RestoreState, 'requested' | 'replaces' | 'appendFirst' | 'damaged'>> {}
 
-/** A first loglet that a restore has created, but that no register names. */
-export interface LeftoverLoglet {
+interface ListedCopy {
   readonly serverId: ServerId;
   readonly descriptor: Descriptor;
+  readonly isActivated: boolean;
 }
 
 /**
@@ -36,23 +36,29 @@ export async function observeEarlierRestore(
   const registered = new Set(await cluster.metaStore.list());
   const missing = origin.logs.filter(({ logId }) => !registered.has(logId));
   const loglets = missing.length === 0 ? [] : await listLoglets(cluster);
-  const wasUsed = loglets.some(
+  const successors = loglets.filter(
     ({ descriptor }) => descriptor.index > 0 && missing.some(({ logId }) => logId === descriptor.logId),
   );
-  const isFinished = origin.intent?.isFinished === true || missing.length === 0 || wasUsed;
-  const stage = isFinished ? 'finished' : missing.length < origin.logs.length ? 'opening' : 'copying';
+  const wasUsed = successors.some(({ isActivated }) => isActivated);
+  const isFinished = (origin.intent?.isFinished ?? missing.length === 0) || wasUsed;
+  const isOpening = missing.length < origin.logs.length || successors.length > 0;
+  const stage = isFinished ? 'finished' : isOpening ? 'opening' : 'copying';
   const servers = loglets.flatMap(({ descriptor }) => descriptor.nodeset.map(({ serverId }) => serverId));
   const { source, formerId, point, intent } = origin;
   return { source, point, stage, servers, ...omitUndefined({ formerId, replaces: intent?.replaces }) };
 }
 
 /** Lists the loglets on the reachable servers. */
-async function listLoglets({ logServers }: Cluster, logId?: LogId): Promise<LeftoverLoglet[]> {
+async function listLoglets({ logServers }: Cluster, logId?: LogId): Promise<ListedCopy[]> {
   const replies = await askAll(logServers, logServers.keys(), async (server) => {
-    const value: LeftoverLoglet[] = [];
+    const value: ListedCopy[] = [];
     for await (const item of server.inventory(logId && { logId }))
       if (item.item === 'loglet')
-        value.push({ serverId: server.serverId, descriptor: item.state.descriptor });
+        value.push({
+          serverId: server.serverId,
+          descriptor: item.state.descriptor,
+          isActivated: item.state.activatedAt !== undefined,
+        });
     return { ok: true, value };
   });
   return valuesIn(replies).flat();

@@ -1,5 +1,5 @@
 import { ignorePortError, refusal } from '../../../core/errors.ts';
-import type { ForgottenRestore } from '../../../core/findings/native/checks/restores.ts';
+import { type ForgottenRestore, lacksLogs } from '../../../core/findings/native/checks/restores.ts';
 import { formatTime } from '../../../core/moment.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import { logsText } from '../../../core/text.ts';
@@ -28,13 +28,13 @@ export async function findForgottenRestore(cluster: Cluster): Promise<ForgottenR
     const first = registers.get(logId)?.segments[0];
     return first?.index === 0 && !isRestoredFrom(point.id, logId, first.logletId);
   });
-  return missing.length + recreated.length === 0 ? undefined : { point, missing, recreated };
+  return { point, missing, recreated };
 }
 
-/** Throws `E_RESTORING` if there is such a restore. The caller reports a repository or a MetaStore that fails. */
+/** Throws `E_RESTORING` if such a restore has not opened every log. The caller reports a repository or a MetaStore that fails. */
 export async function assertNoForgottenRestore(cluster: Cluster): Promise<void> {
   const restore = await ignorePortError(() => findForgottenRestore(cluster));
-  if (restore === undefined) return;
+  if (!lacksLogs(restore)) return;
   const { point, missing, recreated } = restore;
   throw refusal('E_RESTORING', {
     message:

@@ -54,6 +54,42 @@ test.each([
   },
 );
 
+test.each([0, 1, 2, 3])(
+  'the advice finishes a restore whose MetaStore is lost after %i writes of registers',
+  async (after) => {
+    const site = await interruptRestore('compareAndSet', { after });
+    const { point } = await site.plan();
+    site.lose([]);
+    expect(await site.advice()).not.toContain('latest');
+    for (let round = 0; round < 3; round += 1) {
+      const [, verb, , wanted] = (await site.advice()).split(' ');
+      if (verb === 'rebuild-metastore') await rebuild(site);
+      if (wanted === point.id) await site.restore(wanted);
+    }
+    expect(await texts(site.log(SECOND))).toEqual(['x']);
+    await site.archive('c');
+    expect(await site.codes()).toEqual([]);
+    site.lose();
+    expect(await site.restore()).toBe('abc');
+  },
+);
+
+test('a restore that lost its MetaStore just before its end is reported, and finishes after appends and a trim', async () => {
+  const site = await interruptRestore('compareAndSet', { after: 3 });
+  const { point } = await site.plan();
+  site.lose([]);
+  await rebuild(site);
+  await site.archive('c', 'd');
+  await site.log().trim(3n);
+  expect(await site.codes()).toEqual(['RESTORE_UNFINISHED']);
+  expect(await site.advice()).toBe(`vlog-dr restore --to ${point.id}`);
+  expect(await site.restore(point.id)).toBe('d');
+  await site.archive('e');
+  expect(await site.codes()).toEqual([]);
+  site.lose();
+  expect(await site.restore()).toBe('de');
+});
+
 test('a restore does not open a log that a recovery has continued in another MetaStore', async () => {
   const site = await interruptRestore('compareAndSet', {});
   const saved = await site.plan();

@@ -23,6 +23,16 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     'for (const restore of [])',
   ),
   mutation('two attempts of a restore count as a fork', 'if (firstLoglets.some(isRival)) continue;', ''),
+  mutation(
+    'a restore counts as finished once a rebuild has opened its logs',
+    "return [...findings, { code, severity: 'warning', message, next }];",
+    'return findings;',
+  ),
+  mutation(
+    'a restore is advised although open logs need a rebuild',
+    'next: needsRebuild ? null :',
+    'next: false ? null :',
+  ),
   mutation('--as-copy is ignored', 'if (destination.asCopy) return [];', ''),
   mutation(
     'a source with a later moment turns its replacement into a copy',

@@ -3,8 +3,10 @@ import { clusterId } from '../../../../src/core/ids.ts';
 import { formatTime } from '../../../../src/core/moment.ts';
 import { readRestoreState } from '../../../../src/log/restoreState.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
+import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
+import { SimMetaStore } from '../../sim/metaStore.ts';
 import type { SimProcess } from '../../sim/simProcess.ts';
-import { restoreTo } from '../commands.ts';
+import { rebuild, restoreTo } from '../commands.ts';
 import { requireEntries } from '../oracle.ts';
 import { acknowledgedBefore, includes, readAll } from '../record.ts';
 import { Site } from '../site.ts';
@@ -94,6 +96,33 @@ export async function restore(
   restored.isUnrecorded = site.isReadOnly;
   site.isReadOnly = false;
   if (plan !== undefined) await check(estate, restored, request, plan.point.at);
+  return restored;
+}
+
+/** The MetaStore is lost while the restore opens its logs. The operator then runs what `assess` advises. */
+export async function restoreWithLostState(estate: Estate): Promise<Deployment> {
+  const { world, production } = estate;
+  const site = emptySite(estate, production.site);
+  const process = world.process('restore');
+  process.beforeCall = (what) => {
+    if (!what.startsWith('compareAndSet 1')) return;
+    process.beforeCall = undefined;
+    process.killAtCall(world.rng.between(1, 60), world.rng.chance(0.5));
+  };
+  await process.whileAlive(world.attempt(runRestore(estate, site, 'latest', {}, process)));
+  await world.sleep(5_000);
+  const { point } = await readRestoreState(site.open());
+  site.metaStore = new SimMetaStore('metastore', new MemoryMetaStore(), () => {});
+  for (let round = 0; round < 3; round += 1) {
+    const { verb, args } = (await assess(site.open())).next?.command ?? {};
+    if (verb === 'rebuild-metastore') await rebuild(site.open());
+    if (verb !== 'restore') continue;
+    const plan = await world.attempt(runRestore(estate, site, args[1], {}));
+    world.require('a restore succeeds', plan !== undefined, 'the advised restore failed');
+  }
+  world.note('MetaStore lost during a restore');
+  const restored = new Deployment(site);
+  if (world.violations.length === 0) await check(estate, restored, {}, point.at);
   return restored;
 }
 

@@ -16,7 +16,7 @@ import type { BackupWorld } from '../world.ts';
 import type { Estate, Mark } from './deployment.ts';
 import { Deployment } from './deployment.ts';
 import type { Destination, Request } from './restore.ts';
-import { restore } from './restore.ts';
+import { restore, restoreWithLostState } from './restore.ts';
 
 type Event = (estate: Estate) => Promise<void>;
 
@@ -281,6 +281,12 @@ const loseDiskDuringRestore: Event = (estate) =>
     site.world.note('disk lost during a restore');
   });
 
+const loseMetaStoreDuringRestore: Event = async (estate) => {
+  estate.production.destroy();
+  await estate.world.sleep(100);
+  await takeOver(estate, await restoreWithLostState(estate));
+};
+
 /** A restored cluster uploads a lost inherited object again, and is itself lost before its first moment. */
 const loseInherited: Event = async (estate) => {
   const { world, bucket, production: first } = estate;
@@ -306,6 +312,7 @@ const SEQUENCES: Readonly<Record<number, readonly Event[]>> = {
   8: [rebuildDuringRestore],
   9: [loseInherited],
   10: [loseDiskDuringRestore],
+  12: [loseMetaStoreDuringRestore],
   13: [loseProduction, rehearseWithoutSayingSo],
   19: [moveTwice],
 };

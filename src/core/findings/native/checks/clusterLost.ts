@@ -249,17 +249,20 @@ export function withUnfinishedRestores(
   const open: Finding[] = [];
   const missing = new Set<LogId>();
   const mended = new Set<LogId>();
+  const lostRegisters = new Set(state.logs.filter(({ register }) => !register).map(({ logId }) => logId));
   for (const [point, all] of logsOfPoints) {
     const logs = all.filter((logId) => !isThere(state, point, logId));
     if (logs.length === 0) continue;
     for (const logId of logs) missing.add(logId);
     for (const logId of all) mended.add(logId);
+    const needsRebuild = all.some((logId) => !logs.includes(logId) && lostRegisters.has(logId));
     open.push({
       code: 'RESTORE_UNFINISHED',
       message:
         `The restore of point ${point} is not finished: ${logsText(logs)} ` +
-        `${inflect(logs.length, 'is', 'are')} still missing. The logs that exist are complete.`,
-      next: nextCommand('restore', '--to', point),
+        `${inflect(logs.length, 'is', 'are')} still missing. The logs that exist are complete.` +
+        (needsRebuild ? ' Rebuild their chains first, and then repeat the restore.' : ''),
+      next: needsRebuild ? null : nextCommand('restore', '--to', point),
     });
   }
   if (open.length === 0) return { state, findings };

@@ -71,7 +71,11 @@ export interface ForgottenRestore {
   readonly recreated: readonly LogId[];
 }
 
-/** Reports such a restore if the servers show no trace of it, or if new logs keep it from finishing. */
+export function lacksLogs(restore: ForgottenRestore | undefined): restore is ForgottenRestore {
+  return restore !== undefined && restore.missing.length + restore.recreated.length > 0;
+}
+
+/** Reports such a restore if the servers show no trace of it, if new logs block it, or if only its last steps remain. */
 export function withForgottenRestore(
   findings: readonly Finding[],
   restore: ForgottenRestore | undefined,
@@ -81,6 +85,12 @@ export function withForgottenRestore(
   const code = 'RESTORE_UNFINISHED';
   const next = nextCommand('restore', '--to', point.id);
   const unfinished = `The restore of the moment ${formatTime(point.at)} is not finished`;
+  if (missing.length + recreated.length === 0) {
+    const message =
+      `${unfinished}, although all its logs are open. Until its last steps have run, a later restore may ask ` +
+      'which cluster is production. They do not change any entry.';
+    return [...findings, { code, severity: 'warning', message, next }];
+  }
   if (recreated.length === 0) {
     // A log that was already open needs a rebuild instead, and it may be on an unreachable server.
     if (findings.some((one) => one.code === code || one.code === 'METASTORE_LOST')) return findings;
