@@ -136,6 +136,8 @@ export interface SurvivorCopy {
   readonly writes?: WriteHistory;
   /** A checksum for each of those keys. Absent if they cannot be distinguished from the registers. */
   readonly checksums?: ReadonlyMap<string, number>;
+  /** etcd only: the revision of the last write to each of those keys. */
+  readonly modifiedAt?: ReadonlyMap<string, bigint>;
   /**
    * False if a register is damaged. The intact registers still serve as evidence, but no new cluster is built
    * from this survivor.

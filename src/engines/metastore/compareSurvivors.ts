@@ -16,7 +16,14 @@ export function hasOwnWrites(copy: SurvivorCopy, kept: SurvivorCopy): boolean {
   if (copy.writes === undefined || kept.writes === undefined) return false;
   if (listDifferingKeys(copy, kept)?.length === 0) return false;
   const isAhead = (copy.writes.revisions.at(-1) ?? 0) > Number(kept.revision ?? Infinity);
-  return isAhead || haveDiverged(copy.writes, kept.writes);
+  return isAhead || hasNewerValue(copy, kept) || haveDiverged(copy.writes, kept.writes);
+}
+
+/** A recovery raises the cluster's revision and compacts its history, but each key keeps the revision of its last write. */
+function hasNewerValue({ modifiedAt }: SurvivorCopy, kept: SurvivorCopy): boolean {
+  return [...(modifiedAt ?? [])].some(
+    ([key, revision]) => revision > (kept.modifiedAt?.get(key) ?? revision),
+  );
 }
 
 /** Whether the histories have different writes at one revision. */

@@ -107,4 +107,19 @@ describe('the keys of other applications', () => {
     const kept = withKeys(aCopy(9, { 5: 1 }), { '/a': 1 });
     expect(hasOwnWrites(withKeys(copy, keys) as never, kept as never)).toBe(isNew);
   });
+
+  test.each([
+    [7, true],
+    [3, false],
+  ])(
+    'are compared by revision after a recovery has compacted the history: revision %i',
+    (revision, isNew) => {
+      const writtenAt = (copy: object, at: number) => ({
+        ...withKeys(copy, { '/a': at }),
+        modifiedAt: new Map([['/a', BigInt(at)]]),
+      });
+      const kept = writtenAt(aCopy(1_000_000, { 5: 5 }), 5);
+      expect(hasOwnWrites(writtenAt(aCopy(9, { [revision]: 1 }), revision), kept)).toBe(isNew);
+    },
+  );
 });

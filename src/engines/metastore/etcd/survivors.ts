@@ -17,7 +17,7 @@ import type { SurvivorState } from './private/carryOver.ts';
 import {
   type DatabaseSummary,
   databaseFile,
-  readChecksums,
+  readOtherKeys,
   readWriteHistory,
   summarizeDatabase,
 } from './private/database.ts';
@@ -189,7 +189,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
       sound: problems.length === 0,
       otherKeys: all - ours,
       ...(all > ours && { writes: await readWriteHistory(snapshot) }),
-      ...(engine.prefix !== undefined && { checksums: await readChecksums(snapshot, engine.prefix) }),
+      ...(engine.prefix !== undefined && (await readOtherKeys(snapshot, engine.prefix))),
       problems: listOf(
         !hasChecksum(summary.sizeBytes) && 'It has no checksum, so its integrity cannot be verified.',
         ...problems,

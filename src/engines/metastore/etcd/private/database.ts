@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { toArray } from '../../../../system/concurrency.ts';
-import type { WriteHistory } from '../../admin.ts';
+import type { SurvivorCopy, WriteHistory } from '../../admin.ts';
 import { BoltFile, damagedSnapshot } from './boltFile.ts';
 
 /**
@@ -107,14 +107,20 @@ export function readWriteHistory(path: string): Promise<WriteHistory> {
   });
 }
 
-/** Reads the checksum of each key outside `prefix`. It skips keys with a lease, which may expire at any time. */
-export async function readChecksums(path: string, prefix: string): Promise<Map<string, number>> {
+/** Describes the keys outside `prefix`. It skips keys with a lease, which may expire at any time. */
+export async function readOtherKeys(
+  path: string,
+  prefix: string,
+): Promise<Pick<SurvivorCopy, 'checksums' | 'modifiedAt'>> {
   const checksums = new Map<string, number>();
-  for (const [bytes, { checksum, lease }] of (await BoltFile.with(path, 'r', readState)).keys) {
+  const modifiedAt = new Map<string, bigint>();
+  for (const [bytes, { checksum, revision, lease }] of (await BoltFile.with(path, 'r', readState)).keys) {
     const key = Buffer.from(bytes, 'latin1').toString();
-    if (lease === undefined && !key.startsWith(`${prefix}/`)) checksums.set(key, checksum);
+    if (lease !== undefined || key.startsWith(`${prefix}/`)) continue;
+    checksums.set(key, checksum);
+    modifiedAt.set(key, revision);
   }
-  return checksums;
+  return { checksums, modifiedAt };
 }
 
 async function readState(file: BoltFile) {
