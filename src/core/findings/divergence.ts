@@ -5,10 +5,11 @@ import type { Finding, FindingCode } from './finding.ts';
 
 type Members = Pick<MetaStoreHealth, 'members'>;
 
+export const COMPARE_STOPPED =
+  'stop all members, and run `vlog-dr force-new-cluster --old-metastore-destroyed`, which compares their data.';
+
 /** The way out if it is unknown which members have the right data. */
-export const WITHOUT_MAJORITY =
-  'If a member is down and has its data, start it, so that it can be compared too. Otherwise stop all ' +
-  'members, and run `vlog-dr force-new-cluster`, which compares their data.';
+export const WITHOUT_MAJORITY: string = `If a member is down and has its data, start it, so that it can be compared too. Otherwise ${COMPARE_STOPPED}`;
 
 /** Reports etcd members whose data differs. Every engine that keeps its registers in etcd uses this check. */
 export function findDivergence({ members }: Members): Finding[] {
@@ -43,9 +44,14 @@ const DEPEND_ON_MEMBER: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'BACKUP_BEHIND',
 ]);
 
+/** No other plan can be applied until the members agree again. */
+export function isDivergence({ code }: { readonly code: string }): boolean {
+  return code === 'METASTORE_DIVERGED';
+}
+
 /** Removes the findings that are unreliable while the members' data differs. */
 export function deferToDivergence(findings: Finding[]): Finding[] {
-  const divergence = findings.find(({ code }) => code === 'METASTORE_DIVERGED');
+  const divergence = findings.find(isDivergence);
   if (divergence === undefined) return findings;
   // Without an agreeing majority, replacing a missing member could spread the wrong data.
   const isUndecided = divergence.next === undefined;

@@ -3,6 +3,7 @@ import { commandOn, type NextCommand } from '../../core/commandLine.ts';
 import { allowsEnsemble, canContinue } from '../../core/ensemble.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { commandFor, playbookFor, verbFor } from '../../core/findings/causes.ts';
+import { isDivergence } from '../../core/findings/divergence.ts';
 import { type Finding, severityOf } from '../../core/findings/finding.ts';
 import { isFull } from '../../core/findings/metaStore.ts';
 import { listUnheardIfLost } from '../../core/findings/native/checks/clusterLost.ts';
@@ -101,7 +102,8 @@ export function assess(cluster: Cluster): Promise<Assessment> {
 /** Returns `null` if no command helps now: either servers must come back, or the loss is permanent. */
 function nextStep(cluster: Cluster, state: ClusterState, findings: readonly Finding[]): Assessment['next'] {
   if (isFull(state.metaStore)) return null;
-  const proposals = findings.flatMap((finding) => {
+  const divergence = findings.find(isDivergence);
+  const proposals = (divergence ? [divergence] : findings).flatMap((finding) => {
     const command = severityOf(finding) === 'info' ? null : commandFor(finding);
     return command === null ? [] : [{ finding, command }];
   });

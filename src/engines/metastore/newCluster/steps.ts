@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { MemberConfig } from '../../../config/members.ts';
 import { DrError } from '../../../core/errors.ts';
+import { COMPARE_STOPPED } from '../../../core/findings/divergence.ts';
 import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
 import { listOf } from '../../../core/text.ts';
 import type { Journal } from '../../../runs/journal.ts';
@@ -213,7 +214,9 @@ export async function membersThatServe(
   if (ill.length > 0)
     throw new DrError('E_UNREACHABLE', {
       message: `${ill.map(({ name, state, detail }) => `${name}: ${state === 'serves' ? 'it belongs to another cluster' : detail}`).join('; ')}. The new cluster holds the registers, but these members do not serve them.`,
-      hint: 'Check the logs of these members, and resume the run. Completed steps are not repeated.',
+      hint: ill.some(({ differsFrom }) => differsFrom !== undefined)
+        ? `A new member replays etcd's log, so the others may be the ones that have missed writes. To find out, ${COMPARE_STOPPED}`
+        : 'Check the logs of these members, and resume the run. Completed steps are not repeated.',
     });
   const others = observed.filter((one) => one.state !== 'silent' && !names.has(one.name));
   return {

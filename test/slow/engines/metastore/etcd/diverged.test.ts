@@ -100,11 +100,16 @@ describeWith(['etcd', 'etcdctl'], 'an etcd member that has skipped writes', () =
     await sandbox.must(0, 'sandbox', 'start', m1.name);
     await expect.poll(listCodes, PATIENTLY).toEqual(['METASTORE_DIVERGED']);
 
+    const outdated = await sandbox.must(4, 'log', 'read', '1', '--state-dir', sandbox.file('new client'));
+    expect(outdated.stderr).toContain('E_STALE_REGISTER');
+    expect(await sandbox.json(3, 'guide')).toMatchObject({ proposals: [], next: expect.anything() });
+
     await sandbox.killMember(m3.name);
     const listMembers = async () => listDiffering((await assess()).metaStore);
     await expect.poll(listMembers, PATIENTLY).toEqual([`${m1.name} from others`, `${m2.name} from others`]);
     const refused = await sandbox.must(4, 'force-new-cluster', '--replace', m3.name, '--apply', '--yes');
     expect(refused.stderr).toContain('no majority');
+    expect((await assess()).next).toBeNull();
     await sandbox.must(0, 'sandbox', 'start', m3.name);
     await expect.poll(listMembers, PATIENTLY).toEqual([`${m1.name} from majority`]);
 
