@@ -93,15 +93,15 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   if (isConfirmed)
     await confirmApply(app, connection.config.cluster, `${summary} will be permanently deleted.`);
   if (options.flag('apply')) await retention.store();
-  const reasons = plan.logs.flatMap(({ logId, skipped, dataSkipped }) => [
-    ...(skipped === undefined ? [] : [`SKIPPED log ${logId}: ${skipped}`]),
-    ...(dataSkipped === undefined ? [] : [`SKIPPED the entries of log ${logId}: ${dataSkipped}`]),
-  ]);
   if (isConfirmed) await applySourcesPrune(deps, sources);
   for (const period of isConfirmed ? moments : []) await applyPeriodPrune(repository, period);
   const result = isConfirmed
     ? await applyPrune(deps, plan, archive)
     : describePrune(plan, { applied: false });
+  const reasons = result.logs.flatMap(({ logId, skipped, dataSkipped }) => [
+    ...(skipped === undefined ? [] : [`SKIPPED log ${logId}: ${skipped}`]),
+    ...(dataSkipped === undefined ? [] : [`SKIPPED the entries of log ${logId}: ${dataSkipped}`]),
+  ]);
   app.out.result(
     {
       ...result,

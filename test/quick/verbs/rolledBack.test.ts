@@ -224,7 +224,12 @@ test('a prune keeps the only copy of the entries whose positions were reused', a
   await append('new');
   await backUp();
   const needs = { logId: LOG, from: 0n, chains: [], points: undefined, storedBefore: Infinity };
-  expect(await findPrunableData(archive, needs)).toEqual({ unneeded: [], expired: [], superseded: [] });
+  expect(await findPrunableData(archive, needs)).toEqual({
+    unneeded: [],
+    expired: [],
+    superseded: [],
+    keepsDuplicates: false,
+  });
 });
 
 describe('a rebuild', () => {

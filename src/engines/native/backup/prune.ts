@@ -59,6 +59,10 @@ interface PrunePlan {
   }[];
 }
 
+const KEEPS_DUPLICATES =
+  'Some duplicates are kept, because the object that should replace them is damaged. ' +
+  'Run `vlog-dr backups verify --data`.';
+
 /**
  * Plans a prune without changing anything. A log with a damaged snapshot is skipped, because a snapshot that
  * looks superfluous may be the last intact copy.
@@ -113,6 +117,7 @@ export async function planPruneBackups(
     ];
     return {
       ...log,
+      ...(found.keepsDuplicates && { dataSkipped: KEEPS_DUPLICATES }),
       neededFrom: from,
       superseded,
       data: await filterUnlocked(repository, data.sort(), (key) => key),
@@ -199,11 +204,17 @@ export async function applyPrune(
 async function spareUnconfirmed(plan: PrunePlan, archive: LogArchive | undefined): Promise<PrunePlan> {
   if (archive === undefined) return plan;
   const spared = new Set<string>();
+  const damaged = new Set<LogId>();
   for (const one of plan.logs.flatMap(({ superseded = [] }) => superseded)) {
+    const { logId, logletId, by } = one;
     const confirmed = new Set(await confirmSuperseded(archive, one));
+    if (confirmed.size === 0 && !(await archive.isIntact(logId, logletId, by))) damaged.add(logId);
     for (const key of listSupersededKeys(archive, one)) if (!confirmed.has(key)) spared.add(key);
   }
-  return filterData(plan, (key) => !spared.has(key));
+  const logs = plan.logs.map((log) =>
+    damaged.has(log.logId) ? { ...log, dataSkipped: KEEPS_DUPLICATES } : log,
+  );
+  return filterData({ ...plan, logs }, (key) => !spared.has(key));
 }
 
 function filterData(plan: PrunePlan, isDeleted: (key: string) => boolean): PrunePlan {

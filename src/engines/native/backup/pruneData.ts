@@ -54,6 +54,8 @@ export interface PrunableData {
   readonly expired: readonly string[];
   /** These may be deleted only after `confirmSuperseded`. */
   readonly superseded: readonly Superseded[];
+  /** Whether duplicates are kept because an object with their positions is damaged. */
+  readonly keepsDuplicates: boolean;
 }
 
 interface ListedLoglet extends LogletRef {
@@ -81,6 +83,7 @@ export async function findPrunableData(archive: LogArchive, needs: DataNeeds): P
     unneeded: found.flatMap(({ unneeded }) => unneeded),
     expired: found.flatMap(({ expired }) => expired),
     superseded: found.flatMap(({ superseded }) => superseded),
+    keepsDuplicates: found.some(({ keepsDuplicates }) => keepsDuplicates),
   };
 }
 
@@ -112,7 +115,8 @@ async function examineLoglet(
   const surplus = new Set(manifests.unlisted);
   const listed = untrimmed.filter((object) => !surplus.has(object));
   const duplicates = unlisted.filter((object) => isDuplicate(object) && !enclosed.has(object));
-  const replaced = await filterReplaced(archive, loglet, duplicates, listed);
+  const covered = duplicates.filter((object) => coverageOf(listed, object).gaps.length === 0);
+  const replaced = await filterReplaced(archive, loglet, covered, listed);
   const superseded: Superseded[] = [];
   for (const [by, inside] of grouped(unlisted, (object) => enclosed.get(object)))
     if (await isStoredBefore(archive, toKey(by), needs.storedBefore))
@@ -121,10 +125,11 @@ async function examineLoglet(
     unneeded: [...[...trimmed, ...replaced].map(toKey), ...manifests.trimmed],
     expired: manifests.expired,
     superseded,
+    keepsDuplicates: replaced.length < covered.length,
   };
 }
 
-/** Returns the objects whose positions are all held by intact `others`. It downloads those that it relies on. */
+/** `others` hold every position of `objects`. Returns the objects for which those are intact, which takes a download. */
 async function filterReplaced(
   archive: LogArchive,
   { logId, logletId }: LogletRef,
@@ -135,9 +140,7 @@ async function filterReplaced(
   const intact = new Set<DataObject>();
   for (const other of new Set(coverages.flatMap(({ used }) => used)))
     if (await archive.isIntact(logId, logletId, other)) intact.add(other);
-  return coverages
-    .filter(({ used, gaps }) => gaps.length === 0 && used.every((other) => intact.has(other)))
-    .map(({ object }) => object);
+  return coverages.filter(({ used }) => used.every((other) => intact.has(other))).map(({ object }) => object);
 }
 
 /** A damaged merged object can be reassembled only as a whole, so its trimmed parts are still needed. */

@@ -129,7 +129,7 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
     profiles: ['aged'],
     edits: [
       {
-        code: 'await filterReplaced(archive, loglet, duplicates, listed)',
+        code: 'await filterReplaced(archive, loglet, covered, listed)',
         instead: 'unlisted.filter(isDuplicate)',
       },
       { code: 'grouped(unlisted,', instead: 'grouped(unlisted.filter((object) => !isDuplicate(object)),' },

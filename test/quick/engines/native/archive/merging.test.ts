@@ -96,8 +96,9 @@ test.each([
     await aged.archiveSegment();
     if (state === 'damaged') await aged.repository.put(await aged.findMerged(), Buffer.from('rotten'));
     await aged.clock.sleep(GRACE_MS + 1);
-    await aged.prune();
+    const { logs } = await aged.prune();
     expect(await aged.count()).toBe(left);
+    expect(logs[0].dataSkipped !== undefined).toBe(state === 'damaged');
     aged.site.lose();
     expect(await aged.site.restore()).toBe(aged.text);
   },
@@ -119,7 +120,8 @@ test.each([
   const [first, overlapping] = await aged.listKeys('.entries');
   if (state === 'damaged') await aged.repository.put(first, Buffer.from('rotten'));
   if (state === 'deleted') await aged.repository.delete(first);
-  await aged.prune();
+  const { logs } = await aged.prune();
+  expect(logs[0].dataSkipped !== undefined).toBe(state === 'damaged');
   expect((await aged.listKeys('.entries')).includes(overlapping)).toBe(isKept);
 });
 
