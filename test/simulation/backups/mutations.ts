@@ -90,9 +90,12 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     '!isRemoved(observation, one)',
     'true',
   ),
-  mutation(
-    'backup: a point ignores the replacement of a lost object',
-    'if (lost.length === 0) return segment;',
-    'return segment;',
-  ),
+  {
+    name: 'backup: a point ignores the replacement of a lost object',
+    profiles: ['backups'],
+    edits: [
+      { code: 'if (lost.length === 0) return segment;', instead: 'return segment;' },
+      { code: 'isFixed ? [await listSpares(this.#source, loglet)] : []', instead: '[]' },
+    ],
+  },
 ];
