@@ -104,10 +104,11 @@ export async function restoreWithLostState(estate: Estate): Promise<Deployment> 
   const { world, production } = estate;
   const site = emptySite(estate, production.site);
   const process = world.process('restore');
+  const step = world.rng.pick([/^compareAndSet 1/, /^compareAndSet 2/, /^activate/]);
   process.beforeCall = (what) => {
-    if (!what.startsWith('compareAndSet 1')) return;
+    if (!step.test(what)) return;
     process.beforeCall = undefined;
-    process.killAtCall(world.rng.between(1, 60), world.rng.chance(0.5));
+    process.killAtCall(world.rng.between(1, 8), world.rng.chance(0.5));
   };
   await process.whileAlive(world.attempt(runRestore(estate, site, 'latest', {}, process)));
   await world.sleep(5_000);
