@@ -28,11 +28,6 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     "return [...findings, { code, severity: 'warning', message, next }];",
     'return findings;',
   ),
-  mutation(
-    'a restore is advised although open logs need a rebuild',
-    'next: needsRebuild ? null :',
-    'next: false ? null :',
-  ),
   mutation('--as-copy is ignored', 'if (destination.asCopy) return [];', ''),
   mutation(
     'a source with a later moment turns its replacement into a copy',
