@@ -1,6 +1,7 @@
 import { type Chain, lastSegment, type Segment, segmentAt } from '../../core/chain.ts';
 import { DrError, ignoreDrError, ignorePortError, isPortError, refusal } from '../../core/errors.ts';
-import type { Position, ServerId } from '../../core/ids.ts';
+import type { LogletId, Position, ServerId } from '../../core/ids.ts';
+import { judgeStores } from '../../core/siblingCheck.ts';
 import { inferTailWithoutSeal, tailAnswers } from '../../core/tail.ts';
 import { inflect } from '../../core/text.ts';
 import { describeReplies } from '../askAll.ts';
@@ -8,6 +9,7 @@ import { openLoglet, storesOf } from '../loglets/kinds.ts';
 import { type LogContext, pause } from './context.ts';
 import { determinedTail, findRecordedSuccessor, isKnownActive, showsUnsealed } from './finality.ts';
 import { complete, reconfigure, successorStart } from './reconfigure/reconfigure.ts';
+import { readOutsiders } from './reconfigure/siblings.ts';
 
 export type Tail =
   /** Linearizable: every entry that was acknowledged before the request is below `tail`. */
@@ -150,8 +152,41 @@ export async function unreadFrom(ctx: LogContext, from: Position): Promise<Unrea
   }
   const end = inferTailWithoutSeal(last, tailAnswers(copies));
   const to = end.kind === 'tail' && end.contradiction === undefined ? end.tail : undefined;
-  if (to !== undefined && to <= from) return undefined;
+  if (to !== undefined && to <= from)
+    return showsUnsealed(last, copies) ? undefined : await unreadAfter(ctx, chain, from);
   return { from, ...(to !== undefined && { to }), servers: await findUnreachable(ctx, last) };
+}
+
+/**
+ * Handles a last loglet that was read to its end, but may have been sealed. The members that respond may have missed
+ * its successor, so the register must confirm that it is the last one, or else all members must respond.
+ */
+async function unreadAfter(ctx: LogContext, chain: Chain, from: Position): Promise<Unread | undefined> {
+  const last = lastSegment(chain);
+  const reports = await readOutsiders(ctx, chain, ctx.logServers.keys());
+  const { successor } = judgeStores(chain, [], reports);
+  const register = await ctx.view.observe();
+  if (register.kind === 'read' && register.chain.version >= chain.version) {
+    if (lastSegment(register.chain).logletId !== last.logletId) return await unreadFrom(ctx, from);
+    if (successor !== undefined) throw hiddenSuccessor(register.chain, successor);
+    return undefined;
+  }
+  const holders = reports.filter(({ outsiders }) =>
+    outsiders.some(({ descriptor }) => descriptor.logletId === successor),
+  );
+  const unreachable = await findUnreachable(ctx, last);
+  const servers = unreachable.length > 0 ? unreachable : holders.map(({ serverId }) => serverId);
+  return servers.length > 0 ? { from, servers } : undefined;
+}
+
+/** The error for a reader whose register lacks an installed loglet. */
+export function hiddenSuccessor({ logId, version }: Chain, successor: LogletId): DrError {
+  return refusal('E_STALE_REGISTER', {
+    message:
+      `Log ${logId} continues in loglet ${successor}, which is not in version ${version} of its ` +
+      'register. The register is out of date, so the log cannot be read to its end.',
+    context: { logId, successor, registerVersion: version },
+  });
 }
 
 /** Handles a segment that has ended. The chain gives its end, even if none of its servers is reachable. */

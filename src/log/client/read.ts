@@ -19,7 +19,7 @@ import { describeReplies, type Reply } from '../askAll.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';
 import type { LogletRead } from '../loglets/readCopy.ts';
 import type { Copy } from '../loglets/stores.ts';
-import { type Unread, unreadFrom, unreadText } from './checkTail.ts';
+import { hiddenSuccessor, type Unread, unreadFrom, unreadText } from './checkTail.ts';
 import type { LogContext } from './context.ts';
 import { commitBound, endIsFinal, findRecordedSuccessor } from './finality.ts';
 
@@ -259,14 +259,8 @@ async function assertNotOutdated(ctx: LogContext, chain: Chain, copies: readonly
   const successor = findRecordedSuccessor(chain, copies);
   if (successor === undefined) return;
   const register = await ctx.view.observe();
-  if (register.kind !== 'read' || register.chain.version >= successor.chainVersion) return;
-  const { version } = register.chain;
-  throw refusal('E_STALE_REGISTER', {
-    message:
-      `Log ${ctx.logId} continues in loglet ${successor.logletId}, which is not in version ${version} of its ` +
-      'register. The register is out of date, so the log cannot be read to its end.',
-    context: { logId: ctx.logId, successor: successor.logletId, registerVersion: version },
-  });
+  if (register.kind === 'read' && register.chain.version < successor.chainVersion)
+    throw hiddenSuccessor(register.chain, successor.logletId);
 }
 
 /**

@@ -264,6 +264,35 @@ describe('an out-of-date register', () => {
     });
   });
 
+  test.each([
+    ['lost', 'down', 'E_UNREACHABLE'],
+    ['lost', 'up', 'E_UNREACHABLE'],
+    ['old', 'up', 'E_STALE_REGISTER'],
+  ])(
+    'is not trusted if only a member that missed the seal responds: %s register, successor %s',
+    async (register, successor, code) => {
+      const cluster = await TestCluster.start({ servers: 6 });
+      const writer = cluster.client();
+      await writer.append(payloads('a'));
+      const before = await chainOf(cluster);
+      const reader = cluster.client(
+        register === 'old' ? { metaStore: holding(cluster.metaStore, before) } : {},
+      );
+      await reader.chain();
+      const [unaware, ...informed] = await cluster.members();
+      const others = [...cluster.servers.values()].filter(
+        (one) => one !== unaware && !informed.includes(one),
+      );
+      unaware.kill();
+      await writer.reconfigure({ servers: others.map(({ serverId }) => serverId) });
+      await writer.append(payloads('b'));
+      unaware.restart();
+      for (const server of successor === 'down' ? [...informed, ...others] : informed) server.kill();
+      cluster.metaStore.lose();
+      await expect(toArray(reader.readWhole({ from: 1n }))).rejects.toEqual(failsWith(code));
+    },
+  );
+
   test('is accepted if a recovery wrote it without the successor, and the log continues at the recorded end', async () => {
     const { cluster, before } = await extended();
     const generation = { number: 2, recoveryId: recoveryId('0000000000000000000000000A') };
