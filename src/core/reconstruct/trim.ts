@@ -51,6 +51,7 @@ export function findTrim(
   const firm = [
     ...servers.flatMap((server) => trimsOn(server, logId)),
     ...chains.filter((one) => !isCopy(one)).map(toClaim),
+    ...path.flatMap(toRestoredClaim),
   ];
   const copied = chains.filter(isCopy).map(toClaim);
   const confirmed = highestClaim(firm.filter((claim) => isValid(claim, path)))?.trimPoint ?? 0n;
@@ -91,6 +92,13 @@ function trimsOn({ serverId, answer }: ObservedServer, logId: LogId): Claim[] {
 
 function toClaim({ name, chain: { trimPoint, generation } }: ChainEvidence): Claim {
   return { by: name, trimPoint, generation };
+}
+
+/** A restored log begins at the trim point of its source. No store records that as a trim before the log is open. */
+function toRestoredClaim({ descriptor }: LogletInfo): Claim[] {
+  if (descriptor?.restored === undefined || descriptor.index > 0) return [];
+  const { logletId, start, generation } = descriptor;
+  return [{ by: `the restored loglet ${logletId}`, trimPoint: start, generation }];
 }
 
 function highestClaim(claims: readonly Claim[]): Claim | undefined {

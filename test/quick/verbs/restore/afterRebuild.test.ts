@@ -90,6 +90,20 @@ test('a restore that lost its MetaStore just before its end is reported, and fin
   expect(await site.restore()).toBe('de');
 });
 
+test('a rebuild during a restore keeps the trim point of a log that was not open yet', async () => {
+  const site = await RestoredSite.start();
+  await site.archive('a', 'b');
+  await site.log().trim(1n);
+  await site.archive('c');
+  site.lose();
+  await site.killRestore('latest', 'compareAndSet');
+  const { point } = await site.plan();
+  site.lose([]);
+  await rebuild(site);
+  expect(await site.log().chain()).toMatchObject({ trimPoint: 1n });
+  expect(await site.restore(point.id)).toBe('bc');
+});
+
 test('a restore does not open a log that a recovery has continued in another MetaStore', async () => {
   const site = await interruptRestore('compareAndSet', {});
   const saved = await site.plan();
