@@ -11,9 +11,10 @@ function listDifferingKeys({ checksums }: SurvivorCopy, kept: SurvivorCopy): str
   return [...checksums].flatMap(([key, checksum]) => (kept.checksums?.get(key) === checksum ? [] : key));
 }
 
-/** Whether `copy` is demonstrably not an earlier state of `kept`, and has keys that would be lost. */
+/** Whether `copy` is demonstrably not an earlier state of `kept`, and has changes that would be lost. */
 export function hasOwnWrites(copy: SurvivorCopy, kept: SurvivorCopy): boolean {
   if (copy.writes === undefined || kept.writes === undefined) return false;
+  if (hasDeleted(copy, kept)) return true;
   if (listDifferingKeys(copy, kept)?.length === 0) return false;
   const isAhead = (copy.writes.revisions.at(-1) ?? 0) > Number(kept.revision ?? Infinity);
   return isAhead || hasNewerValue(copy, kept) || haveDiverged(copy.writes, kept.writes);
@@ -23,6 +24,14 @@ export function hasOwnWrites(copy: SurvivorCopy, kept: SurvivorCopy): boolean {
 function hasNewerValue({ modifiedAt }: SurvivorCopy, kept: SurvivorCopy): boolean {
   return [...(modifiedAt ?? [])].some(
     ([key, revision]) => revision > (kept.modifiedAt?.get(key) ?? revision),
+  );
+}
+
+/** Whether `copy` lacks a key that had its kept value before the last write that `copy` has received. */
+function hasDeleted({ modifiedAt, writes }: SurvivorCopy, kept: SurvivorCopy): boolean {
+  const received = writes?.revisions.at(-1) ?? 0;
+  return [...(kept.modifiedAt ?? [])].some(
+    ([key, revision]) => revision <= received && modifiedAt?.has(key) === false,
   );
 }
 

@@ -120,6 +120,8 @@ describe('the keys of other applications', () => {
       });
       const kept = writtenAt(aCopy(1_000_000, { 5: 5 }), 5);
       expect(hasOwnWrites(writtenAt(aCopy(9, { [revision]: 1 }), revision), kept)).toBe(isNew);
+      const withoutKey = { ...aCopy(9, { [revision]: 1 }), checksums: new Map(), modifiedAt: new Map() };
+      expect(hasOwnWrites(withoutKey, kept)).toBe(isNew);
     },
   );
 });
