@@ -1,5 +1,6 @@
 import type { Assessment } from '../core/findings/assessment.ts';
 import { groupByCause } from '../core/findings/causes.ts';
+import { isDivergence } from '../core/findings/divergence.ts';
 import { findRemedy, isDiagnostic } from '../core/findings/remedies.ts';
 import { nextAfterAssess } from '../verbs/assess/text.ts';
 import { fitting, reasonsFor } from './choose.ts';
@@ -13,6 +14,14 @@ export function adviseWithoutPlaybook(assessment: Assessment): string {
     'No playbook fits.',
     `Next: ${nextAfterAssess(assessment)}`,
   ].join('\n');
+}
+
+/** Other plans are refused while etcd's members differ, and `verify` is refused while a native restore lacks logs. */
+export function blocksPlaybooks({ cluster, findings }: Assessment): boolean {
+  const isRestoring = findings.some(
+    ({ code, severity }) => code === 'RESTORE_UNFINISHED' && severity === 'critical',
+  );
+  return findings.some(isDivergence) || (isRestoring && cluster.engine === 'native');
 }
 
 /** Warns if the playbooks that fit are all for lesser problems than the worst one. */

@@ -6,7 +6,6 @@ import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { ignoreDrError, refusal } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { groupByCause } from '../core/findings/causes.ts';
-import { isDivergence } from '../core/findings/divergence.ts';
 import { needsNewStart } from '../core/findings/native/checks/clusterLost.ts';
 import { adviseOnSilentNodes } from '../core/findings/restate/silentNodes.ts';
 import { capital, inflect, listOf, momentText, plural } from '../core/text.ts';
@@ -14,7 +13,7 @@ import type { Choice } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
 import { chooseExit } from '../verbs/assess/command.ts';
 import { withUnfinishedRun } from '../verbs/assess/unfinishedRun.ts';
-import { adviseBeforePlaybook, adviseWithoutPlaybook } from './advice.ts';
+import { adviseBeforePlaybook, adviseWithoutPlaybook, blocksPlaybooks } from './advice.ts';
 import { comesBefore, fitting, reasonsFor } from './choose.ts';
 import { type CliRunner, createRunner } from './commandRunner.ts';
 import { madeNoProgress } from './earlierRuns.ts';
@@ -129,7 +128,7 @@ async function guidanceFor({ app, playbooks }: Guide, assessment: Assessment): P
   // A planned playbook is proposed only if it is meant for a current finding, and that finding recommends it.
   const isAskedFor = (one: Playbook) =>
     reasonsFor(one, assessment).some(({ playbook }) => playbook === one.id);
-  const fit = assessment.findings.some(isDivergence) ? [] : fitting(playbooks, assessment);
+  const fit = blocksPlaybooks(assessment) ? [] : fitting(playbooks, assessment);
   const isSpent = await Promise.all(fit.map((one) => madeNoProgress(app, one, assessment)));
   const proposals = fit
     .filter((_, index) => !isSpent[index])
