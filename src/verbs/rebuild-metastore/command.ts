@@ -32,10 +32,9 @@ export const rebuildMetastoreCommand: Command<App, 'rebuild-metastore'> = async 
   const evidence = evidenceFrom(app, options);
   const { extra, into } = await openEvidence(app, connection, evidence);
   const stage = app.reporter.stage('querying every server');
-  const [observation] = await Promise.all([
-    observe(cluster, { ...extra, ...parseCheckTime(options) }, into),
-    assertMembersAgree(into),
-  ]);
+  const observing = observe(cluster, { ...extra, ...parseCheckTime(options) }, into);
+  // A refusal waits for the observation, which must remove its probe from the repository.
+  const [observation] = await Promise.all([observing, assertMembersAgree(into)]).finally(() => observing);
   const answering = observation.servers.filter(({ answer }) => answer.kind === 'answered' && !answer.offline);
   stage.done(`${answering.length} of ${observation.servers.length} answer`);
   requireEvidence(observation);

@@ -74,8 +74,8 @@ describeWith('etcd', 'an etcd that refuses the password', () => {
       expect(error.code, command.join(' ')).toBe('E_DENIED');
       expect(error.message).toMatch(/invalid user ID or password/);
       expect(stdout + stderr).not.toContain('a wrong secret');
+      expect(await repository(), command.join(' ')).toEqual(before);
     }
-    expect(await repository()).toEqual(before);
     // The log is still writable: it was neither sealed nor fenced.
     const looked = await sandbox.run(['assess', '--json', '--config', file]);
     expect(looked.code, looked.stdout).toBe(3);
