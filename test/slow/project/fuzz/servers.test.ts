@@ -40,7 +40,7 @@ beforeAll(async () => {
   cluster = await HttpCluster.create();
   const server = await cluster.startAdmitted('s1');
   descriptor = await openLoglet([server]);
-  const { logletId, logId } = descriptor;
+  const { logletId } = descriptor;
   const other = await describeLoglet([server]);
   value(await server.store({ logletId, entries: entries(0n, 3n), knownCommitted: 3n }));
   const generation = GENERATION;
@@ -61,8 +61,9 @@ beforeAll(async () => {
     activate: { generation, logletId, chainVersion: 1 },
     seal: { generation, logletIds: [logletId] },
     close: { generation, logletId, close: closeRecord(3n, other) },
-    trim: { generation, logId, trimPoint: 0n },
-    drop: { generation, logletId: other.logletId },
+    // A damaged trim or drop can be valid. One changed character must not make it name the checked entries.
+    trim: { generation, logId: 'unchecked', trimPoint: 0n },
+    drop: { generation, logletId: '7'.repeat(26) },
     states: { logletIds: [logletId] },
     digest: { logletId, from: 0n, to: 3n },
     reserve: { logletId, count: 1 },
@@ -128,7 +129,7 @@ describe('a LogServer', () => {
         ),
         RUNS,
       );
-      if (call !== 'drop' && call !== 'trim') await isUnharmed();
+      await isUnharmed();
     },
   );
 
