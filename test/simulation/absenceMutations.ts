@@ -15,6 +15,7 @@ export const ABSENCE_MUTATIONS: readonly Mutation[] = [
         code: 'return successors.find(({ chainVersion }) => chainVersion >= generationStart);',
         instead: 'return undefined;',
       },
+      { code: 'if (successor !== undefined) throw hiddenSuccessor(register.chain, successor);', instead: '' },
     ],
   },
   {
