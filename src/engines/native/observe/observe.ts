@@ -73,6 +73,7 @@ export async function observe(
     const answer = await readInventory(cluster.clusterId, () => server.inventory(query));
     return [id, answerFrom(id, await recognizeNewStore(cluster, answer))] as const;
   };
+  // A failure waits for the repository's probe, which must remove its objects before the process exits.
   const [answers, offline, repository, registers, survivors] = await Promise.all([
     Promise.all([...cluster.logServers].map(ask)),
     Promise.all(
@@ -81,7 +82,7 @@ export async function observe(
     fromRepository,
     readIfThere(into, only),
     Promise.all((extra.metaStores ?? []).map(readSurvivor)),
-  ]);
+  ]).finally(() => fromRepository);
   assertSameCluster(cluster, [...answers.map(([, answer]) => answer), ...offline]);
   const found = [
     ...repository.chains,
