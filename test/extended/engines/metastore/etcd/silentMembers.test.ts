@@ -4,6 +4,7 @@ import { parse, stringify } from 'yaml';
 import { freePorts } from '../../../../../src/system/network.ts';
 import type { ForceNewClusterPlan } from '../../../../../src/verbs/force-new-cluster/schema.ts';
 import { CliSandbox } from '../../../../support/cli.ts';
+import { assessSandbox } from '../../../../support/lostMember.ts';
 import { describeWith } from '../../../../support/programs.ts';
 
 type Plan = ForceNewClusterPlan & {
@@ -57,6 +58,9 @@ describeWith(['etcd', 'etcdctl'], 'members that are running but unreachable', ()
     const { error } = await sandbox.json<Failure>(4, ...APPLY);
     expect(error.message).toContain('m2, m3 are unreachable from this machine');
     await sandbox.must(0, 'sandbox', 'resume', 'm2', 'm3');
+    // The members must elect a leader first.
+    const readHealth = async () => (await assessSandbox(sandbox)).metaStore.health;
+    await expect.poll(readHealth, { timeout: 60_000, interval: 200 }).toBe('ok');
     expect(await sandbox.json<Plan>(0, ...FORCE)).toMatchObject({ decision: 'nothing to do' });
     await sandbox.must(0, 'sandbox', 'pause', 'm2', 'm3');
     const forced = await sandbox.json<Plan>(0, ...APPLY, DESTROYED, '--set-aside', 'm2,m3');
