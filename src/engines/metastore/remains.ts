@@ -218,6 +218,8 @@ class Inventory<Registers, Contents extends SurvivorCopy> {
         ascending(BigInt(b.contents.revision ?? 0), BigInt(a.contents.revision ?? 0)) ||
         // An unfinished run may have left a copy of the same data.
         this.#listOwners(b.survivor).length - this.#listOwners(a.survivor).length ||
+        // A bare database file has no checksum, and does not show the keys of etcd's v2 API.
+        a.contents.problems.length - b.contents.problems.length ||
         // Break ties by name, so that the same evidence always gives the same choice.
         (a.survivor.name < b.survivor.name ? -1 : 1),
     )[0]?.survivor;

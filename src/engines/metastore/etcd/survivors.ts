@@ -38,6 +38,7 @@ const originalSchema = z.object({
   v2Keys: z.array(z.string()),
   /** The version of a data directory, before this machine's etcd may have upgraded it. */
   version: z.string().exactOptional(),
+  isLearner: z.boolean().exactOptional(),
 });
 const v2ListingSchema = z.object({ node: z.object({ nodes: z.array(z.object({ key: z.string() })) }) });
 
@@ -107,9 +108,22 @@ async function saveDirectory(
   const context = await options.chooseEtcd(version);
   const checksum = await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
     saveServer(context, clientUrl, dir, version),
-  ).catch((error: unknown) => Promise.reject(explainRejection(error, summary)));
+  ).catch(async (error: unknown) => {
+    if (!isLearnerPanic(error)) throw explainRejection(error, summary);
+    await replaceFile(join(dir, ORIGINAL), JSON.stringify({ v2Keys: [], version, isLearner: true }));
+    await rename(databaseFile(dataDir), join(dir, 'survivor.db'));
+    return undefined;
+  });
   await rm(dataDir, { recursive: true, force: true });
   return checksum;
+}
+
+/**
+ * etcd panics if a learner is forced to form a cluster by itself, although its database is intact. So does a voter
+ * that was killed before it had recorded its promotion.
+ */
+function isLearnerPanic(error: unknown): boolean {
+  return error instanceof RejectedCopy && error.message.includes('removed all voters');
 }
 
 function explainRejection(error: unknown, summary: DatabaseSummary | Error): unknown {

@@ -11,6 +11,8 @@ export interface SurvivorState extends DatabaseSummary {
   readonly alarms: readonly string[];
   /** The top-level keys and directories of the v2 API. */
   readonly v2Keys: readonly string[];
+  /** Only the database file was read, because etcd cannot start from a learner's directory. */
+  readonly isLearner?: boolean;
 }
 
 export interface RestoreSite {
@@ -25,12 +27,15 @@ export interface RestoreSite {
 /** Says what a new cluster would lack, or why its members might not accept it. */
 export function describeLosses(survivor: SurvivorState | undefined, site: RestoreSite): string[] {
   if (survivor === undefined) return listOf(describeLogin(site, "etcd's users and roles are lost"));
-  const { requiresLogin, v2Keys, alarms } = survivor;
+  const { requiresLogin, v2Keys, alarms, isLearner } = survivor;
   return listOf(
     !requiresLogin && describeLogin(site, 'The surviving data has authentication disabled'),
     v2Keys.length > 0 &&
       `The keys of etcd's v2 API (under ${nameKeys(v2Keys)}) are not restored, because a snapshot cannot hold them. ` +
         "They remain in the survivor's old data directory, and their applications must write them again.",
+    isLearner === true &&
+      'The survivor was a learner, so only its database file is restored. That file lacks any keys of the v2 API, ' +
+        'and may lack the last writes that the member received.',
     alarms.includes('CORRUPT') &&
       'The old cluster had a CORRUPT alarm, which the recovery clears. Its members disagreed about their data, ' +
         'so the keys of other applications may be wrong.',

@@ -87,15 +87,9 @@ function buildFlags(
   ];
 }
 
-/**
- * The last line of a panic is only a stack frame. etcd panics if a learner is forced to form a cluster by
- * itself.
- */
+/** The last line of a panic is only a stack frame. */
 function describePanic(output: string): string | undefined {
   const reason = /^panic: (.*)$/m.exec(output)?.[1];
   if (reason === undefined) return undefined;
-  return (
-    `It panicked (${reason}), as it does on the directory of a learner. ` +
-    "To use the member's database file alone, give `--snapshot DIR/member/snap/db`"
-  );
+  return `It panicked (${reason}). To use the member's database file alone, give \`--snapshot DIR/member/snap/db\``;
 }

@@ -83,8 +83,9 @@ describeWith(['etcd', 'etcdctl'], 'an etcd whose first member is a learner that 
       'm2, m3 are unreachable from this machine, and form a majority',
     );
 
-    // Depending on its version, etcd cannot read a learner's data in these ways. The plan must then name one
-    // that works.
+    // Depending on its version, a running learner serves no snapshot. The plan must then name a way that works.
+    for (const { chosen, problems } of plan.survivors)
+      expect(chosen || problems.join(' ').includes('--snapshot DIR/member/snap/db')).toBe(true);
     await etcd.kill('m1');
     const stopped = await sandbox.json<ForceNewClusterPlan>(
       3,
@@ -92,8 +93,7 @@ describeWith(['etcd', 'etcdctl'], 'an etcd whose first member is a learner that 
       '--data-dir',
       etcd.dataDirOf('m1'),
     );
-    for (const { chosen, problems } of [...plan.survivors, ...stopped.survivors])
-      expect(chosen || problems.join(' ').includes('--snapshot DIR/member/snap/db')).toBe(true);
+    expect(stopped.survivors).toMatchObject([{ chosen: true, registers: [{ logId: '1' }] }]);
     const file = join(etcd.dataDirOf('m1'), 'member/snap/db');
     const { survivors } = await sandbox.json<ForceNewClusterPlan>(3, 'force-new-cluster', '--snapshot', file);
     expect(survivors).toMatchObject([{ chosen: true, registers: [{ logId: '1' }] }]);
