@@ -2,9 +2,9 @@ import { parseAcceptLoss } from '../../../cli/acceptLoss.ts';
 import type { Cli, Files, Typed } from '../../../cli/app.ts';
 import { evidenceFrom } from '../../../cli/evidence.ts';
 import { type Options, replicationIn } from '../../../cli/options.ts';
-import { nextCommand } from '../../../core/commandLine.ts';
+import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
-import { hasConsent, missingFlags } from '../../../core/consent.ts';
+import { type ConsentFlag, encodeConsent, hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../../core/errors.ts';
 import {
@@ -125,7 +125,8 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
     isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,
   next: adviseAfterPlan,
   wayWithoutLoss: (plan, { command }) =>
-    (plan.newEtcd && adviseKeepingData(plan.newEtcd, plan.given, command)) ?? adviseBringingBack(plan),
+    (plan.newEtcd && adviseKeepingData(plan.newEtcd, listGiven(plan, command), command)) ??
+    adviseBringingBack(plan),
   refuseUnlessApplicable,
   apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
     const admin = plan.newEtcd && (await registerStoreAdmin());
@@ -156,6 +157,12 @@ function adviseAfterPlan(plan: RegistersPlan, typed: Typed): Advice | undefined 
   if (shouldRestore(plan)) return nextCommand('assess');
   if (awaitsEtcd(plan)) return adviseStartingFirst(['etcd'], adviceText(nextCommand('force-new-cluster')));
   return nextByDecision(plan, typed);
+}
+
+/** A plan lists only the consents that it needs, but the operator may give up members that could serve again. */
+function listGiven({ given }: RegistersPlan, { args }: NextCommand): readonly ConsentFlag[] {
+  const flag = encodeConsent({ kind: 'old-metastore-destroyed' });
+  return args.includes(flag) ? [...given, flag] : given;
 }
 
 /** Names the unreachable nodes whose return would make a consent unnecessary, unless they were declared lost. */

@@ -4,6 +4,12 @@ import { parse } from 'yaml';
 import { skipWrites } from '../../../support/etcdSkippedWrites.ts';
 import { assessSandbox, replaceLostMember } from '../../../support/lostMember.ts';
 import { RestateSandbox } from '../../../support/restate.ts';
+import {
+  applyAsAdvised,
+  compareStoppedMembers,
+  openOtherApplication,
+  PATIENTLY,
+} from '../../../support/sharedEtcd.ts';
 
 test("the playbook replaces one member of Restate's etcd, and rewrites no register", async () => {
   const sandbox = await RestateSandbox.up('etcd');
@@ -40,4 +46,29 @@ test("names and replaces a member of Restate's etcd that has skipped writes", as
   await cli.must(0, 'force-new-cluster', '--replace', m1.name, '--apply', '--yes');
   expect(await listFindings()).toEqual([]);
   await sandbox.reconfigure(0);
+});
+
+test("the advice of `assess` recovers Restate's etcd if its members differ and no majority agrees", async () => {
+  const sandbox = await RestateSandbox.up('etcd');
+  onTestFinished(() => sandbox.down());
+  const { cli } = sandbox;
+  const [m1, m2, m3] = parse(await cli.text('vlog-dr.yaml')).metaStore.members;
+  const other = await openOtherApplication(cli);
+  const load = sandbox.startLoad();
+  await sandbox.until(load, 30);
+  await other.flush(m1.name);
+  await cli.killMember(m1.name);
+  await other.put(m2.name, '/route', 'new');
+  await sandbox.reconfigure(0);
+  await skipWrites(resolve(cli.dir, m1.dataDir), m2.clientUrl);
+  await cli.must(0, 'sandbox', 'start', m1.name);
+  await cli.must(0, 'sandbox', 'wipe', m3.name);
+  const assess = async () => (await cli.run(['assess'])).stdout.replaceAll(/\s+/g, ' ');
+  await expect.poll(assess, PATIENTLY).toContain('no majority');
+  await applyAsAdvised(cli, await compareStoppedMembers(cli, await assess()));
+  expect(await other.get(m1.name, '/route')).toBe('new');
+  await sandbox.reconfigureAll();
+  await sandbox.until(load, 30);
+  await sandbox.stopLoad();
+  await sandbox.check();
 });
