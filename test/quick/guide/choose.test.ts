@@ -1,9 +1,11 @@
 import { expect, it } from 'vitest';
+import { blocksPlaybooks } from '../../../src/guide/advice.ts';
 import { comesBefore, fitting } from '../../../src/guide/choose.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { payloads, TestCluster } from '../../support/cluster.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
 import { operationsOn } from '../../support/recovery.ts';
+import { RestoredSite } from '../../support/restoredSite.ts';
 
 it('the playbook for a lost MetaStore takes priority over earlier runs, unless they also recover the MetaStore', async () => {
   const cluster = await TestCluster.start();
@@ -21,4 +23,15 @@ it('the playbook for a lost MetaStore takes priority over earlier runs, unless t
     expect([id, waits(id)]).toEqual([id, true]);
   expect(waits('metastore-lost')).toBe(false);
   expect(waits('metastore-lost-backup')).toBe(false);
+});
+
+it('no playbook is proposed while a restore has not opened its logs', async () => {
+  const site = await RestoredSite.withHistory();
+  const isBlocked = async () => blocksPlaybooks(await assess(site.open().cluster));
+  site.lose();
+  expect(await isBlocked()).toBe(false);
+  await site.killRestore('latest', 'compareAndSet');
+  expect(await isBlocked()).toBe(true);
+  await site.restore();
+  expect(await isBlocked()).toBe(false);
 });

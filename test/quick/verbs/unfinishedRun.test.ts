@@ -35,6 +35,20 @@ test('proposes a failed run only after the commands that may remove the cause of
 });
 
 test.each([
+  ['METASTORE_LOST', false],
+  ['RESTORE_UNFINISHED', true],
+])('resumes a restore only if the MetaStore still has its state: %s', (because, isResumed) => {
+  const assessment = {
+    verdict: 'critical',
+    cluster: { engine: 'native' },
+    findings: [{ code: because }],
+    next: { command: nextCommand('restore'), because },
+    unfinishedRun: { ...KILLED, command: 'restore' },
+  };
+  expect(adviseResuming(assessment, OWN)).toEqual(isResumed ? expect.stringContaining('runs resume R') : OWN);
+});
+
+test.each([
   ['is still running', { state: 'running' }],
   ['is done', { state: 'done' }],
   ['is out of date', { state: 'failed', outOfDate: true }],
