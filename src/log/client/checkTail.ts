@@ -1,6 +1,8 @@
 import { type Chain, lastSegment, type Segment, segmentAt } from '../../core/chain.ts';
 import { DrError, ignoreDrError, ignorePortError, isPortError, refusal } from '../../core/errors.ts';
+import { compareGenerations } from '../../core/generation.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
+import type { LogTrim } from '../../core/logletState.ts';
 import { judgeStores } from '../../core/siblingCheck.ts';
 import { inferTailWithoutSeal, tailAnswers } from '../../core/tail.ts';
 import { inflect } from '../../core/text.ts';
@@ -169,6 +171,9 @@ async function unreadAfter(ctx: LogContext, chain: Chain, from: Position): Promi
   if (register.kind === 'read' && register.chain.version >= chain.version) {
     if (lastSegment(register.chain).logletId !== last.logletId) return await unreadFrom(ctx, from);
     if (successor !== undefined) throw hiddenSuccessor(register.chain, successor);
+    // A trim reaches the register first, and may have deleted the loglet together with its close record.
+    const trimmed = reports.find(({ trim }) => isTrimmedSince(trim, register.chain));
+    if (trimmed !== undefined) throw hiddenTrim(register.chain, trimmed.serverId);
     return undefined;
   }
   const holders = reports.filter(({ outsiders }) =>
@@ -186,6 +191,21 @@ export function hiddenSuccessor({ logId, version }: Chain, successor: LogletId):
       `Log ${logId} continues in loglet ${successor}, which is not in version ${version} of its ` +
       'register. The register is out of date, so the log cannot be read to its end.',
     context: { logId, successor, registerVersion: version },
+  });
+}
+
+function isTrimmedSince(trim: LogTrim | undefined, { generation, trimPoint }: Chain): boolean {
+  return (
+    trim !== undefined && compareGenerations(trim.generation, generation) >= 0 && trim.trimPoint > trimPoint
+  );
+}
+
+function hiddenTrim({ logId, version }: Chain, server: ServerId): DrError {
+  return refusal('E_STALE_REGISTER', {
+    message:
+      `${server} knows of a trim of log ${logId} that is not in version ${version} of its register. ` +
+      'The register is out of date, so the log cannot be read to its end.',
+    context: { logId, registerVersion: version },
   });
 }
 

@@ -293,6 +293,27 @@ describe('an out-of-date register', () => {
     },
   );
 
+  test.each([1n, 2n])(
+    'is noticed if a trim to %i has removed the only close record that is reachable',
+    async (to) => {
+      const cluster = await TestCluster.start({ servers: 6 });
+      const writer = cluster.client();
+      await writer.append(payloads('a'));
+      const reader = cluster.client({ metaStore: holding(cluster.metaStore, await chainOf(cluster)) });
+      const [unaware, trimmed, ...rest] = await cluster.members();
+      const others = [...cluster.servers.values()].filter(
+        (one) => ![unaware, trimmed, ...rest].includes(one),
+      );
+      unaware.kill();
+      await writer.reconfigure({ servers: others.map(({ serverId }) => serverId) });
+      await writer.append(payloads('b', 'c'));
+      await writer.trim(to);
+      unaware.restart();
+      for (const server of [...rest, ...others]) server.kill();
+      await expect(toArray(reader.readWhole({ from: 1n }))).rejects.toEqual(failsWith('E_STALE_REGISTER'));
+    },
+  );
+
   test('is accepted if a recovery wrote it without the successor, and the log continues at the recorded end', async () => {
     const { cluster, before } = await extended();
     const generation = { number: 2, recoveryId: recoveryId('0000000000000000000000000A') };
