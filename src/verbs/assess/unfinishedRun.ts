@@ -47,7 +47,8 @@ export function adviseResuming(assessment: Assessment, advice: string): string {
   const { runId, command, state, startedAt } = unfinishedRun;
   if (state === 'failed' && verdict !== 'ok' && next?.command.verb !== 'doctor') return advice;
   // The run cannot continue without its state in the MetaStore.
-  if (command === 'restore' && next?.because === 'METASTORE_LOST') return advice;
+  const lacksMetaStore = next?.because === 'METASTORE_LOST' || next?.because === 'METASTORE_UNREACHABLE';
+  if (command === 'restore' && lacksMetaStore) return advice;
   const isSameRestore = command === 'restore' && findings.some(({ code }) => code === 'RESTORE_UNFINISHED');
   return (
     `finish the ${state} run of ${command} from ${momentText(startedAt)} ` +

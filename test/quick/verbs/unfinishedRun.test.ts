@@ -36,6 +36,7 @@ test('proposes a failed run only after the commands that may remove the cause of
 
 test.each([
   ['METASTORE_LOST', false],
+  ['METASTORE_UNREACHABLE', false],
   ['RESTORE_UNFINISHED', true],
 ])('resumes a restore only if the MetaStore still has its state: %s', (because, isResumed) => {
   const assessment = {

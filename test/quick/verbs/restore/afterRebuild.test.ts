@@ -1,8 +1,11 @@
 import { expect, test } from 'vitest';
+import { PortError } from '../../../../src/core/errors.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import { firstChain } from '../../../../src/log/client/createLog.ts';
 import { hasWork } from '../../../../src/plans/plan.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
+import { withMethods } from '../../../../src/system/ports.ts';
+import { assess } from '../../../../src/verbs/assess/native.ts';
 import { refuseUnlessApplicable } from '../../../../src/verbs/rebuild-metastore/native/refusals.ts';
 import { CLUSTER_ID, LOG, payloads, texts } from '../../../support/cluster.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
@@ -73,6 +76,19 @@ test.each([0, 1, 2, 3])(
     expect(await site.restore()).toBe('abc');
   },
 );
+
+test.each([
+  ['etcd', 'vlog-dr force-new-cluster'],
+  ['file', 'vlog-dr doctor'],
+])('an unfinished restore waits for its unreachable MetaStore (%s)', async (kind, command) => {
+  const site = await interruptRestore('compareAndSet', {});
+  const { cluster } = site.open();
+  const fail = () => Promise.reject(new PortError('unavailable', { subject: kind, message: 'no answer' }));
+  const health = async () => ({ kind, health: 'lost', members: [] });
+  const metaStore = withMethods(cluster.metaStore, { list: fail, get: fail, getRestore: fail, health });
+  const { next } = await assess({ ...cluster, metaStore });
+  expect([String(next?.command), next?.playbook]).toEqual([command, null]);
+});
 
 test('a restore that lost its MetaStore just before its end is reported, and finishes after appends and a trim', async () => {
   const site = await interruptRestore('compareAndSet', { after: 3 });

@@ -3,6 +3,7 @@ import type { DrError } from '../../../errors.ts';
 import { isRunningUnseen, listLoglets } from '../../../evidence.ts';
 import type { LogId, ServerId } from '../../../ids.ts';
 import { type IncompleteMoment, offerIncomplete } from '../../../incompleteMoment.ts';
+import { metaStoreTraits } from '../../../metaStoreKinds.ts';
 import { isRestoredFrom } from '../../../restorePoint.ts';
 import { inflect, listed, listOf, logsText } from '../../../text.ts';
 import type { Finding, FindingCode } from '../../finding.ts';
@@ -249,20 +250,24 @@ export function withUnfinishedRestores(
   const open: Finding[] = [];
   const missing = new Set<LogId>();
   const mended = new Set<LogId>();
+  const { registerReadable } = state.observation;
   const lostRegisters = new Set(state.logs.filter(({ register }) => !register).map(({ logId }) => logId));
   for (const [point, all] of logsOfPoints) {
     const logs = all.filter((logId) => !isThere(state, point, logId));
     if (logs.length === 0) continue;
     for (const logId of logs) missing.add(logId);
     for (const logId of all) mended.add(logId);
-    const needsRebuild = all.some((logId) => !logs.includes(logId) && lostRegisters.has(logId));
+    const needsRebuild =
+      registerReadable && all.some((logId) => !logs.includes(logId) && lostRegisters.has(logId));
     open.push({
       code: 'RESTORE_UNFINISHED',
-      message:
-        `The restore of point ${point} is not finished: ${logsText(logs)} ` +
-        `${inflect(logs.length, 'is', 'are')} still missing. The logs that exist are complete.` +
-        (needsRebuild ? ' Rebuild their chains first, and then repeat the restore.' : ''),
-      next: needsRebuild ? null : nextCommand('restore', '--to', point),
+      message: listOf(
+        `The restore of point ${point} is not finished: ${logsText(logs)} ${inflect(logs.length, 'is', 'are')} still missing.`,
+        logs.length < all.length && 'The logs that exist are complete.',
+        needsRebuild && 'Rebuild their chains first, and then repeat the restore.',
+        !registerReadable && 'The restore can continue once the MetaStore answers.',
+      ).join(' '),
+      next: needsRebuild || !registerReadable ? null : nextCommand('restore', '--to', point),
     });
   }
   if (open.length === 0) return { state, findings };
@@ -271,7 +276,15 @@ export function withUnfinishedRestores(
       logId === undefined || !(missing.has(logId) || (mended.has(logId) && HALF_DONE.has(code))),
   );
   const logs = state.logs.filter(({ logId }) => !missing.has(logId));
-  return { state: { ...state, logs }, findings: [...open, ...others] };
+  const advised = others.map((finding) => withoutPlaybook(finding, state));
+  return { state: { ...state, logs }, findings: [...open, ...advised] };
+}
+
+/** The playbooks for an unreachable MetaStore end with `verify`, which is refused until the restore has finished. */
+function withoutPlaybook(finding: Finding, { metaStore }: ClusterState): Finding {
+  if (finding.code !== 'METASTORE_UNREACHABLE') return finding;
+  const { isReplicated } = metaStoreTraits(metaStore.kind);
+  return { ...finding, playbook: null, ...(isReplicated && { next: nextCommand('force-new-cluster') }) };
 }
 
 /**
