@@ -85,7 +85,14 @@ export async function upgradeUnderLoad(release: string, metaStore: string) {
   const { version } = (await old.json('assess', 0, 3)).logs[0];
   await old.run('reconfigure 1 --apply --yes');
   await expectProgress(old);
-  await until('the old follower', async () => oldFollower.output().includes(`version ${version + 1} `));
+  // A follower that is still backing off from the MetaStore's restart finds that version in the repository
+  // afterwards, and reports only later ones.
+  await until('the old follower', async () => {
+    const reported = oldFollower.output().matchAll(/version (\d+) of generation/g);
+    if ([...reported].some(([, one]) => Number(one) > version)) return true;
+    await old.run('reconfigure 1 --apply --yes');
+    return false;
+  });
   expect(JSON.parse((await load.stop()).stdout)).toMatchObject({ failed: 0 });
   await expectNothingLost(old);
   for (const one of [oldFollower, follower]) {
