@@ -1,4 +1,4 @@
-import { capital, inflect, logsText } from '../text.ts';
+import { capital, inflect, listOf, logsText } from '../text.ts';
 import type { AssessedLog, Assessment } from './assessment.ts';
 import { NOT_EXAMINED } from './margin.ts';
 import { needsNewStart } from './native/checks/clusterLost.ts';
@@ -34,7 +34,14 @@ export function describeService({ cluster, verdict, logs, findings }: Served): s
   const sentences =
     logs.length > MOST_WITH_POSITIONS ? ofMany(logs) : logs.map((log) => ofOne(log, findings));
   const isServed = logs.some((log) => log.writable || isReadable(log));
-  return [...sentences, ...(isServed ? forWhom(logs, findings) : [])].join(' ');
+  const isRestoring = findings.some(
+    ({ code, severity }) => code === 'RESTORE_UNFINISHED' && severity === 'critical',
+  );
+  return listOf(
+    ...sentences,
+    ...(isServed ? forWhom(logs, findings) : []),
+    isRestoring && 'This summary covers only the logs that the restore has opened.',
+  ).join(' ');
 }
 
 /** Running clients keep using the chain that they know, but a new client asks the MetaStore. */

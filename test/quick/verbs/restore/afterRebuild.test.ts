@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
+import { describeService } from '../../../../src/core/findings/service.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import { firstChain } from '../../../../src/log/client/createLog.ts';
 import { hasWork } from '../../../../src/plans/plan.ts';
@@ -88,6 +89,13 @@ test.each([
   const metaStore = withMethods(cluster.metaStore, { list: fail, get: fail, getRestore: fail, health });
   const { next } = await assess({ ...cluster, metaStore });
   expect([String(next?.command), next?.playbook]).toEqual([command, null]);
+});
+
+test('the summary of `assess` does not speak for the logs that a restore has not opened', async () => {
+  const site = await interruptRestore('compareAndSet', { after: 1 });
+  const assessment = await assess(site.open().cluster);
+  expect(assessment.logs).toHaveLength(1);
+  expect(describeService(assessment)).toContain('only the logs that the restore has opened');
 });
 
 test('a restore that lost its MetaStore just before its end is reported, and finishes after appends and a trim', async () => {
