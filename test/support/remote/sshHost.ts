@@ -74,8 +74,10 @@ export class SshHost {
     // sshd needs an unprivileged user and /var/empty, which this machine may not have.
     const users = `root:x:0:0::${this.dir}:/bin/bash\nsshd:x:65534:65534::/var/empty:/bin/false\n`;
     await writeFile(join(this.dir, 'passwd'), users);
+    // The checkout has the programs that the units run, and is mounted again in case it is below /var or /mnt.
     const inside = `mount -t tmpfs none /run; mount -t tmpfs none /mnt; mount -t cgroup2 none /sys/fs/cgroup
       mount --bind "$HOME/passwd" /etc/passwd; mount -t tmpfs -o mode=755 none /var
+      mkdir -p "$PWD"; mount --no-canonicalize --rbind . "$PWD"
       mkdir -p /var/empty /run/systemd/system /run/user/0; exec /lib/systemd/systemd --user`;
     const outside = 'echo $$ > "$1/cgroup.procs"; exec unshare --cgroup --mount sh -ec "$2"';
     const env = {
