@@ -19,7 +19,7 @@ export interface Repository {
    * Present if the repository returns only objects that a trusted key signed. If it is absent, anyone with
    * write access could have forged anything that is read.
    */
-  readonly signed?: { readonly passedOver: readonly PassedOver[]; readonly lacksKey?: boolean };
+  readonly signed?: Signatures;
 
   /** Present if the repository locks its objects against deletion (`repository.retention`). */
   readonly locks?: Locks | undefined;
@@ -108,6 +108,16 @@ export interface Repository {
   putCopy?(key: string, original: TaggedObject): Promise<boolean>;
 
   close(): Promise<void>;
+}
+
+export interface Signatures {
+  readonly passedOver: readonly PassedOver[];
+  readonly lacksKey?: boolean;
+  /**
+   * Lists the keys that `list` leaves out, because no trusted key has signed them. Anyone may have written such a
+   * name, so it can cast doubt on a backup, but never prove anything.
+   */
+  listUntrusted(prefix: string, range?: KeyRange): AsyncIterable<string>;
 }
 
 export interface Inheritances {

@@ -2,6 +2,7 @@ import { PortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { joinBuffers } from '../../system/largeObjects.ts';
 import { isInRange, type KeyRange } from '../keyRange.ts';
+import type { Signatures } from '../repository.ts';
 import {
   assertRepositoryKey,
   isProbe,
@@ -53,7 +54,7 @@ const PARALLEL_LOOKUPS = 16;
 export class SignedRepository implements Repository {
   readonly url: string;
   readonly locks: Locks | undefined;
-  readonly signed: { readonly passedOver: PassedOver[]; readonly lacksKey: boolean };
+  readonly signed: Signatures & { readonly passedOver: PassedOver[] };
   readonly #inner: Repository;
   readonly #trusted: readonly PublicKey[];
   readonly #own: PrivateKey | undefined;
@@ -75,7 +76,11 @@ export class SignedRepository implements Repository {
     // A private key verifies signatures faster than its public key.
     this.#trusted = trusted.map((one) => (own?.text === one.text ? own : one));
     this.#own = own;
-    this.signed = { passedOver: [], lacksKey: this.#own === undefined };
+    this.signed = {
+      passedOver: [],
+      lacksKey: this.#own === undefined,
+      listUntrusted: (prefix, range) => this.#listUntrusted(prefix, range),
+    };
     this.#notify = tell;
     this.#hasOthers = this.#trusted.some((one) => one !== own);
     this.locks = inner.locks && this.#wrapLocks(inner.locks);
@@ -174,6 +179,16 @@ export class SignedRepository implements Repository {
 
   close(): Promise<void> {
     return this.#inner.close();
+  }
+
+  async *#listUntrusted(prefix: string, range?: KeyRange): AsyncIterable<string> {
+    const retained = await this.#retainedObjects();
+    const isTrusted = new Map<string, boolean>();
+    for await (const name of this.#inner.list(prefix, range)) {
+      const key = keyOf(name);
+      isTrusted.set(key, isTrusted.get(key) === true || this.#keyOf(name, retained) !== undefined);
+    }
+    for (const [key, trusted] of isTrusted) if (!trusted && isInRange(key, range)) yield key;
   }
 
   /** Returns the first result of `ask` at the possible locations of an object. */

@@ -14,7 +14,9 @@ import { comparePoint } from '../../engines/native/backup/compareLive.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { requireNative } from '../../engines/native/load/choosePoint.ts';
-import { findNewestCut, type OpenCut, openCut, resolveRelativeTime } from '../../engines/native/load/cuts.ts';
+import { findNewestCut, resolveRelativeTime } from '../../engines/native/load/cuts.ts';
+import type { OpenCut } from '../../engines/native/load/openCut.ts';
+import { openCut } from '../../engines/native/load/openCut.ts';
 import { refillLogs } from '../../engines/native/load/refillLog.ts';
 import { observePoint } from '../../engines/native/observe/observePoint.ts';
 import { verify } from '../../engines/native/verify/verify.ts';
@@ -57,17 +59,11 @@ export async function testPoint(
   wanted: string,
   check: string | undefined,
 ): Promise<TestOutcome> {
-  const { point, repository, damage } = await openOwnCut(connection, wanted);
+  const { point, repository, doubts } = await openOwnCut(connection, wanted);
   const { cluster, url } = await throwAwayCluster(app, connection);
   const restored = await testRestorePoint({ repository }, point, cluster);
   const live = await comparePoint(connection.cluster, point);
-  const problems = [
-    ...restored.problems,
-    ...live.problems,
-    ...damage.map(
-      (key) => `Later moments cannot be read, because ${key} is damaged or follows a missing object.`,
-    ),
-  ];
+  const problems = [...restored.problems, ...live.problems, ...doubts];
   const warnings = listOf(findPointDoubt(point), ...describeLogGaps(point.logs), ...live.warnings);
   if (restored.ok && check !== undefined) {
     const env = {

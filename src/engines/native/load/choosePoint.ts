@@ -13,9 +13,11 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import type { Choices, Destination } from './chooseHistory.ts';
 import { askForHistory, findNamedHistory, listChoices, listReplaced } from './chooseHistory.ts';
 import { ClusterHistories } from './clusterHistories.ts';
-import type { IncompleteCut, OpenCut, StoredCut } from './cuts.ts';
-import { findExactCut, findIncompleteCut, findNewestCut, openCut, toSelector } from './cuts.ts';
+import type { IncompleteCut, StoredCut } from './cuts.ts';
+import { findExactCut, findIncompleteCut, findNewestCut, toSelector } from './cuts.ts';
 import { filterNamesakes } from './namesakes.ts';
+import type { OpenCut } from './openCut.ts';
+import { openCut } from './openCut.ts';
 
 export interface ChosenPoint extends OpenCut {
   /** Backed-up entries of related clusters that the point lacks. */
@@ -144,9 +146,9 @@ async function findInHistory(
   selector: Selector,
 ): Promise<{ readonly cut: StoredCut | undefined; readonly newer: IncompleteCut | undefined }> {
   let newer: IncompleteCut | undefined;
-  const damage: string[] = [];
-  const withDamage = (cut: StoredCut | undefined): StoredCut | undefined =>
-    cut && { ...cut, damage: [...(cut.damage ?? []), ...damage] };
+  const doubts: string[] = [];
+  const withDoubts = (cut: StoredCut | undefined): StoredCut | undefined =>
+    cut && { ...cut, doubts: [...(cut.doubts ?? []), ...doubts] };
   const at = selector.kind === 'point' ? undefined : selector.at;
   const clusters = new Set([newest]);
   for (const cluster of clusters) {
@@ -157,15 +159,15 @@ async function findInHistory(
     if (at !== undefined && newer === undefined) {
       const found = await findIncompleteCut(points, cluster, cut, at);
       newer = found.cut;
-      damage.push(...found.damage);
+      doubts.push(...found.doubts);
     }
     const restore = lineage.findRestore(cluster);
-    if (cut !== undefined || restore === undefined) return { cut: withDamage(cut), newer };
+    if (cut !== undefined || restore === undefined) return { cut: withDoubts(cut), newer };
     // Until its first moment, a cluster is known to hold only what it was restored with.
     const wasInUse =
       at !== undefined && restore.isFinished && at >= Math.max(restore.restoredAt, restore.point.at);
     if (wasInUse || selector.text === restore.point.id)
-      return { cut: withDamage(await findExactCut(points, restore.source, restore.point)), newer };
+      return { cut: withDoubts(await findExactCut(points, restore.source, restore.point)), newer };
     clusters.add(restore.replaces[0]?.clusterId ?? restore.source);
   }
   return { cut: undefined, newer };

@@ -10,9 +10,6 @@ import {
   parseTime,
   resolveMoment,
 } from '../../../core/moment.ts';
-import { withReplacements } from '../../../repository/native/data/replacements.ts';
-import { SpareEntries } from '../../../repository/native/data/spareEntries.ts';
-import { viewForRestore } from '../../../repository/native/moments/batchedEntries.ts';
 import { joinRanges } from '../../../repository/native/moments/check.ts';
 import { findIncompleteMoment, viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
 import {
@@ -20,7 +17,6 @@ import {
   findArchivedMoment,
   listArchivedClusters,
   newestFirst,
-  openMoment,
 } from '../../../repository/native/moments/moments.ts';
 import { listPeriods, outlinePeriods, readPeriod } from '../../../repository/native/moments/periods.ts';
 import { asSnapshot, findDocument } from '../../../repository/native/snapshots/read.ts';
@@ -31,45 +27,13 @@ import type { Cluster } from '../cluster.ts';
 
 /** A restore point, or a moment of the continuous archive. It is consistent unless that moment is incomplete. */
 export type StoredCut = ((NativePoint & { readonly moment?: never }) | MomentCut) & {
-  /** The keys of unreadable objects that may hold a later moment. */
-  readonly damage?: readonly string[];
+  /** Why the repository may have a better cut for the request, as full sentences. The restore then needs a consent. */
+  readonly doubts?: readonly string[];
 };
 
 interface MomentCut extends Pick<NativePoint, 'id' | 'name' | 'at' | 'cluster'> {
   readonly moment: ArchivedMoment;
   readonly logs: readonly Pick<NativePoint['logs'][number], 'logId' | 'end' | 'chain'>[];
-}
-
-export interface OpenCut {
-  readonly point: NativePoint;
-  /** A read-only view in which the point's objects, and all later archived entries, can be read. */
-  readonly repository: Repository;
-  readonly spares: SpareEntries;
-  readonly isArchived: boolean;
-  /** The logs that may lack entries on which the others depend. */
-  readonly incomplete?: readonly LogId[] | undefined;
-  readonly damage: readonly string[];
-}
-
-export async function openCut(repository: Repository, { damage = [], ...cut }: StoredCut): Promise<OpenCut> {
-  const location = { repository, clusterId: cut.cluster.id };
-  const spares = new SpareEntries(location, cut.id);
-  if (cut.moment !== undefined)
-    return {
-      ...(await openMoment(location, cut.moment, spares)),
-      spares,
-      isArchived: true,
-      incomplete: cut.moment.incomplete,
-      damage,
-    };
-  const { repository: view } = await viewForRestore(location);
-  return {
-    point: await withReplacements(view, cut, 'point'),
-    repository: view,
-    spares,
-    isArchived: false,
-    damage,
-  };
 }
 
 /** The value of `--to` that selects this cut. */
@@ -85,7 +49,8 @@ export async function findNewestCut(
 ): Promise<StoredCut | undefined> {
   const found = await findArchivedMoment({ repository: points.repository, clusterId }, { at });
   const damage = found.damage.map(({ key }) => key);
-  const archived = found.moment && { ...toCut(clusterId, found.moment), damage };
+  const doubts = damage.map(describeLaterDamage);
+  const archived = found.moment && { ...toCut(clusterId, found.moment), doubts };
   const item = await readNewestPoint(points, clusterId, at);
   if (item === undefined && archived === undefined && damage.length > 0)
     throw refusal('E_BAD_SNAPSHOT', {
@@ -98,12 +63,16 @@ export async function findNewestCut(
   const point = 'point' in item ? item.point : await points.find(ref.id, clusterId);
   if (point.engine !== 'native') return undefined;
   const isMomentLater = archived !== undefined && (await compareCuts(points.repository, archived, point)) > 0;
-  return isMomentLater ? archived : { ...point, damage };
+  return isMomentLater ? archived : { ...point, doubts };
+}
+
+function describeLaterDamage(key: string): string {
+  return `A later moment may have been recorded, but the archive is damaged at ${key}.`;
 }
 
 export interface IncompleteCut extends MomentCut {
   readonly incomplete: readonly LogId[];
-  readonly damage: readonly string[];
+  readonly doubts: readonly string[];
 }
 
 /** Finds the newest incomplete moment up to `at`, if it has anything that the cluster's `complete` cut lacks. */
@@ -112,21 +81,21 @@ export async function findIncompleteCut(
   clusterId: ClusterId,
   complete: StoredCut | undefined,
   at = Infinity,
-): Promise<{ readonly cut?: IncompleteCut; readonly damage: readonly string[] }> {
+): Promise<{ readonly cut?: IncompleteCut; readonly doubts: readonly string[] }> {
   const { moment, ...found } = await findIncompleteMoment(
     { repository, clusterId },
     complete?.moment?.at ?? 0,
     at,
   );
-  const damage = found.damage.map(({ key }) => key);
-  if (moment?.incomplete === undefined) return { damage };
+  const doubts = found.damage.map(({ key }) => describeLaterDamage(key));
+  if (moment?.incomplete === undefined) return { doubts };
   const cut = toCut(clusterId, moment);
   const others = new Map(complete?.logs.map((log) => [log.logId, log]));
   const isAhead = cut.logs.some((log) => {
     const other = others.get(log.logId);
     return other === undefined || compareLogs(log, other) > 0;
   });
-  return { damage, ...(isAhead && { cut: { ...cut, incomplete: moment.incomplete, damage } }) };
+  return { doubts, ...(isAhead && { cut: { ...cut, incomplete: moment.incomplete, doubts } }) };
 }
 
 /** Prefers a point with logs, because followers of earlier releases kept creating empty ones after a total loss. */

@@ -5,7 +5,7 @@ import type { Repository } from '../../../repository/repository.ts';
 import { Semaphore, TaskPool } from '../../../system/concurrency.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import type { PointState } from '../observe/observePoint.ts';
-import type { OpenCut } from './cuts.ts';
+import type { OpenCut } from './openCut.ts';
 import { listPointObjects, type PointLog } from './pointObjects.ts';
 
 /** The number of objects that are in memory at once. */

@@ -21,8 +21,9 @@ import { requireArchive } from '../cluster.ts';
 import { readAllRegisters } from '../observe/observePoint.ts';
 import type { ClassifiedOrigin } from './clusterHistories.ts';
 import { ClusterHistories } from './clusterHistories.ts';
-import { findExactCut, openCut } from './cuts.ts';
+import { findExactCut } from './cuts.ts';
 import { dropLeftovers } from './earlierRestore.ts';
+import { openCut } from './openCut.ts';
 
 /**
  * Records the progress of a restore (protocol §10). The cluster's clients and followers read the record in the

@@ -31,9 +31,9 @@ import {
   isUncopied,
 } from '../../../../core/restorePoint.ts';
 import { listed, listOf, ranges } from '../../../../core/text.ts';
-import type { OpenCut } from '../../../../engines/native/load/cuts.ts';
 import type { EarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
 import type { EmptyServers } from '../../../../engines/native/load/emptyServers.ts';
+import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import type { HeldLog, PointState } from '../../../../engines/native/observe/observePoint.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
@@ -88,6 +88,8 @@ export const restorePointPlanSchema = z.strictObject({
   incomplete: z.array(logIdSchema).exactOptional(),
   /** A later, incomplete moment, which `--accept-loss` for its incomplete logs selects. */
   newer: incompleteMomentSchema.exactOptional(),
+  /** Why the repository may have, or may have had, a better moment for the request. */
+  doubts: z.array(z.string()).exactOptional(),
   ...timingShape,
   /** The value of `--to`, as the restore was first given it. */
   requested: z.string().exactOptional(),
@@ -132,7 +134,7 @@ export const restorePointResultSchema = plannedResult(restorePointPlanSchema.sha
 interface PointInput
   extends PointState,
     Pick<RestorePointPlan, 'leftBehind' | 'later' | 'requested' | 'requestedAt' | 'nextAt' | 'replaces'>,
-    Partial<Pick<OpenCut, 'isArchived' | 'damage' | 'incomplete'>> {
+    Partial<Pick<OpenCut, 'isArchived' | 'doubts' | 'incomplete'>> {
   readonly newer?: IncompleteMoment | undefined;
   readonly appendFirst?: boolean | undefined;
   readonly unread?: RestorePointPlan['unread'] | undefined;
@@ -151,7 +153,7 @@ interface PointInput
 
 /** Plans to restore all logs or none, because entries in one log may depend on entries in another. Pure. */
 export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan> {
-  const { cluster, point, repository, leftBehind = [], later, damage = [], bypassed = [] } = observed;
+  const { cluster, point, repository, leftBehind = [], later, bypassed = [] } = observed;
   const { isLost = false, joining = [], unreachable = [] } = observed.empty ?? {};
   const newClusterId = isLost ? deriveClusterId(cluster.clusterId, point.id, joining) : undefined;
   const clusterId = newClusterId ?? cluster.clusterId;
@@ -177,7 +179,12 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
   const hasWork = isResumed || hasUncopied || logs.some(({ state }) => state !== 'there');
   const damaged = [...(observed.unreadable ?? [])];
   const incomplete = hasWork ? observed.incomplete : undefined;
-  const damagedLogs = [...new Set([...(incomplete ?? []), ...damaged.map(([logId]) => logId)])];
+  const doubts = hasWork ? (observed.doubts ?? []) : [];
+  // A better moment may have later entries of any log.
+  const doubtedLogs = doubts.length > 0 ? logs.map(({ logId }) => logId) : [];
+  const damagedLogs = [
+    ...new Set([...(incomplete ?? []), ...damaged.map(([logId]) => logId), ...doubtedLogs]),
+  ];
   const { needs, given } = planConsents(
     damagedLogs.map((logId) => ({ kind: 'accept-loss', subject: logId }) as const),
     ({ subject }) => observed.acceptLoss?.has(subject) === true,
@@ -195,7 +202,7 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
       ...problems,
       ...listOf(incomplete && describeIncomplete({ at: point.at, incomplete })),
       ...damaged.map(([logId, spans]) => describeDamage(logId, spans)),
-      ...damage.map((key) => `A later moment may have been recorded, but the archive is damaged at ${key}.`),
+      ...doubts,
       ...(problems.length > 0 ? [] : notes),
     ],
     needs,
@@ -224,6 +231,7 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
       newer: observed.newer,
       unread: observed.unread,
     }),
+    ...(doubts.length > 0 && { doubts }),
     ...(appendFirst && { appendFirst }),
     ...(bypassed.length > 0 && { bypassed }),
     ...(isResumed && { isResumed }),

@@ -11,11 +11,13 @@ import type { Destination } from '../../../../engines/native/load/chooseHistory.
 import type { ChosenPoint } from '../../../../engines/native/load/choosePoint.ts';
 import { findPointToRestore } from '../../../../engines/native/load/choosePoint.ts';
 import { ClusterHistories } from '../../../../engines/native/load/clusterHistories.ts';
-import { findExactCut, type OpenCut, observeTiming, openCut } from '../../../../engines/native/load/cuts.ts';
+import { findExactCut, observeTiming } from '../../../../engines/native/load/cuts.ts';
 import type { EarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
 import { observeEarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
 import { observeEmptyServers } from '../../../../engines/native/load/emptyServers.ts';
 import { countLaterEntries } from '../../../../engines/native/load/laterEntries.ts';
+import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
+import { openCut } from '../../../../engines/native/load/openCut.ts';
 import { findPlacementProblems } from '../../../../engines/native/load/placeRestored.ts';
 import { findPointDamage } from '../../../../engines/native/load/pointDamage.ts';
 import { observePoint } from '../../../../engines/native/observe/observePoint.ts';
@@ -96,7 +98,7 @@ export async function observeAndPlanPoint(
     later: await countLaterEntries(repository, state),
   };
   // A missing consent must not skip the read, which may show that further consents are needed.
-  const first = planRestorePoint({ ...observed, acceptLoss: new Set(chosen.incomplete) });
+  const first = planRestorePoint({ ...observed, acceptLoss: { has: () => true } });
   if (first.decision !== 'apply') return planRestorePoint({ ...observed, acceptLoss });
   const source = chosen.point.cluster.id;
   const suspects = readsEverything(first, request)

@@ -8,7 +8,7 @@ import { listed, listOf, plural, truncateLines } from '../../../../core/text.ts'
 import { requireArchive } from '../../../../engines/native/cluster.ts';
 import { listChoices, listReplaced } from '../../../../engines/native/load/chooseHistory.ts';
 import { ClusterHistories } from '../../../../engines/native/load/clusterHistories.ts';
-import type { OpenCut } from '../../../../engines/native/load/cuts.ts';
+import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import { readRestoreState } from '../../../../log/restoreState.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import { planner } from '../../../../plans/steps.ts';
