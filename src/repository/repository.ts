@@ -1,5 +1,5 @@
 import type { Decoded } from '../core/codec/chain.ts';
-import { isPortError, UnknownVersion } from '../core/errors.ts';
+import { isPortError, PortError, UnknownVersion } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
 import type { Inheritance, LogletLocation } from '../core/inheritance.ts';
 import { capital } from '../core/text.ts';
@@ -60,6 +60,9 @@ export interface Repository {
   /** The objects that this view treats as missing (`hideObjects`). */
   hiddenKeys?(): readonly string[];
 
+  /** Present in a view that wants to know of each data object that a reader finds damaged (`watchDamage`). */
+  onDamage?(key: string, problem: string): Promise<void>;
+
   /** Idempotent. Throws `denied` for an object that is still within its retention period. */
   delete(key: string): Promise<void>;
 
@@ -108,6 +111,13 @@ export interface Repository {
   putCopy?(key: string, original: TaggedObject): Promise<boolean>;
 
   close(): Promise<void>;
+}
+
+/** A damaged object has kept its content, because it is locked or because the account may not overwrite it. */
+export class NotReplaced extends PortError {
+  constructor(key: string, message: string) {
+    super('corrupt', { subject: `replace ${key}`, message });
+  }
 }
 
 export interface Signatures {

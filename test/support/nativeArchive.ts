@@ -1,8 +1,9 @@
-import { coverageOf } from '../../src/core/archive.ts';
 import { logId } from '../../src/core/ids.ts';
 import { Archiver, type ArchiverOptions, type Round } from '../../src/engines/native/archive/archiver.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
-import { findArchivedMoment, openMoment } from '../../src/repository/native/moments/moments.ts';
+import { findArchivedMoment } from '../../src/repository/native/moments/moments.ts';
+import { listNeeds } from '../../src/repository/native/resolve/needs.ts';
+import { openResolver, toNativeCut } from '../../src/repository/native/resolve/open.ts';
 import { toArray } from '../../src/system/concurrency.ts';
 import type { World } from './cluster.ts';
 import { type Layout, logEndingIn } from './logletKinds.ts';
@@ -43,19 +44,15 @@ export async function archivedLog(layout: Layout = 'native', difference: World =
     async readMoment(wanted: { readonly at?: number } = {}): Promise<Record<string, string[]>> {
       const { moment } = await findArchivedMoment(archive, wanted);
       if (moment === undefined) return {};
-      const { point, repository } = await openMoment(archive, moment);
-      const view = archive.withRepository(repository);
+      const cut = toNativeCut(archive.clusterId, moment);
+      const resolver = await openResolver(archive.repository, cut);
       const logs: Record<string, string[]> = {};
-      for (const { logId: id, segments } of point.logs) {
-        const texts = new Map<bigint, string>();
-        for (const { logletId, manifest, from, to } of segments)
-          for (const object of coverageOf((await view.manifest(manifest.key, manifest.digest)).objects, {
-            from,
-            to,
-          }).used)
-            for (const { position, payload } of await view.readObject(id, logletId, object))
-              if (position >= from && position < to) texts.set(position, Buffer.from(payload).toString());
-        logs[id] = [...texts.values()];
+      for (const log of cut.logs) {
+        logs[log.logId] = [];
+        for (const need of listNeeds(log))
+          for (const piece of (await resolver.resolve(need)).pieces)
+            for (const { payload } of await resolver.read(need, piece))
+              logs[log.logId].push(Buffer.from(payload).toString());
       }
       return logs;
     },

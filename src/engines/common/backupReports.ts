@@ -100,6 +100,9 @@ const pruned = {
   deleted: z.array(z.string()),
 };
 
+/** The clusters for whose backups a prune keeps objects that have otherwise expired. */
+const neededBySchema = z.array(z.object({ clusterId: z.string(), objects: z.number() })).exactOptional();
+
 export const backupsPruneResultSchema = z.object({
   applied: z.boolean(),
   repository: z.string(),
@@ -117,6 +120,7 @@ export const backupsPruneResultSchema = z.object({
       data: z.array(z.string()).exactOptional(),
     }),
   ),
+  neededBy: neededBySchema,
   /** Native only, with `--data`: the keys of expired moments, and of batches that data objects have replaced. */
   archive: z.array(z.string()).exactOptional(),
   /** Native only: the clusters from which this one descends, with the keys of their expired points and entries. */
@@ -128,6 +132,7 @@ export const backupsPruneResultSchema = z.object({
         keptBecause: z.string().exactOptional(),
         /** The number of objects that stay, because the backups of a later cluster include them. */
         inherited: z.number().exactOptional(),
+        neededBy: neededBySchema,
       }),
     )
     .exactOptional(),

@@ -2,11 +2,11 @@ import { attempt, DrError, isFailure, isPortError, reasonOf } from '../../core/e
 import { durationText, momentText, rangeText } from '../../core/text.ts';
 import { type BackendOptions, repositoryScheme } from '../../repository/backends/schemes.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
-import { KnownDamage, withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
+import { KnownDamage } from '../../repository/checks/knownDamage.ts';
 import { findHarmfulRules, findMissingRules } from '../../repository/checks/lifecycle.ts';
 import { checkPoint } from '../../repository/checks/points.ts';
 import { describeProblem } from '../../repository/checks/problem.ts';
-import { LogArchive } from '../../repository/native/data/logArchive.ts';
+import { openResolver } from '../../repository/native/resolve/open.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
 import type { RestorePoint } from '../../repository/restorePoint.ts';
@@ -142,10 +142,8 @@ async function findNewestPoint(
     return { point: found.point, problems: [...(lost ?? []).map(describeProblem), ...problems] };
   }
   const point = requireNative(await points.find('latest', connection.cluster.clusterId));
-  const archive = new LogArchive({
-    repository: await withoutKnownDamage(points.repository, point.cluster.id),
-    clusterId: point.cluster.id,
-  });
-  const logs = await mapLimit(point.logs, (log) => heldLog(archive, log));
+  const { intact } = await KnownDamage.read(points.repository, point.cluster.id);
+  const resolver = await openResolver(intact, point);
+  const logs = await mapLimit(point.logs, (log) => heldLog(resolver, log));
   return { point, problems: logs.flatMap(({ problems }) => problems) };
 }

@@ -15,6 +15,7 @@ import type { MetaStore } from '../../log/metaStore.ts';
 import { cacheOfCluster, ofCluster } from '../../log/metastore/sameCluster.ts';
 import { rememberRepository } from '../../repository/backends/file.ts';
 import { withWaitLimit } from '../../repository/backends/waitLimit.ts';
+import { watchDamage } from '../../repository/checks/reportDamage.ts';
 import { repositoryIdentity } from '../../repository/identity.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { withInheritance } from '../../repository/native/inheritance/view.ts';
@@ -62,7 +63,8 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
   const isNew = context.create && found && (await mayBeMade(found, { clusterId, logServers, metaStore }));
   if (isNew) await found.close();
   const opened = isNew ? await openConfiguredRepository(config, true, context) : found;
-  const repository = opened && withInheritance(opened);
+  const damage = opened && watchDamage(withInheritance(opened));
+  const repository = damage?.repository;
   // A log that requires its repository recognizes it by its identity, and reports an empty one more precisely.
   if (context.create && repository && config.repository?.mode !== 'required')
     await rememberRepository(repository.url, config.stateDir);
@@ -120,6 +122,8 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
   const disconnect = async () => {
     await Promise.all([...logServers.values()].map((server) => server.disconnect()));
     await metaStore.close();
+    // An application's host may have no right to write.
+    await damage?.save({ clock, reporter: context.isClient ? silentReporter : reporter });
     await repository?.close();
   };
   return { connection: { engine: 'native', config, cluster, prompter, chainCache }, disconnect };

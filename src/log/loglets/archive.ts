@@ -1,17 +1,22 @@
-import { type ArchiveRef, type DataObject, holds, type Span } from '../../core/archive.ts';
+import { type ArchiveRef, type DataObject, holds, type Span, spanAt } from '../../core/archive.ts';
 import type { Entry, Segment } from '../../core/chain.ts';
 import { smallest } from '../../core/compare.ts';
 import {
   attempt,
   DrError,
+  ignorePortError,
   isPortError,
   NOTHING_CHANGED,
   type PortError,
   refusal,
 } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
+import { listOf } from '../../core/text.ts';
 import { objectKey } from '../../repository/native/data/format.ts';
 import { type LogArchive, OBJECTS_AHEAD } from '../../repository/native/data/logArchive.ts';
+import type { Need } from '../../repository/native/resolve/needs.ts';
+import { listArchivedNeeds, narrowNeed } from '../../repository/native/resolve/needs.ts';
+import { Resolver } from '../../repository/native/resolve/resolver.ts';
 import { NoAccess } from '../../repository/optionalAccess.ts';
 import { NativeLoglet } from './native.ts';
 import { CHUNK_BYTES, type LogletRead, type ReadRequest } from './readCopy.ts';
@@ -25,8 +30,8 @@ export interface ArchiveSource {
 }
 
 /**
- * A segment whose servers are lost, and whose entries are read directly from the repository. Only the objects
- * in the manifest that the chain names are trusted. All other calls still go to the servers. If a server
+ * A segment whose servers are lost, and whose entries are read directly from the repository. The manifest
+ * that the chain names has their digests. All other calls still go to the servers. If a server
  * returns, its copy is still valid, and serves the entries that the repository lacks.
  */
 export class ArchiveLoglet extends NativeLoglet {
@@ -68,45 +73,90 @@ export class ArchiveLoglet extends NativeLoglet {
  * reader that keeps an entry retains only that chunk. Throws `PortError`.
  */
 export async function readArchived(
-  { archive, logId, onDamage }: ArchiveSource,
+  source: ArchiveSource,
   segment: Segment,
   { from, to }: Span,
 ): Promise<readonly Entry[]> {
-  const { archive: ref, logletId } = segment;
+  const { archive, logId } = source;
+  const { archive: ref } = segment;
   const span = ref?.spans.find((one) => holds([one], from));
   if (ref === undefined || span === undefined) throw new Error(`position ${from} is not archived`);
+  const wanted = { from, to: smallest(span.to, to) };
+  const named = await attempt(() => readNamed(source, segment, ref, wanted), 'corrupt', 'notFound');
+  if (!isPortError(named)) return named;
+  const [need] = listArchivedNeeds(archive, logId, segment).flatMap((one) => narrowNeed(one, [wanted]));
+  const entries = need && (await readElsewhere(archive, need));
+  if (entries === undefined) throw named;
+  return entries;
+}
+
+/** A reader lists nothing as long as the objects in the manifest are intact. */
+async function readNamed(
+  { archive, logId, onDamage }: ArchiveSource,
+  segment: Segment,
+  ref: ArchiveRef,
+  { from, to }: Span,
+): Promise<readonly Entry[]> {
+  const { logletId } = segment;
   const { objects } = await archive.manifestAt(logId, segment, ref);
-  let failure = new Error(`no object of the manifest holds ${from}`);
-  const { covering, following } = findObjectsAt(objects, from);
-  for (const object of covering) {
-    const wanted = { from, to: [object.to, span.to, to].reduce(smallest), maxBytes: CHUNK_BYTES };
-    const reading = attempt(() => archive.readChunk(logId, logletId, object, wanted), 'corrupt', 'notFound');
-    // A read that starts at an object's first entry is sequential, so prefetch the next objects. If a
-    // prefetch fails, the read that needs the object reports the error.
-    const later = from === object.from ? following.filter((one) => one.from < to) : [];
-    for (const next of later) archive.verifyObject(logId, logletId, next).catch(() => {});
-    const entries = await reading;
-    if (!isPortError(entries)) return entries;
-    failure = entries;
-    if (entries.failure !== 'corrupt') continue;
-    await onDamage?.(objectKey(archive.clusterId, logId, logletId, object), entries.detail);
-    const substitute = await archive.substitutes.find({ logId, logletId }, object);
-    if (substitute !== undefined) return substitute.copyEntries(wanted, CHUNK_BYTES);
+  const [object, ...following] = findObjectsFrom(objects, from);
+  if (object === undefined) throw new Error(`no object of the manifest holds ${from}`);
+  const reading = archive.readChunk(logId, logletId, object, {
+    from,
+    to: smallest(object.to, to),
+    maxBytes: CHUNK_BYTES,
+  });
+  // A read that starts at an object's first entry is sequential, so prefetch the next objects. If a
+  // prefetch fails, the read that needs the object reports the error.
+  const later = from === object.from ? following.filter((one) => one.from < to) : [];
+  for (const next of later) archive.verifyObject(logId, logletId, next).catch(() => {});
+  return await reading.catch(async (error: unknown) => {
+    if (isPortError(error, 'corrupt'))
+      await onDamage?.(objectKey(archive.clusterId, logId, logletId, object), error.detail);
+    throw error;
+  });
+}
+
+/** Consecutive reads share the listings of a resolver, until those no longer lead to the entries. */
+const resolvers = new WeakMap<LogArchive, Resolver>();
+
+async function readElsewhere(archive: LogArchive, need: Need): Promise<readonly Entry[] | undefined> {
+  for (const resolver of listOf(resolvers.get(archive), new Resolver(archive))) {
+    resolvers.set(archive, resolver);
+    const entries = await ignorePortError(() => readFirst(resolver, need), 'corrupt', 'notFound', 'denied');
+    if (entries !== undefined) return entries;
   }
-  throw failure;
+  return undefined;
+}
+
+/** Resolves only the first position, and reads the rest of the object that has it. */
+async function readFirst(resolver: Resolver, need: Need): Promise<readonly Entry[] | undefined> {
+  const [first] = (await resolver.resolve({ ...need, ...spanAt(need.from) })).pieces;
+  if (first === undefined) return undefined;
+  const whole = { ...first, to: smallest(first.object.to, need.to) };
+  const entries = await ignorePortError(() => resolver.read(need, whole), 'corrupt', 'notFound');
+  // Other objects may hold only a part of a damaged one.
+  return entries === undefined ? await resolver.read(need, first) : takeChunk(entries);
+}
+
+function takeChunk(entries: readonly Entry[]): readonly Entry[] {
+  let bytes = 0;
+  const end = entries.findIndex(({ payload }) => {
+    bytes += payload.length;
+    return bytes > CHUNK_BYTES;
+  });
+  return end < 0 ? entries : entries.slice(0, Math.max(1, end));
 }
 
 /** A manifest lists the fewest objects that cover its spans, so both their starts and their ends ascend. */
-function findObjectsAt(objects: readonly DataObject[], position: Position) {
+function findObjectsFrom(objects: readonly DataObject[], position: Position): DataObject[] {
   let end = 0;
   for (let high = objects.length; end < high; ) {
     const middle = (end + high) >> 1;
     if ((objects[middle]?.from ?? 0n) <= position) end = middle + 1;
     else high = middle;
   }
-  let start = end;
-  while ((objects[start - 1]?.to ?? 0n) > position) start -= 1;
-  return { covering: objects.slice(start, end), following: objects.slice(end, end + OBJECTS_AHEAD) };
+  return objects.slice(Math.max(0, end - 1), end + OBJECTS_AHEAD);
 }
 
 /** The entry is in the repository, and this host can read it as soon as a server has a copy. */

@@ -1,10 +1,10 @@
 import { sha256 } from '../../core/canonical.ts';
 import type { Decoded } from '../../core/codec/chain.ts';
-import { toBuffer } from '../../core/codec/common.ts';
 import { ArchivedObject, attempt, isPortError, UnknownVersion } from '../../core/errors.ts';
 import { withRoomFor } from '../../system/largeObjects.ts';
-import { expandObject } from '../native/data/compression.ts';
 import { decodeDataManifest, objectOfKey } from '../native/data/format.ts';
+import { LogArchive } from '../native/data/logArchive.ts';
+import { toLocation } from '../native/inheritance/record.ts';
 import { decodeBatch } from '../native/moments/format.ts';
 import { decodeLogDocument } from '../native/snapshots/format.ts';
 import { decodePart, digestSegments } from '../native/snapshots/parts.ts';
@@ -15,6 +15,7 @@ import { HistoryKeys } from '../restate/records/keys.ts';
 import { decodeRegisterSet } from '../restate/registerSet.ts';
 import { decodeRestorePoint } from '../restorePoint.ts';
 import { digestInKey } from '../signed/names.ts';
+import { toSentence } from './problem.ts';
 
 type Read = (repository: Repository, key: string, match: string[]) => Promise<Decoded<unknown> | undefined>;
 
@@ -28,11 +29,14 @@ function checkDigest(value: Uint8Array, key: string): Decoded<unknown> {
   return sha256(value) === digestInKey(key) ? { ok: true, value } : MISMATCH;
 }
 
+/** A data object is intact only if the reader of a restore accepts it. */
 async function readEntries(repository: Repository, key: string): ReturnType<Read> {
-  const stored = await readObject(repository, key, (bytes) => ({ ok: true, value: toBuffer(bytes) }));
-  if (!stored?.ok) return stored;
-  const bytes = await attempt(() => expandObject(stored.value, objectOfKey(key)?.sizeBytes ?? 0), 'corrupt');
-  return isPortError(bytes) ? MISMATCH : checkDigest(bytes, key);
+  const [location, object] = [toLocation(key), objectOfKey(key)];
+  if (location === undefined || object === undefined) return undefined;
+  const { clusterId, logId, logletId } = location;
+  const verify = () => new LogArchive({ repository, clusterId }).verifyObject(logId, logletId, object);
+  const error = await attempt(verify, 'corrupt', 'notFound');
+  return isPortError(error, 'corrupt') ? { ok: false, problem: toSentence(error.detail) } : undefined;
 }
 
 /** How each kind of object is read and validated, by the form of its key. */

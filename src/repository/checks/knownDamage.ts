@@ -1,13 +1,14 @@
-import { attempt, isFailure, isPortError, messageOf, PortError } from '../../core/errors.ts';
-import { capital } from '../../core/text.ts';
+import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { type Clock, type Reporter, withMethods } from '../../system/ports.ts';
+import { withMethods } from '../../system/ports.ts';
 import { sameBytes } from '../documents.ts';
 import { findOriginalKey } from '../native/inheritance/author.ts';
 import type { Repository } from '../repository.ts';
+import { NotReplaced } from '../repository.ts';
 import { findUnreadable } from './content.ts';
 import { type CheckedCluster, type Damage, openDamageReports } from './documents.ts';
 import type { ObjectProblem } from './problem.ts';
+import { toSentence } from './problem.ts';
 
 const PARALLEL_REQUESTS = 8;
 
@@ -20,6 +21,7 @@ export class KnownDamage {
   readonly intact: Repository;
   readonly #repository: Repository;
   readonly #objects = new Map<string, Damage[number]>();
+  #cluster: CheckedCluster | undefined;
   #isSaved = true;
 
   constructor(repository: Repository) {
@@ -29,10 +31,16 @@ export class KnownDamage {
 
   /** Like `intact`, for another view of the same repository. */
   hideIn(repository: Repository): Repository {
-    return hideObjects(repository, {
+    const intact = hideObjects(repository, {
       has: (key) => this.#objects.has(key),
       keys: () => this.#objects.keys(),
       delete: (key) => this.forget(key),
+    });
+    return withMethods(intact, {
+      onDamage: async (key, problem) => {
+        if (key.startsWith(`clusters/${this.#cluster}/`)) await this.add(key, problem);
+        await repository.onDamage?.(key, problem);
+      },
     });
   }
 
@@ -51,6 +59,7 @@ export class KnownDamage {
    * replaced with intact content.
    */
   async load(cluster: CheckedCluster): Promise<void> {
+    this.#cluster = cluster;
     if (this.#isSaved) {
       const stored = (await openDamageReports(this.#repository, cluster).newest()) ?? [];
       this.#objects.clear();
@@ -80,8 +89,13 @@ export class KnownDamage {
     this.#isSaved = true;
   }
 
-  async add(key: string, found: string): Promise<void> {
+  has(key: string): boolean {
+    return this.#objects.has(key);
+  }
+
+  async add(key: string, detail: string): Promise<void> {
     if (this.#objects.has(key)) return;
+    const found = toSentence(detail);
     const original = await findOriginalKey(this.#repository, key);
     const problem = original === key ? found : `${found} It is inherited from ${original}.`;
     const storedAt = await this.#repository.storedAt?.(key);
@@ -105,30 +119,6 @@ export async function withoutKnownDamage(
   return cluster === undefined ? repository : (await KnownDamage.read(repository, cluster)).intact;
 }
 
-/**
- * Stores the results of reading objects, so that `assess` stops counting the damaged ones and the next backup
- * uploads them again. `results` has the problem of each key, or `undefined` if the object is intact. Nothing is
- * written unless the report changes, and an account that may only read gets a warning.
- */
-export async function reportDamage(
-  { clock, reporter }: { readonly clock: Clock; readonly reporter: Reporter },
-  { repository, clusterId }: { readonly repository: Repository; readonly clusterId: CheckedCluster },
-  results: ReadonlyMap<string, string | undefined>,
-): Promise<void> {
-  if (results.size === 0) return;
-  try {
-    const damage = await KnownDamage.read(repository, clusterId);
-    for (const [key, problem] of results) {
-      if (problem === undefined) damage.forget(key);
-      else await damage.add(key, capital(problem).replace(/\.?$/, '.'));
-    }
-    await damage.save(clusterId, clock.now());
-  } catch (error) {
-    if (!isFailure(error)) throw error;
-    reporter.warn(`The list of damaged objects in ${repository.url} was not updated: ${messageOf(error)}`);
-  }
-}
-
 interface HiddenKeys {
   has(key: string): boolean;
   keys(): Iterable<string>;
@@ -150,13 +140,12 @@ export function hideObjects(repository: Repository, hidden: HiddenKeys): Reposit
     },
     putIfAbsent: async (key, bytes, digest) => {
       if (!hidden.has(key)) return await repository.putIfAbsent(key, bytes, digest);
-      await repository.put(key, bytes);
+      const refusal = await attempt(() => repository.put(key, bytes), 'denied');
+      if (isPortError(refusal)) throw new NotReplaced(key, refusal.detail);
       // Under Object Lock, reads keep returning the locked version.
-      if (!sameBytes((await repository.get(key)) ?? new Uint8Array(), bytes))
-        throw new PortError('corrupt', {
-          subject: `replace ${key}`,
-          message: 'the old content is still returned',
-        });
+      const stored = await ignorePortError(() => repository.get(key), 'corrupt');
+      if (!sameBytes(stored ?? new Uint8Array(), bytes))
+        throw new NotReplaced(key, 'the old content is still returned');
       hidden.delete(key);
       return 'created';
     },

@@ -1,6 +1,9 @@
+import { LogArchive } from '../native/data/logArchive.ts';
+import { listBatchedSpans } from '../native/moments/periods.ts';
+import { listNeeds } from '../native/resolve/needs.ts';
+import { checkNeeds, Resolver } from '../native/resolve/resolver.ts';
 import { Bases } from '../restate/bases/bases.ts';
 import { type PointRef, RestorePoints } from '../restorePoints.ts';
-import { DataCheck, listPromised } from './dataCheck.ts';
 import type { KnownDamage } from './knownDamage.ts';
 import type { ObjectProblem } from './problem.ts';
 
@@ -19,9 +22,10 @@ async function findUnusable({ intact }: KnownDamage, ref: PointRef): Promise<Obj
   if ('problem' in item) return [{ key: ref.key, state: 'damaged', problem: item.problem }];
   const { point } = item;
   if (point.engine === 'native') {
-    const check = new DataCheck(intact, point.cluster.id);
-    await check.list();
-    return (await check.findBroken(listPromised(point))).flatMap(({ problems }) => problems);
+    const archive = new LogArchive({ repository: intact, clusterId: point.cluster.id });
+    const resolver = new Resolver(archive, { cutId: point.id, listBatched: () => listBatchedSpans(archive) });
+    const found = await checkNeeds(resolver, point.logs.flatMap(listNeeds));
+    return [...new Set(found.flatMap(({ holes }) => holes.flatMap(({ problem }) => problem ?? [])))];
   }
   if (point.base === undefined) return undefined;
   const bases = new Bases(intact, BigInt(point.cluster.fingerprint));

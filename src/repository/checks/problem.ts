@@ -1,3 +1,4 @@
+import { capital } from '../../core/text.ts';
 /** An object that a backup needs and that cannot be used. */
 export interface ObjectProblem {
   readonly key: string;
@@ -12,4 +13,9 @@ export function describeProblem({ key, state, problem }: ObjectProblem): string 
 
 export function toMissing(key: string, problem: string): ObjectProblem {
   return { key, state: 'missing', problem };
+}
+
+/** Turns the detail of an error into a sentence. */
+export function toSentence(detail: string): string {
+  return capital(detail).replace(/\.?$/, '.');
 }

@@ -18,9 +18,9 @@ import { progressSchema } from '../../core/lineage.ts';
 import { isRestoredFrom } from '../../core/restorePoint.ts';
 import { createObject } from '../documents.ts';
 import { listed, type Repository, readUnlessNewer } from '../repository.ts';
-import type { NativePoint } from '../restorePoint.ts';
 import { RestorePoints } from '../restorePoints.ts';
 import { unlessSigned } from '../signed/keyless.ts';
+import type { LogOfCut } from './resolve/needs.ts';
 import { decodeSigned, documentKey, encodeDocument, padded, withDigest } from './snapshots/format.ts';
 import { examine, refsByLog } from './snapshots/read.ts';
 
@@ -34,7 +34,7 @@ const originLogSchema = z.strictObject({
 
 export type OriginLog = Frozen<z.infer<typeof originLogSchema>>;
 
-export function toOriginLog({ logId, end, chain, segments }: NativePoint['logs'][number]): OriginLog {
+export function toOriginLog({ logId, end, chain, segments }: LogOfCut): OriginLog {
   // A gap splits a loglet into several parts, of which the last has the loglet's end.
   const ends = new Map(segments.map(({ logletId, to }) => [logletId, { logletId, end: to }]));
   return { logId, end, chain, loglets: [...ends.values()] };

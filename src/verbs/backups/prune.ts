@@ -1,7 +1,7 @@
 import { type Cli, type Command, confirmApply } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
-import { sumBy } from '../../core/compare.ts';
+import { grouped, sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DAY_MS } from '../../core/quantities.ts';
 import { inflect, listOf, plural, truncateLines } from '../../core/text.ts';
@@ -131,6 +131,7 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
                 : '')
             : `The backups of the earlier cluster ${clusterId} are kept. ${keptBecause}`,
         ),
+        ...describeClaims(connection.cluster.clusterId, [result, ...sources]),
         ...(result.applied ? [] : [message]),
       ].join('\n');
     },
@@ -138,6 +139,19 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   );
   return reasons.length === 0 ? EXIT.done : EXIT.attention;
 };
+
+function describeClaims(own: string, results: readonly Pick<BackupsPruneResult, 'neededBy'>[]): string[] {
+  const claims = results
+    .flatMap(({ neededBy = [] }) => neededBy)
+    .filter(({ clusterId }) => clusterId !== own);
+  return [...grouped(claims, ({ clusterId }) => clusterId)].map(
+    ([clusterId, counts]) =>
+      `The backups of cluster ${clusterId} still need ${plural(
+        sumBy(counts, ({ objects }) => objects),
+        'object',
+      )}. ` + 'If it is a copy that no longer exists, see "Copies" in docs/reference/retention.md.',
+  );
+}
 
 /**
  * `backups prune` on Restate: deletes the bases, records and register sets that no restore point and no

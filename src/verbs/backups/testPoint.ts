@@ -21,8 +21,7 @@ import { refillLogs } from '../../engines/native/load/refillLog.ts';
 import { observePoint } from '../../engines/native/observe/observePoint.ts';
 import { verify } from '../../engines/native/verify/verify.ts';
 import { pointTitle } from '../../plans/text.ts';
-import { type NativePoint, pointNameSchema } from '../../repository/restorePoint.ts';
-import type { RestorePoints } from '../../repository/restorePoints.ts';
+import { pointNameSchema } from '../../repository/restorePoint.ts';
 import type { App } from '../app.ts';
 import { runCheck, type TestOutcome } from './testRecord.ts';
 
@@ -59,9 +58,10 @@ export async function testPoint(
   wanted: string,
   check: string | undefined,
 ): Promise<TestOutcome> {
-  const { point, repository, doubts } = await openOwnCut(connection, wanted);
+  const cut = await openOwnCut(connection, wanted);
+  const { point, doubts } = cut;
   const { cluster, url } = await throwAwayCluster(app, connection);
-  const restored = await testRestorePoint({ repository }, point, cluster);
+  const restored = await testRestorePoint(cut, cluster);
   const live = await comparePoint(connection.cluster, point);
   const problems = [...restored.problems, ...live.problems, ...doubts];
   const warnings = listOf(findPointDoubt(point), ...describeLogGaps(point.logs), ...live.warnings);
@@ -123,23 +123,22 @@ async function writeConfig(app: App, cluster: Cluster, url: string): Promise<str
 
 /** Restores a point into an empty cluster, as after a disaster, and reads everything back. */
 export async function testRestorePoint(
-  { repository }: Pick<RestorePoints, 'repository'>,
-  point: NativePoint,
+  { point, resolver }: Pick<OpenCut, 'point' | 'resolver'>,
   into: Cluster,
 ): Promise<PointTested> {
   const { clock } = into;
   const startedAt = clock.now();
-  const observed = await observePoint(into, repository, point);
+  const observed = await observePoint(into, { point, resolver });
   const problems = findPointObstacles(observed);
   if (problems.length === 0 && point.logs.length > 0) {
-    await refillLogs({ cluster: into, repository, point }, point.logs, ({ logId }, refill) => refill(logId));
+    await refillLogs({ cluster: into, resolver, point }, point.logs, ({ logId }, refill) => refill(logId));
     // The gaps that the point carries are reported as notes.
     const found = (await verify(into)).problems.filter(({ weighs }) => weighs !== 'note');
     problems.push(...found.map(({ message }) => message));
   }
   return {
     ok: problems.length === 0,
-    repository: repository.url,
+    repository: observed.repository,
     point: { id: point.id, at: point.at, ...(point.name !== undefined && { name: point.name }) },
     startedAt,
     durationMs: clock.now() - startedAt,

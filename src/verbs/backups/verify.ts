@@ -18,7 +18,7 @@ import {
 } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { byLogs } from '../../plans/text.ts';
-import { reportDamage } from '../../repository/checks/knownDamage.ts';
+import { reportDamage } from '../../repository/checks/reportDamage.ts';
 import { renewCatalogue } from '../../repository/native/catalogue/refresh.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { reportArchive } from '../../repository/native/moments/check.ts';
@@ -66,7 +66,8 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   for (const { clusterId, report, deps } of await findSources(connection)) {
     const read: ReadResults = new Map();
     const data = archive && { archive: new LogArchive({ repository, clusterId }), results: read };
-    const source = await verifyBackups(deps, { ...selected, ...data });
+    const source = await verifyBackups(deps, { ...selected, ...data, isSource: true });
+    await reportDamage(connection.cluster, { repository, clusterId }, read);
     sources.push({ ...report, logs: source.logs, ...(await checkArchive(clusterId, read)) });
   }
   const ok =

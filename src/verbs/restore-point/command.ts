@@ -14,8 +14,10 @@ import type { Connection } from '../../engines/native/connection.ts';
 import type { DescribedCluster } from '../../engines/native/load/clusterHistories.ts';
 import { ClusterHistories } from '../../engines/native/load/clusterHistories.ts';
 import { listArchiveWindows } from '../../engines/native/load/cuts.ts';
-import { mapLimit, type VerifiedPoint, verifyPoint } from '../../engines/native/observe/observePoint.ts';
+import { mapLimit } from '../../engines/native/observe/observePoint.ts';
 import { checkPointDoubt } from '../../engines/native/observe/pointDoubt.ts';
+import type { VerifiedPoint } from '../../engines/native/observe/verifyPoint.ts';
+import { verifyPoint } from '../../engines/native/observe/verifyPoint.ts';
 import { resumeLogs } from '../../engines/restate/backup/barrier.ts';
 import { verifyRestatePoint } from '../../engines/restate/backup/pointVolumes.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
@@ -23,12 +25,12 @@ import { findPoint } from '../../engines/restate/moments/lineage.ts';
 import { restatePoint } from '../../engines/restate/moments/points.ts';
 import { verifyPointData } from '../../engines/restate/moments/select.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';
-import { reportDamage } from '../../repository/checks/knownDamage.ts';
 import { checkNewestIncomplete } from '../../repository/native/moments/check.ts';
 import { readOrigins } from '../../repository/native/succession.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 import { pickPoint, type RestorePoints, unknownPoint } from '../../repository/restorePoints.ts';
 import { isFingerprint } from '../../repository/retentionPolicy.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import { retry } from '../../system/retry.ts';
 import type { App } from '../app.ts';
 import { createPoint } from './create.ts';
@@ -205,13 +207,7 @@ async function verifyNative(connection: Connection, names: readonly string[]): P
     return ref;
   };
   const wanted = names.length === 0 ? refs.slice(-1) : names.map(pick);
-  const points: VerifiedPoint[] = [];
-  for (const ref of wanted) {
-    const damage = new Map<string, string>();
-    points.push(await verifyPoint(held, ref, cluster.reporter, damage));
-    await reportDamage(cluster, { repository: held.repository, clusterId: ref.cluster }, damage);
-  }
-  return points;
+  return await TaskPool.each(wanted, 1, (ref) => verifyPoint(held, ref, cluster.reporter));
 }
 
 /**

@@ -9,8 +9,9 @@ import { openExport } from '../../../src/engines/native/observe/heldEntries.ts';
 import { heldLog } from '../../../src/engines/native/observe/observePoint.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
 import { verify } from '../../../src/engines/native/verify/verify.ts';
-import { reportDamage } from '../../../src/repository/checks/knownDamage.ts';
+import { reportDamage } from '../../../src/repository/checks/reportDamage.ts';
 import { objectKey } from '../../../src/repository/native/data/format.ts';
+import { Resolver } from '../../../src/repository/native/resolve/resolver.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { RestorePoints } from '../../../src/repository/restorePoints.ts';
 import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';
@@ -200,7 +201,7 @@ describe('a ZooKeeper loglet that has assigned backed-up positions again', () =>
     const later = (await createPoint(world)).point;
     const logs = [point, later].flatMap((one) => (one.engine === 'native' ? one.logs : []));
     expect(new Set(logs.map(({ segments }) => segments.at(-1)?.manifest.digest)).size).toBe(2);
-    for (const log of logs) expect((await heldLog(world.archive, log)).problems).toEqual([]);
+    for (const log of logs) expect((await heldLog(new Resolver(world.archive), log)).problems).toEqual([]);
   });
 
   test('is not restored over an entry that was appended after the plan', async () => {
@@ -223,7 +224,14 @@ test('a prune keeps the only copy of the entries whose positions were reused', a
   putBack();
   await append('new');
   await backUp();
-  const needs = { logId: LOG, from: 0n, chains: [], points: undefined, storedBefore: Infinity };
+  const needs = {
+    logId: LOG,
+    from: 0n,
+    chains: [],
+    points: undefined,
+    storedBefore: Infinity,
+    damage: new Set(),
+  };
   expect(await findPrunableData(archive, needs)).toEqual({
     unneeded: [],
     expired: [],

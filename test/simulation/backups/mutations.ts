@@ -52,8 +52,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'backup: a retirement counts an object without reading it',
-    'archive.isRecoverable(one.logId, one.segment.logletId, object)',
-    'Promise.resolve(true)',
+    'examine(resolver, one, () => true)',
+    'examine(resolver, one, () => false)',
   ),
   mutation(
     'backup: an object that keeps failing counts as an outage',
@@ -93,9 +93,6 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   {
     name: 'backup: a point ignores the replacement of a lost object',
     profiles: ['backups'],
-    edits: [
-      { code: 'if (lost.length === 0) return segment;', instead: 'return segment;' },
-      { code: 'isFixed ? [await listSpares(this.#source, loglet)] : []', instead: '[]' },
-    ],
+    edits: [{ code: 'if (proof !== undefined) await this.#addCurrent(cover, own, setAside);', instead: '' }],
   },
 ];

@@ -1,5 +1,5 @@
 import { causeOf, ignorePortError } from '../../../core/errors.ts';
-import { reportDamage } from '../../../repository/checks/knownDamage.ts';
+import { reportDamage } from '../../../repository/checks/reportDamage.ts';
 import {
   CATALOGUE_LIMITS,
   type CatalogueLimits,

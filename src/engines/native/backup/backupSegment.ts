@@ -5,6 +5,7 @@ import { LOGLET_TRAITS } from '../../../core/logletKinds.ts';
 import { MERGE_LIMITS, MergePlanner } from '../../../core/merging.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { DataObjectBuilder, entryBytes } from '../../../repository/native/data/dataObject.ts';
+import type { MergeOutcome } from '../../../repository/native/data/merge.ts';
 import { mergeObjects } from '../../../repository/native/data/merge.ts';
 import { listHidden, listLoglet } from '../../../repository/native/moments/stored.ts';
 import type { TaskPool } from '../../../system/concurrency.ts';
@@ -78,7 +79,11 @@ export async function backupSegment(work: SegmentWork): Promise<SegmentOutcome> 
     if (left !== undefined) unread.push(left);
   }
   const stored = [...objects, ...added];
-  if (segment.kind !== 'archive' && !work.skipsMerging) stored.push(...(await mergeNewest(work, stored)));
+  const merge = segment.kind === 'archive' || work.skipsMerging ? undefined : await mergeNewest(work, stored);
+  if (merge?.outcome === 'merged') stored.push(merge.object);
+  // The archive hides an object as soon as it is found damaged, so another pass uploads its entries again.
+  if (merge?.outcome === 'damaged' && archive.repository.hiddenKeys?.().includes(merge.key))
+    return await backupSegment(work);
   const { used, gaps } = coverageOf(stored, wanted);
   const missing = gaps.flatMap((span) => without(span, [...work.gaps, ...pages]));
   const end = segment.end;
@@ -109,18 +114,17 @@ async function compare(work: SegmentWork, objects: readonly DataObject[]): Promi
 async function mergeNewest(
   { archive, chain, segment, wanted, progress }: SegmentWork,
   stored: readonly DataObject[],
-): Promise<DataObject[]> {
+): Promise<MergeOutcome | undefined> {
   const planner = new MergePlanner({
     ...MERGE_LIMITS,
     smallBytes: Math.min(MERGE_LIMITS.smallBytes, archive.objectBytes),
   });
   for (const object of coverageOf(stored, wanted).used) if (object.to <= wanted.to) planner.add(object);
   const span = planner.finish().at(-1);
-  if (span === undefined) return [];
+  if (span === undefined) return undefined;
   const result = await mergeObjects(archive, { logId: chain.logId, logletId: segment.logletId, ...span });
-  if (result.outcome !== 'merged') return [];
-  progress(segment, result.object);
-  return [result.object];
+  if (result.outcome === 'merged') progress(segment, result.object);
+  return result;
 }
 
 /** Like `fill`, but continues after unreadable entries with those that the servers still hold. */

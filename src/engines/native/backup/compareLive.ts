@@ -6,7 +6,7 @@ import { type LogId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { findPointDoubt } from '../../../core/restorePoint.ts';
 import { listOf, logsText, ranges } from '../../../core/text.ts';
 import { objectsIn } from '../../../repository/native/data/format.ts';
-import type { NativePoint } from '../../../repository/restorePoint.ts';
+import type { LogOfCut, NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { type Cluster, type DataBackup, readRegisters } from '../cluster.ts';
 import { observeExtents } from '../observe/extents.ts';
@@ -42,7 +42,7 @@ interface LiveComparison {
 }
 
 /** Checks that a point has every entry that its cluster still has below the point's ends. */
-export async function comparePoint(cluster: Cluster, point: NativePoint): Promise<LiveComparison> {
+export async function comparePoint(cluster: Cluster, point: NativeCut): Promise<LiveComparison> {
   const chains = await attempt(() => readRegisters(cluster.metaStore));
   if (isPortError(chains)) {
     const warning = `The point was not compared with the live logs: ${chains.message}.`;
@@ -69,9 +69,9 @@ export async function comparePoint(cluster: Cluster, point: NativePoint): Promis
   return { ends: new Map([...live].map(([logId, { end }]) => [logId, end])), problems, warnings };
 }
 
-type PointLog = NativePoint['logs'][number];
+type PointLog = LogOfCut;
 
-function findShortfalls({ writtenBy }: NativePoint, log: PointLog, { spans }: LiveLog): string[] {
+function findShortfalls({ writtenBy }: NativeCut, log: PointLog, { spans }: LiveLog): string[] {
   const { logId, from, end, segments } = log;
   const lacking = spans.flatMap((span) => without({ ...span, to: smallest(span.to, end) }, segments));
   const isEmptied =

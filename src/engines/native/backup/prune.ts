@@ -1,25 +1,21 @@
 import type { Chain } from '../../../core/chain.ts';
 import { omitUndefined, smallest } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
-import type { LogId, Position } from '../../../core/ids.ts';
+import { compareMoments } from '../../../core/generation.ts';
+import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { findBequeathed } from '../../../repository/native/inheritance/heirs.ts';
 import type { PeriodPrune } from '../../../repository/native/moments/prune.ts';
-import { findNeededByAllMoments } from '../../../repository/native/moments/retention.ts';
+import { countByCluster, findClaimed } from '../../../repository/native/resolve/claims.ts';
+import type { FindProof } from '../../../repository/native/resolve/retained.ts';
+import { openProofs, readRetained } from '../../../repository/native/resolve/retained.ts';
 import type { SnapshotRef } from '../../../repository/native/snapshots/format.ts';
 import { filterUnlocked } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { findRetentionClock } from '../../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { BackupsPruneResult } from '../../common/backupReports.ts';
-import { neededByPoints } from './points.ts';
-import {
-  confirmSuperseded,
-  findPrunableData,
-  listSupersededKeys,
-  NEVER,
-  type Superseded,
-} from './pruneData.ts';
+import { confirmSuperseded, findPrunableData, listSupersededKeys, type Superseded } from './pruneData.ts';
 import { type ChainBackups, formatId, mapLogs } from './snapshots.ts';
 
 /** The concurrency limit. It applies both to the logs that are pruned and to the data objects of each log. */
@@ -43,6 +39,8 @@ interface PrunePlan {
   /** The keys of the restore points whose entries the plan keeps. */
   readonly knownPoints: readonly string[];
   readonly storedBefore: number;
+  /** The objects that stay only for another cluster, with the id of that cluster. */
+  readonly neededBy?: ReadonlyMap<string, ClusterId>;
   readonly logs: readonly {
     readonly logId: LogId;
     readonly kept: number;
@@ -50,8 +48,6 @@ interface PrunePlan {
     readonly newest: SnapshotRef | undefined;
     readonly skipped?: string;
     readonly dataSkipped?: string;
-    /** No retained backup needs an entry below this position. */
-    readonly neededFrom?: Position;
     /** The keys of backed-up entries that no retained chain needs. */
     readonly data?: readonly string[];
     /** The objects in `data` that were merged. */
@@ -78,30 +74,28 @@ export async function planPruneBackups(
     });
   const { storedBefore = 0 } = retention;
   const knownPoints = await listPointKeys(archive);
-  const points = archive && (await neededByPoints(archive));
-  const momentsFrom = archive && (await findNeededByAllMoments(archive, retention.moments));
-  const isBequeathed = archive ? await findBequeathed(archive) : () => false;
+  const cuts = archive && (await readRetained(archive, retention.moments));
+  const damage = archive && (await KnownDamage.read(archive.repository, archive.clusterId));
+  const findProof = openProofs(deps.snapshots);
   const logs = await mapLogs(deps, undefined, async ({ snapshots, metaStore }, logId) => {
-    const { chains, ...log } = await planLog(snapshots, logId, retention);
-    if (archive === undefined || log.skipped !== undefined) return log;
+    const { chains, ...log } = await planLog(snapshots, logId, retention, findProof);
+    if (archive === undefined || cuts === undefined || damage === undefined || log.skipped !== undefined)
+      return log;
     const skipData = (dataSkipped: string) => ({ ...log, dataSkipped });
-    if (points === undefined)
+    if (cuts.points === undefined)
       return skipData('A restore point is damaged, so it is not known which entries it needs.');
     const register = await metaStore.get(logId);
     if (register === undefined)
       return skipData('The MetaStore has no chain, so it is not known which entries the log needs.');
     const retained = [register, ...chains];
-    const ofPoints = points.get(logId);
-    const from = retained
-      .map(({ trimPoint }) => trimPoint)
-      .reduce(smallest, smallest(momentsFrom?.(logId) ?? NEVER, ofPoints?.from ?? NEVER));
+    const from = retained.map(({ trimPoint }) => trimPoint).reduce(smallest, cuts.findStart(logId));
     const found = await findPrunableData(archive, {
       logId,
       from,
       chains: retained,
-      points: ofPoints,
+      points: cuts.points.get(logId),
       storedBefore,
-      isBequeathed,
+      damage,
     });
     const { repository } = archive;
     // The last of the merged objects is the newest, so asking for its lock spares the requests for the others.
@@ -118,12 +112,26 @@ export async function planPruneBackups(
     return {
       ...log,
       ...(found.keepsDuplicates && { dataSkipped: KEEPS_DUPLICATES }),
-      neededFrom: from,
       superseded,
       data: await filterUnlocked(repository, data.sort(), (key) => key),
     };
   });
-  return { repository: deps.snapshots.repository.url, knownPoints, storedBefore, logs };
+  return await spareClaimed(
+    { repository: deps.snapshots.repository.url, knownPoints, storedBefore, logs },
+    archive,
+  );
+}
+
+/** Keeps the entries that other clusters need. Merged objects may go, because those clusters can read the larger one. */
+async function spareClaimed(plan: PrunePlan, archive: LogArchive | undefined): Promise<PrunePlan> {
+  if (archive === undefined) return plan;
+  const merged = new Set(
+    plan.logs.flatMap(({ superseded = [] }) => superseded.flatMap((one) => listSupersededKeys(archive, one))),
+  );
+  const keys = plan.logs.flatMap(({ data = [] }) => data.filter((key) => !merged.has(key)));
+  const claimed = await findClaimed(archive.repository, { keys });
+  const neededBy = new Map([...(plan.neededBy ?? []), ...claimed]);
+  return { ...filterData(plan, (key) => !claimed.has(key)), neededBy };
 }
 
 async function listPointKeys(archive: LogArchive | undefined): Promise<string[]> {
@@ -137,22 +145,28 @@ async function planLog(
   snapshots: ChainBackups['snapshots'],
   logId: LogId,
   retention: Retention,
+  findProof: FindProof,
 ): Promise<LogPlan> {
   const entries: HistoryEntry[] = [];
   let { skipped } = retention;
+  let last: Chain | undefined;
   for await (const found of snapshots.documents(logId)) {
     if ('problem' in found) {
       skipped ??= `${formatId(found.ref)} is damaged.`;
       continue;
     }
     const { kind, takenAt } = found.document;
-    const chain = found.document.kind === 'snapshot' ? belowTrimPoint(found.document.chain) : undefined;
+    const whole = found.document.kind === 'snapshot' ? found.document.chain : undefined;
+    const chain = whole && belowTrimPoint(whole);
+    last = whole ?? last;
     if (kind === 'snapshot' || kind === 'gap')
       entries.push({ ref: found.ref, kind, takenAt, ...(chain && { chain }) });
   }
   if (skipped !== undefined)
     return { logId, kept: entries.length, chains: [], delete: [], newest: undefined, skipped };
-  const expired = planPrune(entries, retention);
+  const old = planPrune(entries, retention);
+  const proof = old.length === 0 || last === undefined ? undefined : await findProof(last);
+  const expired = old.filter(({ ref }) => proof === undefined || compareMoments(ref, proof) < 0);
   // The lock of a snapshot is extended while it is the newest. Deleting the ones after it would leave a hole.
   const unlocked = await filterUnlocked(snapshots.repository, expired, ({ ref }) => snapshots.keyOf(ref));
   const superfluous = unlocked.filter((entry, index) => entry === expired[index]);
@@ -192,8 +206,7 @@ export async function applyPrune(
   });
   const spared = await spareNewPoints(deps, await spareUnconfirmed(plan, archive), archive);
   // A restore may have inherited objects since the plan was made.
-  const isBequeathed = archive && (await findBequeathed(archive));
-  const final = filterData(spared, (key) => !isBequeathed?.(key));
+  const final = await spareClaimed(spared, archive);
   await TaskPool.each(final.logs, AT_A_TIME, async ({ data = [], newest }) => {
     if (newest !== undefined) await TaskPool.each(data, AT_A_TIME, async (key) => await archive?.remove(key));
   });
@@ -252,6 +265,7 @@ export function describePrune(
   return {
     applied,
     repository: plan.repository,
+    ...(plan.neededBy?.size && { neededBy: countByCluster(plan.neededBy) }),
     logs: plan.logs.map(({ logId, kept, delete: refs, skipped, dataSkipped, data }) => ({
       logId,
       kept,

@@ -4,6 +4,7 @@ import { grouped } from '../../../core/compare.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
 import { findSuperseded } from '../../../core/merging.ts';
 import { HOUR_MS } from '../../../core/quantities.ts';
+import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { DataPage } from '../../../repository/native/catalogue/format.ts';
 import { listData } from '../../../repository/native/catalogue/listData.ts';
 import {
@@ -11,6 +12,7 @@ import {
   dataOfKey,
   dataPrefix,
   isPage,
+  isTwin,
   logletOfKey,
   type NamedData,
   objectKey,
@@ -18,15 +20,14 @@ import {
   SET_ASIDE,
 } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { findBequeathed, type IsInherited } from '../../../repository/native/inheritance/heirs.ts';
 import { toPrefix } from '../../../repository/native/inheritance/record.ts';
 import type { LogletRef } from '../../../repository/native/location.ts';
+import type { PointNeeds } from '../../../repository/native/resolve/retained.ts';
+import { NEVER, neededByPoints } from '../../../repository/native/resolve/retained.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
-import { neededByPoints, type PointNeeds } from './points.ts';
 
 /** A backup that listed the objects before a merge has written its manifests and its point within this time. */
 export const GRACE_MS: number = HOUR_MS;
-export const NEVER: Position = 1n << 63n;
 const REQUESTS_AT_A_TIME = 8;
 
 /** The parts of one log that the retained chains, points and moments need. */
@@ -38,7 +39,7 @@ export interface DataNeeds {
   readonly points: PointNeeds | undefined;
   /** An object that was stored at or after this time may belong to a running backup. */
   readonly storedBefore: number;
-  readonly isBequeathed: IsInherited;
+  readonly damage: Pick<KnownDamage, 'has'>;
 }
 
 /** Objects that no manifest lists, and whose positions a larger object has too. */
@@ -96,7 +97,12 @@ async function examineLoglet(
   const toKey = (object: DataObject): string => objectKey(archive.clusterId, logId, logletId, object);
   const objects = objectsIn(names);
   const pageStarts = new Set(loglet.skipped.map(({ from }) => from));
-  const untrimmed = objects.filter(({ from, to }) => to > needs.from && !pageStarts.has(from));
+  // A damaged object that has a twin stays until it is trimmed, and makes no other object superfluous.
+  const isReplaced = (named: NamedData): boolean =>
+    needs.damage.has(named.key) && names.some((other) => isTwin(named, other));
+  const untrimmed = objectsIn(names.filter((named) => !isReplaced(named))).filter(
+    ({ from, to }) => to > needs.from && !pageStarts.has(from),
+  );
   const hasOverlap = untrimmed.some(({ from }, index) => from < (untrimmed[index - 1]?.to ?? 0n));
   const manifests = await examineManifests(archive, loglet, needs, hasOverlap ? untrimmed : []);
   const enclosed = findSuperseded(loglet.hasSetAside ? [] : untrimmed);
@@ -107,8 +113,7 @@ async function examineLoglet(
   const isDuplicate = (object: DataObject): boolean =>
     whole !== undefined && object.from >= whole.from && object.to <= whole.end && !merged.has(object);
   const own = await listOwnKeys(archive, loglet);
-  const mayDelete = (object: DataObject): boolean =>
-    own?.has(toKey(object)) !== false && !needs.isBequeathed(toKey(object));
+  const mayDelete = (object: DataObject): boolean => own?.has(toKey(object)) !== false;
   const keptFrom = await findKeptStart(archive, loglet, needs.from);
   const trimmed = objects.filter((object) => object.to <= keptFrom && mayDelete(object));
   const unlisted = manifests.unlisted.filter(mayDelete);
@@ -254,9 +259,9 @@ export async function deleteSuperseded(
 ): Promise<void> {
   const points = await neededByPoints(archive);
   if (points === undefined) return;
-  const isBequeathed = await findBequeathed(archive);
+  const damage = await KnownDamage.read(archive.repository, archive.clusterId);
   for (const logId of logIds) {
-    const needs = { logId, from: 0n, chains: [], points: points.get(logId), storedBefore, isBequeathed };
+    const needs = { logId, from: 0n, chains: [], points: points.get(logId), storedBefore, damage };
     const { expired, superseded } = await findPrunableData(archive, needs);
     await TaskPool.each(expired, REQUESTS_AT_A_TIME, async (key) => {
       signal.throwIfAborted();

@@ -4,13 +4,16 @@ import { hideObjects } from '../../../repository/checks/knownDamage.ts';
 import { cataloguePrefix } from '../../../repository/native/catalogue/format.ts';
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { allDataPrefix } from '../../../repository/native/data/format.ts';
-import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { findInherited, listHeirs } from '../../../repository/native/inheritance/heirs.ts';
+import { toLocation } from '../../../repository/native/inheritance/record.ts';
+import type { ArchiveLocation } from '../../../repository/native/location.ts';
 import { allBatchesPrefix } from '../../../repository/native/moments/format.ts';
 import { incompletePrefix } from '../../../repository/native/moments/incomplete.ts';
-import { findArchivedMoment, newestFirst, openMoment } from '../../../repository/native/moments/moments.ts';
+import { findArchivedMoment, newestFirst } from '../../../repository/native/moments/moments.ts';
 import { listPeriods, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
-import { listOrigins, type Origin, writeOrigin } from '../../../repository/native/origins.ts';
+import { listOrigins, writeOrigin } from '../../../repository/native/origins.ts';
+import { countByCluster, findClaimed } from '../../../repository/native/resolve/claims.ts';
+import type { NativeCut } from '../../../repository/native/resolve/needs.ts';
+import { toNativeCut } from '../../../repository/native/resolve/open.ts';
 import { filterUnlocked } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';
@@ -18,8 +21,7 @@ import { toArray } from '../../../system/concurrency.ts';
 import type { BackedUpCluster } from '../cluster.ts';
 import { ClusterHistories } from '../load/clusterHistories.ts';
 import { findNewestCut } from '../load/cuts.ts';
-import { mapLimit, verifyLog, verifyPoint } from '../observe/observePoint.ts';
-import { planPruneBackups } from './prune.ts';
+import { verifyCut } from '../observe/verifyPoint.ts';
 
 /** What a prune deletes of a cluster from which the current one descends. */
 export interface SourcePrune {
@@ -28,6 +30,7 @@ export interface SourcePrune {
   readonly deleted: string[];
   /** The number of objects that stay, because the backups of a later cluster include them. */
   readonly inherited?: number;
+  readonly neededBy?: { clusterId: ClusterId; objects: number }[];
   /** The reason why nothing is deleted. */
   readonly keptBecause?: string;
 }
@@ -39,7 +42,7 @@ export interface SourceRetention {
   readonly archivedFrom?: number;
 }
 
-type Pruning = Pick<BackedUpCluster, 'archive' | 'reporter' | 'name'>;
+type Pruning = Pick<BackedUpCluster, 'archive' | 'clock' | 'name'>;
 
 /** Returns `undefined` for a cluster that was not restored, which saves a listing of the whole repository. */
 async function readHistories({
@@ -58,8 +61,7 @@ export async function planSourcesPrune(
   cluster: BackedUpCluster,
   retention: SourceRetention | undefined,
 ): Promise<SourcePrune[]> {
-  const { archive, reporter } = cluster;
-  const { repository, clusterId } = archive;
+  const { repository, clusterId } = cluster.archive;
   const histories = await readHistories(cluster);
   if (histories === undefined) return [];
   const { lineage } = histories;
@@ -79,81 +81,49 @@ export async function planSourcesPrune(
     else expired.push(await planSource(histories, clusterId, id, retention));
   }
   if (expired.every(({ deleted }) => deleted.length === 0)) return expired;
-  const heirs = await listHeirs(repository, replaced);
-  const plans = await spareInherited(cluster, heirs, expired);
-  // If only inherited objects are left, an earlier prune has made the following check.
-  const wasInherited = await findInherited(
-    repository,
-    heirs.filter((heir) => heir.clusterId === clusterId),
-  );
-  if (plans.every(({ deleted }) => deleted.every(wasInherited))) return plans;
+  const plans = await spareClaimed(cluster, expired);
+  // If only objects are left that were inherited, an earlier prune has made the following check.
+  if (plans.every(({ deleted }) => deleted.every((key) => toLocation(key) !== undefined))) return plans;
   // A cut that was recorded during an unfinished restore lacks logs that only the source's backups hold.
   const restored = lineage.findRestore(clusterId)?.logs.map(({ logId }) => logId) ?? [];
-  // A damaged inherited object may be readable only through objects that this prune deletes.
-  const pruned = archive.withRepository(
-    hideObjects(repository, new Set(plans.flatMap(({ deleted }) => deleted))),
-  );
-  if (
-    (await hasIntactPoint({ archive: pruned, reporter }, restored)) ||
-    (await hasIntactMoment(pruned, restored))
-  )
-    return plans;
+  const pruned = hideObjects(repository, new Set(plans.flatMap(({ deleted }) => deleted)));
+  if (await hasIntactCut({ repository: pruned, clusterId }, restored)) return plans;
   return plans.map((plan) =>
     keep(plan.clusterId, 'This cluster has no intact restore point or moment with all restored logs yet.'),
   );
 }
 
 /**
- * Keeps the objects that are part of a later cluster's backups. The current cluster needs them until none of its
- * backups predates their trim. Backups that this very prune deletes still count, because it deletes them last.
+ * Keeps the objects that the backups of other clusters need. The current cluster needs its inherited ones until none
+ * of its backups predates their trim. Backups that this very prune deletes still count, because it deletes them last.
  */
-async function spareInherited(
-  cluster: BackedUpCluster,
-  heirs: readonly Origin[],
+async function spareClaimed(
+  { archive, clock }: Pick<BackedUpCluster, 'archive' | 'clock'>,
   plans: readonly SourcePrune[],
 ): Promise<SourcePrune[]> {
-  const { archive, clusterId, clock } = cluster;
-  const { repository } = archive;
-  const { logs } = await planPruneBackups(
-    cluster,
-    { keep: Number.MAX_SAFE_INTEGER },
-    archive.withRepository(withCatalogue(repository, clock)),
-  );
-  const neededFrom = new Map(logs.map((log) => [log.logId, log.neededFrom]));
-  const spared = new Map<ClusterId, SourcePrune>();
-  // A cluster's backups may stay because they are locked, so its own fate is decided before that of its source.
-  const depth = (id: ClusterId): number => countAncestors(heirs, id);
-  for (const plan of plans.toSorted((a, b) => depth(b.clusterId) - depth(a.clusterId))) {
-    const remaining = heirs.filter(
-      (heir) => !spared.has(heir.clusterId) || spared.get(heir.clusterId)?.keptBecause !== undefined,
-    );
-    const isInherited = await findInherited(
-      repository,
-      remaining,
-      (heir, logId) => (heir === clusterId && neededFrom.get(logId)) || 0n,
-    );
-    const deleted = plan.deleted.filter((key) => !isInherited(key));
-    const isLocked = (await filterUnlocked(repository, deleted, (key) => key)).length < deleted.length;
-    const inherited = plan.deleted.length - deleted.length;
-    spared.set(
-      plan.clusterId,
-      isLocked
-        ? keep(plan.clusterId, 'Some of its objects are still locked.')
-        : { ...plan, deleted, ...(inherited > 0 && { inherited }) },
+  const repository = withCatalogue(archive.repository, clock);
+  const expiring = plans.filter(({ keptBecause }) => keptBecause === undefined);
+  const claimed = await findClaimed(repository, {
+    keys: expiring.flatMap(({ deleted }) => deleted),
+    expiring: new Set(expiring.map(({ clusterId }) => clusterId)),
+  });
+  const spared: SourcePrune[] = [];
+  for (const plan of plans) {
+    const deleted = plan.deleted.filter((key) => !claimed.has(key));
+    if ((await filterUnlocked(repository, deleted, (key) => key)).length < deleted.length) {
+      // A cluster that stays has claims of its own.
+      const locked = keep(plan.clusterId, 'Some of its objects are still locked.');
+      return await spareClaimed(
+        { archive, clock },
+        plans.map((one) => (one === plan ? locked : one)),
+      );
+    }
+    const own = new Map([...claimed].filter(([key]) => toLocation(key)?.clusterId === plan.clusterId));
+    spared.push(
+      own.size === 0 ? plan : { ...plan, deleted, inherited: own.size, neededBy: countByCluster(own) },
     );
   }
-  return plans.map((plan) => spared.get(plan.clusterId) ?? plan);
-}
-
-function countAncestors(heirs: readonly Origin[], clusterId: ClusterId): number {
-  const origin = heirs.find((heir) => heir.clusterId === clusterId);
-  return origin === undefined
-    ? 0
-    : 1 +
-        countAncestors(
-          heirs.filter((heir) => heir !== origin),
-          origin.source,
-        );
+  return spared;
 }
 
 function describeContinued(clusterId: ClusterId): string {
@@ -163,28 +133,19 @@ function describeContinued(clusterId: ClusterId): string {
   );
 }
 
-/** Reads every entry of the newest restore point. */
-async function hasIntactPoint(
-  { archive, reporter }: Pick<BackedUpCluster, 'archive' | 'reporter'>,
-  logIds: readonly LogId[],
-): Promise<boolean> {
-  const points = new RestorePoints(archive.repository);
-  const newest = (await points.list(archive.clusterId)).at(-1);
-  const item = newest && (await points.read(newest));
-  if (item === undefined || 'problem' in item || item.point.engine !== 'native') return false;
-  const held = new Set(item.point.logs.map(({ logId }) => logId));
-  if (!logIds.every((logId) => held.has(logId))) return false;
-  return (await verifyPoint(points, item.ref, reporter)).problems.length === 0;
-}
+/** Reads every entry of the newest restore point, or else of the newest moment. */
+async function hasIntactCut(location: ArchiveLocation, logIds: readonly LogId[]): Promise<boolean> {
+  const { repository, clusterId } = location;
+  const isIntact = async (cut: NativeCut): Promise<boolean> =>
+    logIds.every((logId) => cut.logs.some((log) => log.logId === logId)) &&
+    (await verifyCut(repository, cut)).problems.length === 0;
 
-/** Reads every entry of the newest archived moment. */
-async function hasIntactMoment(archive: LogArchive, logIds: readonly LogId[]): Promise<boolean> {
-  const { moment } = await findArchivedMoment(archive);
-  if (moment === undefined || !logIds.every((logId) => moment.logs.has(logId))) return false;
-  const { point, repository } = await openMoment(archive, moment);
-  const view = archive.withRepository(repository);
-  const logs = await mapLimit(point.logs, (log) => verifyLog(view, log, new Map()));
-  return logs.every(({ problems }) => problems.length === 0);
+  const points = new RestorePoints(repository);
+  const newest = (await points.list(clusterId)).at(-1);
+  const item = newest && (await points.read(newest));
+  if (item && 'point' in item && item.point.engine === 'native' && (await isIntact(item.point))) return true;
+  const { moment } = await findArchivedMoment(location);
+  return moment !== undefined && (await isIntact(toNativeCut(clusterId, moment)));
 }
 
 async function planSource(
@@ -250,5 +211,7 @@ export async function applySourcesPrune(cluster: Pruning, plans: readonly Source
     // An account that only prunes may lack the permission to write.
     await ignorePortError(() => writeOrigin(repository, { ...origin, intent }), 'denied');
   }
-  for (const { deleted } of plans.toReversed()) for (const key of deleted) await repository.delete(key);
+  // A restore may have inherited objects since the plan was made.
+  const final = await spareClaimed(cluster, plans);
+  for (const { deleted } of final.toReversed()) for (const key of deleted) await repository.delete(key);
 }

@@ -1,16 +1,21 @@
-import { coverageOf, type DataObject } from '../../../core/archive.ts';
+import { coverageOf, type DataObject, within } from '../../../core/archive.ts';
+import type { Entry } from '../../../core/chain.ts';
 import { type Chain, findSegment, type Segment } from '../../../core/chain.ts';
-import { ignorePortError } from '../../../core/errors.ts';
-import type { LogId } from '../../../core/ids.ts';
 import { HOUR_MS } from '../../../core/quantities.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
-import { type BrokenManifest, DataCheck } from '../../../repository/checks/dataCheck.ts';
 import { hideObjects, KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { renewCatalogue } from '../../../repository/native/catalogue/refresh.ts';
 import { findListedAt, withCatalogue } from '../../../repository/native/catalogue/store.ts';
-import { dataOfKey, dataPrefix } from '../../../repository/native/data/format.ts';
+import { encodeDataObject } from '../../../repository/native/data/dataObject.ts';
+import { logletOfKey, objectKey, objectOfKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { encodeAs } from '../../../repository/native/inheritance/author.ts';
+import type { LogletRef } from '../../../repository/native/location.ts';
+import type { DataIndex } from '../../../repository/native/resolve/dataIndex.ts';
+import type { Need } from '../../../repository/native/resolve/needs.ts';
+import { isRestoredLoglet } from '../../../repository/native/resolve/relatives.ts';
+import type { BrokenNeed } from '../../../repository/native/resolve/resolver.ts';
+import { checkNeeds, Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { readSpan } from '../client/readSpan.ts';
 import { type BackedUpCluster, type DataBackup, readRegisters } from '../cluster.ts';
@@ -24,20 +29,22 @@ export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataB
   const { archive } = cluster;
   const { clusterId } = archive;
   const damage = await KnownDamage.read(archive.repository, clusterId);
-  const { intact } = damage;
-  const check = new DataCheck(intact, clusterId);
-  await check.list();
-  const damaged = damage.problems.map(({ key }) => key);
-  const chains = check.keys.size + damaged.length === 0 ? [] : await readRegisters(cluster.metaStore);
-  const deps = { cluster, archive: archive.withRepository(intact) };
-  if (damaged.length > 0) {
-    await replaceDamaged(deps, chains, damaged);
-    await damage.save(clusterId, cluster.clock.now());
-    await check.list();
-  }
-  const broken = await check.findBroken(chains.flatMap((chain) => check.listWholeSegments(chain)));
-  const hidden = new Set((await replaceObjects(deps, chains, broken)).map(({ manifest }) => manifest));
-  return { cluster, archive: archive.withRepository(hideObjects(intact, hidden)) };
+  const deps = { cluster, archive: archive.withRepository(damage.intact) };
+  const resolver = new Resolver(deps.archive, { isOwnOnly: true });
+  const index = await resolver.outline();
+  const chains = index.keys.size + damage.problems.length === 0 ? [] : await readRegisters(cluster.metaStore);
+  const broken = await checkNeeds(
+    resolver,
+    chains.flatMap((chain) => index.listWholeSegments(chain)),
+  );
+  const hidden = await replaceObjects(deps, chains, { broken, damaged: listUnreplaced(damage, index) });
+  await damage.save(clusterId, cluster.clock.now());
+  return { cluster, archive: archive.withRepository(hideObjects(damage.intact, hidden)) };
+}
+
+/** Lists the damaged objects for which no repair has stored a twin yet. */
+export function listUnreplaced({ problems }: KnownDamage, index: DataIndex): string[] {
+  return problems.map(({ key }) => key).filter((key) => !index.hasTwin(key));
 }
 
 export type PointOccasion = 'requested' | 'scheduled';
@@ -60,94 +67,91 @@ export async function preparePointBackup(
 }
 
 /**
- * Uploads the very objects that the manifests name, so that existing restore points work again. Returns the
- * manifests that stay broken, because they are unusable themselves or because no server holds their entries.
+ * Uploads the damaged objects again, and those that the broken needs have lost. Returns the keys of the manifests that
+ * still name an unusable object, or are unusable themselves.
  */
 export async function replaceObjects(
   deps: DataBackup,
   chains: readonly Chain[],
-  broken: readonly BrokenManifest[],
-): Promise<BrokenManifest[]> {
-  const left: BrokenManifest[] = [];
-  const outcomes = new Map<string, boolean>();
-  for (const one of broken) {
-    const segment = findBrokenSegment(chains, one);
-    let isWhole = one.missing !== undefined;
-    for (const object of one.missing ?? []) {
-      const isReplaced =
-        outcomes.get(object.sha256) ??
-        (segment !== undefined && (await replaceObject(deps, one.logId, segment, object)));
-      outcomes.set(object.sha256, isReplaced);
-      isWhole &&= isReplaced;
-    }
-    if (!isWhole) left.push(one);
-  }
-  return left;
-}
+  { broken, damaged }: { readonly broken: readonly BrokenNeed[]; readonly damaged: readonly string[] },
+): Promise<Set<string>> {
+  const { archive } = deps;
+  const resolver = new Resolver(archive);
+  // The key under which the entries of each object are stored now.
+  const outcomes = new Map<string, string | undefined>();
+  const toKey = ({ logId, logletId }: Need, object: DataObject): string =>
+    objectKey(archive.clusterId, logId, logletId, object);
+  const replace = async (need: Need, object: DataObject): Promise<void> => {
+    const key = toKey(need, object);
+    if (!outcomes.has(key)) outcomes.set(key, await replaceObject(deps, resolver, { chains, need, object }));
+  };
 
-/** Uploads damaged objects again, including those of the last segment, which no complete manifest names. */
-export async function replaceDamaged(
-  deps: DataBackup,
-  chains: readonly Chain[],
-  keys: readonly string[],
-): Promise<void> {
-  for (const key of keys) {
-    const named = dataOfKey(key);
-    if (named?.kind !== 'object') continue;
-    const chain = chains.find(({ logId }) => key.startsWith(dataPrefix(deps.archive.clusterId, logId)));
-    if (chain === undefined) continue;
-    const { logId } = chain;
-    const { logletId, object } = named;
-    const segment = findSegment(chain, logletId);
-    if (segment !== undefined && (await replaceObject(deps, logId, segment, object))) continue;
-    // The objects that were merged into this one may still exist.
-    const recover = () => deps.archive.recoverObject(logId, logletId, object);
-    const entries = await ignorePortError(recover, 'corrupt', 'notFound');
-    if (entries !== undefined) await deps.archive.putObject(logId, logletId, entries);
+  for (const { need, lost, holes } of broken)
+    for (const object of lost.filter((one) => within(one, holes).length > 0)) await replace(need, object);
+  for (const key of damaged) {
+    const [loglet, object] = [logletOfKey(key), objectOfKey(key)];
+    if (loglet && object) await replace({ ...loglet, from: object.from, to: object.to }, object);
   }
+  const isMended = ({ need, lost, manifestProblem }: BrokenNeed): boolean =>
+    manifestProblem === undefined &&
+    lost.map((object) => toKey(need, object)).every((key) => outcomes.get(key) === key);
+  return new Set(broken.filter((one) => !isMended(one)).flatMap(({ need }) => need.manifest?.key ?? []));
 }
 
 /** Writes lost manifests again. A manifest gets its old key if the same objects still cover its entries. */
 export async function replaceManifests(
   archive: LogArchive,
   chains: readonly Chain[],
-  broken: readonly BrokenManifest[],
+  needs: readonly Need[],
 ): Promise<void> {
-  for (const one of broken) {
-    const segment = findBrokenSegment(chains, one);
-    if (segment === undefined || one.missing !== undefined) continue;
-    const span = { from: one.from, to: one.to };
-    const { used, gaps } = coverageOf(await archive.objects(one.logId, one.logletId), span);
-    if (gaps.length === 0) await archive.putPart(one.logId, segment, { span, objects: used });
+  for (const need of needs) {
+    const segment = findSegmentOf(chains, need);
+    if (segment === undefined) continue;
+    const span = { from: need.from, to: need.to };
+    const { used, gaps } = coverageOf(await archive.objects(need.logId, need.logletId), span);
+    if (gaps.length === 0) await archive.putPart(need.logId, segment, { span, objects: used });
   }
 }
 
-function findBrokenSegment(
-  chains: readonly Chain[],
-  { logId, logletId }: BrokenManifest,
-): Segment | undefined {
+function findSegmentOf(chains: readonly Chain[], { logId, logletId }: LogletRef): Segment | undefined {
   const chain = chains.find((one) => one.logId === logId);
   return chain && findSegment(chain, logletId);
 }
 
+/**
+ * Uploads the very object again, so that existing restore points work as before. Returns the key under which a
+ * restore's reader has then read its entries, or `undefined` if they are not available.
+ */
 async function replaceObject(
   { cluster, archive }: DataBackup,
-  logId: LogId,
-  segment: Segment,
-  object: DataObject,
-): Promise<boolean> {
-  // Only the servers are asked, even for a restored segment, because its archive lacks this very object.
-  const loglet = storesOf(segment, cluster.logServers);
-  const { from, to } = object;
-  const entries = (await toArray(readSpan(loglet, object, cluster.clock))).flat();
-  if (BigInt(entries.length) < to - from) return false;
+  resolver: Resolver,
+  {
+    chains,
+    need,
+    object,
+  }: { readonly chains: readonly Chain[]; readonly need: Need; readonly object: DataObject },
+): Promise<string | undefined> {
   const { clusterId } = archive;
-  const { logletId } = segment;
-  const bytes = await encodeAs(archive, { logId, logletId }, object, entries);
-  if (bytes === undefined) return false;
-  await archive.putEncoded({ clusterId, logId, logletId, from, to, bytes });
+  const { logId, logletId } = need;
+  const { from, to } = object;
+  const encode = async (entries: readonly Entry[] | undefined): Promise<Buffer | undefined> => {
+    if (entries === undefined || BigInt(entries.length) < to - from) return undefined;
+    const same = await encodeAs(archive, need, object, entries);
+    if (same !== undefined || !(await isRestoredLoglet(archive, need))) return same;
+    // The head of an inherited object cannot be reproduced once the record that names its author is lost.
+    return encodeDataObject({ clusterId, logId, logletId, from }, entries);
+  };
+
+  // Only the servers are asked, even for a restored segment, because its archive lacks this very object.
+  const segment = findSegmentOf(chains, need);
+  const served =
+    segment && (await toArray(readSpan(storesOf(segment, cluster.logServers), object, cluster.clock))).flat();
+  const bytes = (await encode(served)) ?? (await encode(await resolver.recover(need, object)));
+  if (bytes === undefined) return undefined;
+  const stored = await archive.putEncoded({ clusterId, logId, logletId, from, to, bytes });
+  if (!(await archive.isIntact(logId, logletId, stored))) return undefined;
   cluster.reporter.note(
     `Positions ${from} to ${to} of log ${logId} were damaged or missing in the repository, and were uploaded again.`,
   );
-  return true;
+  return objectKey(clusterId, logId, logletId, stored);
 }

@@ -1,20 +1,22 @@
-import { coverageOf } from '../../../core/archive.ts';
 import { type Chain, type RegisterState, registerState, rewrittenSegments } from '../../../core/chain.ts';
-import { largest } from '../../../core/compare.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import { type Generation, sameGeneration } from '../../../core/generation.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
-import type { DataManifest } from '../../../repository/native/data/format.ts';
+import { MAX_POSITION } from '../../../core/ids.ts';
+import type { NamedData } from '../../../repository/native/data/format.ts';
+import { isTwin, toManifestRef } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { hasFixedEntries } from '../../../repository/native/data/replacements.ts';
+import { listArchivedNeeds, narrowNeed } from '../../../repository/native/resolve/needs.ts';
+import { Resolver } from '../../../repository/native/resolve/resolver.ts';
+import type { PointNeeds } from '../../../repository/native/resolve/retained.ts';
+import { neededByPoints } from '../../../repository/native/resolve/retained.ts';
 import type {
   LogDocument,
   SnapshotDocument,
   SnapshotRef,
 } from '../../../repository/native/snapshots/format.ts';
-import { Semaphore } from '../../../system/concurrency.ts';
+import { Semaphore, toArray } from '../../../system/concurrency.ts';
 import type { BackupsVerifyResult, HistoryProblem, LogVerdict } from '../../common/backupReports.ts';
-import { neededByPoints, type PointNeeds } from './points.ts';
 import { type ChainBackups, formatId, mapLogs } from './snapshots.ts';
 
 /** Collects the problem of each data object that was read, or `undefined` if it is intact. */
@@ -30,11 +32,14 @@ export async function verifyBackups(
     readonly logs?: readonly LogId[];
     readonly archive?: LogArchive;
     readonly results?: ReadResults;
+    /** A restore has taken over from this cluster, so no reader uses its chains. */
+    readonly isSource?: boolean;
   } = {},
 ): Promise<BackupsVerifyResult> {
   const { archive } = options;
   const data = archive && {
     archive,
+    isSource: options.isSource === true,
     results: options.results ?? new Map(),
     points: await neededByPoints(archive),
     turns: new Semaphore(DATA_LOGS_AT_A_TIME),
@@ -61,6 +66,7 @@ async function verifyLog(
         readonly archive: LogArchive;
         readonly points: ReadonlyMap<LogId, PointNeeds> | undefined;
         readonly results: ReadResults;
+        readonly isSource: boolean;
         readonly turns: Semaphore;
       }
     | undefined,
@@ -79,7 +85,13 @@ async function verifyLog(
   const from = ofPoints < trimPoint ? ofPoints : trimPoint;
   const read =
     data &&
-    (await data.turns.take(() => verifyData(data.archive, logId, { chain, from, results: data.results })));
+    (await data.turns.take(() =>
+      verifyData(data.archive, logId, {
+        chain: data.isSource ? undefined : chain,
+        from,
+        results: data.results,
+      }),
+    ));
   const standing = isPortError(register) ? 'unknown' : REPORTED[registerState(register, newest?.chain)];
   // If the two histories differ, the backup's may be the wrong one. A MetaStore that was lost or rolled back
   // does not mean that anything is wrong with the backups.
@@ -200,8 +212,8 @@ export const REPORTED = {
 } as const satisfies Record<RegisterState, BackupsVerifyResult['logs'][number]['register']>;
 
 /**
- * Verifies every object and manifest of a log against its digest, then checks that everything named by a
- * manifest or by the register's chain exists. It writes nothing, and holds one object in memory at a time.
+ * Verifies every object and manifest of a log against its digest, and then resolves the entries of each manifest
+ * and of the chain's archived segments. It writes nothing, and holds one object in memory at a time.
  * `from` is the first position that is still needed; objects below it may have been pruned.
  */
 export async function verifyData(
@@ -214,50 +226,48 @@ export async function verifyData(
   }: { readonly chain?: Chain | undefined; readonly from?: Position; readonly results?: ReadResults } = {},
 ) {
   const data = { manifests: 0, objects: 0, bytes: 0 };
-  const problems: HistoryProblem[] = [];
-  const say = (id: string, message: string) => problems.push({ kind: 'data', id, message });
-  const there = new Set<string>();
-  const digests = new Set<string>();
-  const manifests: { readonly key: string; readonly manifest: DataManifest }[] = [];
-  for await (const named of archive.names(logId)) {
+  const problems = new Map<string, string>();
+  const resolver = new Resolver(archive);
+  const needs = (chain?.segments ?? []).flatMap((segment) => listArchivedNeeds(archive, logId, segment));
+  const names = await toArray(archive.names(logId));
+  const intact: NamedData[] = [];
+  for (const named of names) {
+    const { key, logletId } = named;
     try {
-      if (named.kind !== 'object') {
-        const { digest } = named.kind === 'segment' ? named.ref : named;
-        const manifest = await archive.manifest(named.key, digest);
+      const manifest = toManifestRef(named);
+      if (manifest !== undefined) {
+        const { spans } = await archive.manifest(key, manifest.digest);
+        for (const span of spans) needs.push({ logId, logletId, ...span, manifest });
         data.manifests += 1;
-        manifests.push({ key: named.key, manifest });
-        digests.add(manifest.digest);
-      } else {
-        await archive.verifyObject(logId, named.logletId, named.object);
+      } else if (named.kind === 'object') {
+        await archive.verifyObject(logId, logletId, named.object);
         data.objects += 1;
         data.bytes += named.object.sizeBytes;
       }
-      results?.set(named.key, undefined);
+      intact.push(named);
+      results?.set(key, undefined);
     } catch (error) {
       if (!isPortError(error, 'corrupt', 'notFound')) throw error;
-      if (error.failure === 'corrupt') results?.set(named.key, error.detail);
-      say(named.key, `It cannot be used: ${error.message}.`);
+      // A prune may have deleted it since it was listed. If it is still needed, that shows below.
+      if (error.failure === 'notFound') continue;
+      results?.set(key, error.detail);
+      problems.set(key, `It cannot be used: ${error.message}.`);
     }
-    if (named.kind === 'object') there.add(`${named.logletId} ${named.object.sha256}`);
   }
-  for (const { key, manifest } of manifests) {
-    const { logletId, objects, digest } = manifest;
-    const missing = objects.filter(({ sha256, to }) => to > needed && !there.has(`${logletId} ${sha256}`));
-    if (missing.length === 0) continue;
-    // A restore accepts other objects with the same positions, but the reader of an archived segment does not.
-    const isReadByChain = chain?.segments.some((segment) => segment.archive?.manifest === digest);
-    const isReplaceable = !isReadByChain && (await hasFixedEntries(archive, logId, logletId));
-    const replacements = isReplaceable ? await archive.objects(logId, logletId) : [];
-    for (const { from, to } of missing)
-      if (coverageOf(replacements, { from: largest(from, needed), to }).gaps.length > 0)
-        say(key, `The data object for positions ${from} to ${to} is missing.`);
-  }
-  for (const { archive: place, index } of chain?.segments ?? [])
-    if (place !== undefined && !digests.has(place.manifest))
-      say(
-        `${logId}`,
-        `Segment ${index} is read from the repository through manifest ${place.manifest}, ` +
-          'which is missing or damaged.',
-      );
-  return { data, problems };
+  for (const named of names.filter(({ key }) => problems.has(key)))
+    if (intact.some((other) => isTwin(named, other))) problems.delete(named.key);
+
+  const missing: HistoryProblem[] = [];
+  for (const need of needs.flatMap((one) => narrowNeed(one, [{ from: needed, to: MAX_POSITION }])))
+    for (const { from, to, problem } of (await resolver.resolve(need)).holes) {
+      const id = need.manifest?.key ?? logId;
+      const message =
+        problem?.key === id
+          ? `Positions ${from} to ${to} are read through this manifest, which is missing or damaged.`
+          : `The data object for positions ${from} to ${to} is missing.`;
+      if (!missing.some((one) => one.id === id && one.message === message))
+        missing.push({ kind: 'data', id, message });
+    }
+  const damaged = [...problems].map(([id, message]): HistoryProblem => ({ kind: 'data', id, message }));
+  return { data, problems: [...damaged, ...missing] };
 }

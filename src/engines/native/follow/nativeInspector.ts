@@ -1,21 +1,21 @@
 import type { Chain } from '../../../core/chain.ts';
 import { compareMoments } from '../../../core/generation.ts';
 import type { ClusterId } from '../../../core/ids.ts';
-import {
-  type BrokenManifest,
-  DataCheck,
-  listPromised,
-  type Promised,
-} from '../../../repository/checks/dataCheck.ts';
 import type { KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import { hideObjects } from '../../../repository/checks/knownDamage.ts';
 import { type ObjectProblem, toMissing } from '../../../repository/checks/problem.ts';
 import { rewriteSnapshot } from '../../../repository/checks/rewriteSnapshot.ts';
 import { decodeIdentity, loadConfig } from '../../../repository/identity.ts';
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
+import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { ArchiveLocation } from '../../../repository/native/location.ts';
 import { checkNewestPeriod } from '../../../repository/native/moments/check.ts';
 import { batchesPrefix } from '../../../repository/native/moments/format.ts';
 import { outlinePeriods } from '../../../repository/native/moments/periods.ts';
+import type { Need } from '../../../repository/native/resolve/needs.ts';
+import { listNeeds } from '../../../repository/native/resolve/needs.ts';
+import type { BrokenNeed } from '../../../repository/native/resolve/resolver.ts';
+import { checkNeeds, Resolver } from '../../../repository/native/resolve/resolver.ts';
 import {
   configPrefix,
   documentKey,
@@ -33,7 +33,7 @@ import { PointList } from '../../common/follow/checks/pointList.ts';
 import type { PointKeeper } from '../../common/follow/points.ts';
 import type { Archiver } from '../archive/archiver.ts';
 import { backupData } from '../backup/backupData.ts';
-import { replaceDamaged, replaceManifests, replaceObjects } from '../backup/repairData.ts';
+import { listUnreplaced, replaceManifests, replaceObjects } from '../backup/repairData.ts';
 import type { Cluster } from '../cluster.ts';
 import { ownRepository, toRequirement } from '../observe/ownRepository.ts';
 
@@ -52,16 +52,19 @@ interface NativeInspectorOptions {
   readonly archiver?: Pick<Archiver, 'repair' | 'writer'> | undefined;
 }
 
+/** Entries that only another cluster still holds can be restored, but the follower should upload them again. */
+const OWN_ONLY = { isOwnOnly: true };
+
 /**
  * Checks the newest snapshot of each log, the backed-up entries and the restore points of a native cluster.
  */
 export class NativeInspector implements Inspector {
-  readonly #points: PointList<Promised>;
+  readonly #points: PointList<Need>;
   readonly #deps: NativeInspectorOptions;
   readonly #location: ArchiveLocation;
-  readonly #data: DataCheck;
+  #resolver: Resolver;
   /** Restore points share most of their manifests, so they also share these values in memory. */
-  readonly #promised = new Map<string, Promised>();
+  readonly #needs = new Map<string, Need>();
   readonly #config: ConfigWatch;
 
   constructor(deps: NativeInspectorOptions) {
@@ -73,10 +76,10 @@ export class NativeInspector implements Inspector {
     });
     const { clusterId, clock } = deps.cluster;
     this.#location = { repository: withCatalogue(deps.damage.intact, clock), clusterId };
-    this.#data = new DataCheck(this.#location.repository, clusterId);
+    this.#resolver = new Resolver(new LogArchive(this.#location), OWN_ONLY);
     this.#points = new PointList(new RestorePoints(deps.damage.intact), (point) =>
       point.engine === 'native'
-        ? listPromised(point).map((one) => this.#promised.get(nameOf(one)) ?? one)
+        ? point.logs.flatMap(listNeeds).map((one) => this.#needs.get(nameOf(one)) ?? one)
         : [],
     );
   }
@@ -92,16 +95,18 @@ export class NativeInspector implements Inspector {
     const [identity, config] = [await this.#checkIdentity(), await this.#config.check()];
     const points = await this.#points.list(this.cluster(), this.#deps.keeper?.newest);
     const moments = await this.#checkMoments();
-    await this.#data.list();
-    const whole = chains.flatMap((chain) => this.#data.listWholeSegments(chain));
-    this.#promised.clear();
+    this.#resolver = await this.#resolver.renew();
+    const index = await this.#resolver.outline();
+    const whole = chains.flatMap((chain) => index.listWholeSegments(chain));
+    this.#needs.clear();
     for (const one of [...points.older.needs, ...whole, ...points.newest.needs])
-      this.#promised.set(nameOf(one), one);
-    const broken = await this.#data.findBroken([...this.#promised.values()]);
+      this.#needs.set(nameOf(one), one);
+    const broken = await checkNeeds(this.#resolver, [...this.#needs.values()]);
+    const damaged = listUnreplaced(this.#deps.damage, index);
     const ofNewest = new Set(points.newest.needs.map(nameOf));
     // Without restore points, the entries that `backup --data` has stored are the newest backup.
     if (points.keys.length === 0) for (const one of whole) ofNewest.add(nameOf(one));
-    const newest = broken.filter((one) => ofNewest.has(nameOf(one)));
+    const newest = broken.filter(({ need }) => ofNewest.has(nameOf(need)));
     return {
       newest: [
         ...identity,
@@ -112,11 +117,12 @@ export class NativeInspector implements Inspector {
         ...moments.problems,
       ],
       older: [...points.older.problems, ...listProblems(broken)],
-      keys: [...snapshots.keys, ...points.keys, ...moments.keys, ...this.#data.keys],
-      unlisted: [...moments.unlisted, ...this.#data.unlisted],
+      keys: [...snapshots.keys, ...points.keys, ...moments.keys, ...index.keys],
+      unlisted: [...moments.unlisted, ...index.unlisted],
+      isReplaced: (key) => index.hasTwin(key),
       repair: async () => {
         await this.#repairSnapshots(snapshots.broken);
-        await this.#repairEntries(chains, broken);
+        await this.#repairEntries(chains, broken, damaged);
         if (points.newest.problems.length > 0 || (await this.#isBroken(newest))) this.#deps.keeper?.request();
         if (moments.problems.length > 0)
           this.#deps.archiver?.repair(moments.problems.flatMap(({ logId }) => logId ?? []));
@@ -133,7 +139,7 @@ export class NativeInspector implements Inspector {
     const written = this.#deps.archiver.writer.progress;
     const { periods, skipped } = await outlinePeriods(location);
     const keys = periods.flatMap(({ isOpen, sources }) => (isOpen ? [] : sources));
-    const { problems } = await checkNewestPeriod(location, periods);
+    const { problems } = await checkNewestPeriod(location, periods, OWN_ONLY);
     if (
       written !== undefined &&
       !periods.some(({ id, batches }) => id === written.id && batches >= written.batches)
@@ -190,25 +196,30 @@ export class NativeInspector implements Inspector {
     for (const snapshot of broken) await rewriteSnapshot(writer, snapshot);
   }
 
-  async #repairEntries(chains: readonly Chain[], broken: readonly BrokenManifest[]): Promise<void> {
+  async #repairEntries(
+    chains: readonly Chain[],
+    broken: readonly BrokenNeed[],
+    damaged: readonly string[],
+  ): Promise<void> {
     const { cluster, damage } = this.#deps;
     const archive = cluster.archive?.withRepository(damage.intact);
     if (archive === undefined) return;
-    const left = await replaceObjects({ cluster, archive }, chains, broken);
-    await replaceDamaged(
-      { cluster, archive },
+    const left = await replaceObjects({ cluster, archive }, chains, { broken, damaged });
+    const unmended = broken.filter(({ need }) => left.has(need.manifest?.key ?? ''));
+    // A backup skips a segment that has a manifest.
+    const rest = archive.withRepository(hideObjects(damage.intact, left));
+    await backupData({ cluster, archive: rest }, [...new Set(unmended.map(({ need }) => need.logId))]);
+    await replaceManifests(
+      archive,
       chains,
-      damage.problems.map(({ key }) => key),
+      unmended.flatMap(({ need, manifestProblem }) => (manifestProblem ? need : [])),
     );
-    const withoutManifest = left.filter(({ missing }) => missing === undefined);
-    await backupData({ cluster, archive }, [...new Set(withoutManifest.map(({ logId }) => logId))]);
-    await replaceManifests(archive, chains, withoutManifest);
   }
 
-  async #isBroken(promised: readonly Promised[]): Promise<boolean> {
-    if (promised.length === 0) return false;
-    await this.#data.list();
-    return (await this.#data.findBroken(promised)).length > 0;
+  async #isBroken(broken: readonly BrokenNeed[]): Promise<boolean> {
+    if (broken.length === 0) return false;
+    const needs = broken.map(({ need }) => need);
+    return listProblems(await checkNeeds(await this.#resolver.renew(), needs)).length > 0;
   }
 
   /**
@@ -220,10 +231,12 @@ export class NativeInspector implements Inspector {
   }
 }
 
-function nameOf({ manifest, from, to }: Promised): string {
-  return `${manifest} ${from} ${to}`;
+function nameOf({ manifest, from, to }: Need): string {
+  return `${manifest?.key} ${from} ${to}`;
 }
 
-function listProblems(broken: readonly BrokenManifest[]): ObjectProblem[] {
-  return broken.flatMap(({ problems }) => problems);
+function listProblems(broken: readonly BrokenNeed[]): ObjectProblem[] {
+  return broken.flatMap(
+    ({ holes, manifestProblem }) => manifestProblem ?? holes.flatMap(({ problem }) => problem ?? []),
+  );
 }

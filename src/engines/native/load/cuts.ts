@@ -19,6 +19,7 @@ import {
   newestFirst,
 } from '../../../repository/native/moments/moments.ts';
 import { listPeriods, outlinePeriods, readPeriod } from '../../../repository/native/moments/periods.ts';
+import type { NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { asSnapshot, findDocument } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
@@ -215,7 +216,7 @@ export async function resolveRelativeTime({ clock, archive }: Cluster, text: str
 /** Returns the time that `wanted` names, if any, and the time of the next cut of the point's cluster. */
 export async function observeTiming(
   points: RestorePoints,
-  point: NativePoint,
+  point: NativeCut,
   wanted: string,
 ): Promise<{ readonly requestedAt?: number; readonly nextAt?: number }> {
   const requestedAt = parseTime(wanted);

@@ -1,45 +1,58 @@
 import { type ArchiveRef, coverageOfAll, union } from '../../../core/archive.ts';
 import type { Segment } from '../../../core/chain.ts';
-import { attempt, isPortError, PortError } from '../../../core/errors.ts';
-import { ranges } from '../../../core/text.ts';
-import { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { readSpan, type SpareEntries } from '../../../repository/native/data/spareEntries.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
+import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { writeInheritance } from '../../../repository/native/inheritance/record.ts';
-import type { Repository } from '../../../repository/repository.ts';
-import type { NativePoint } from '../../../repository/restorePoint.ts';
+import type { Piece } from '../../../repository/native/resolve/cover.ts';
+import type { LogOfCut, NativeCut, Need } from '../../../repository/native/resolve/needs.ts';
+import { listNeeds } from '../../../repository/native/resolve/needs.ts';
+import { toReadError } from '../../../repository/native/resolve/resolution.ts';
+import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { type Cluster, requireArchive } from '../cluster.ts';
-import { listPointObjects, type PointLog, type PointObject } from './pointObjects.ts';
 
 const LOGS_AT_A_TIME = 4;
 const UPLOADS = 4;
+
+/**
+ * Returns a test of whether a restored log can inherit the object of a piece unread. The source must have stored it
+ * for this very loglet, and it must hold no entry that the restored log must not have.
+ */
+export function testInheritable({ archive }: Resolver, log: LogOfCut): (need: Need, piece: Piece) => boolean {
+  const unpacked = new Set(archive.repository.scratchKeys?.());
+  return (need, { holder, object, key, isAssembled }) => {
+    // Entries below the start of the log do no harm, because they count as trimmed.
+    const fits = object.to <= need.to && (object.from >= need.from || need.from === log.from);
+    return fits && holder.clusterId === archive.clusterId && !isAssembled && !unpacked.has(key);
+  };
+}
 
 /**
  * Makes a point's entries the backup of the loglet into which they are restored. It uploads only the entries that
  * cannot be inherited, such as those of open batches. Idempotent. Throws `PortError`.
  */
 export async function inheritEntries(
-  source: LogArchive,
+  source: Resolver,
   own: LogArchive,
-  log: PointLog,
+  log: LogOfCut,
   { index, logletId, start }: Segment,
-  spares: SpareEntries | undefined,
 ): Promise<Omit<ArchiveRef, 'repositoryId'>> {
   const { logId, end } = log;
-  const { objects, gaps } = await listPointObjects(source, log);
-  if (gaps.length > 0)
-    throw new PortError('notFound', {
-      subject: `log ${logId}`,
-      message: `no manifest lists the positions ${ranges(gaps)}`,
-    });
+  const isInheritable = testInheritable(source, log);
+  const resolved = await TaskPool.each(listNeeds(log), UPLOADS, async (need) => {
+    const { pieces, holes } = await source.resolve(need);
+    if (holes.length > 0) throw toReadError(logId, holes);
+    return pieces.map((piece) => ({ need, piece, mayInherit: isInheritable(need, piece) }));
+  });
+  const all = resolved.flat();
+  const inheritable = all
+    .filter(({ mayInherit }) => mayInherit)
+    .map(({ need, piece }) => ({ logletId: need.logletId, object: piece.object }));
   const heir = { clusterId: own.clusterId, logId, logletId };
-  const mayInherit = ({ isInheritable, key }: PointObject): boolean =>
-    isInheritable && !spares?.bypassed.has(key);
-  const inheritable = objects.filter(mayInherit);
-  const inheritance = await writeInheritance(own.repository, heir, source.clusterId, inheritable);
-  const held = await TaskPool.each(objects, UPLOADS, async (one) => {
-    if (mayInherit(one) && inheritance?.findHolder(one.object) !== undefined) return one.object;
-    return await own.putObject(logId, logletId, await readSpan(source, { logId, ...one }, spares));
+  const inheritance = await writeInheritance(own.repository, heir, source.archive.clusterId, inheritable);
+  const held = await TaskPool.each(all, UPLOADS, async ({ need, piece, mayInherit }) => {
+    if (mayInherit && inheritance?.findHolder(piece.object) !== undefined) return piece.object;
+    return await own.putObject(logId, logletId, await source.read(need, piece));
   });
   const spans = union(log.segments);
   const { digest } = await own.putManifest(
@@ -50,24 +63,19 @@ export async function inheritEntries(
   return { manifest: digest, spans };
 }
 
-/** For logs whose entries are on the servers. A failure is only a warning, because a backup uploads what is missing. */
-export async function inheritAll({
-  cluster,
-  repository,
-  point,
-  spares,
-}: {
+export interface RestoredCut {
   readonly cluster: Cluster;
-  readonly repository: Repository;
-  readonly point: NativePoint;
-  readonly spares?: SpareEntries;
-}): Promise<void> {
-  const source = new LogArchive({ repository, clusterId: point.cluster.id });
+  readonly point: NativeCut;
+  readonly resolver: Resolver;
+}
+
+/** For logs whose entries are on the servers. A failure is only a warning, because a backup uploads what is missing. */
+export async function inheritAll({ cluster, point, resolver }: RestoredCut): Promise<void> {
   const failure = await attempt(() =>
     TaskPool.each(point.logs, LOGS_AT_A_TIME, async (log) => {
       const first = (await cluster.metaStore.get(log.logId))?.segments[0];
       if (first?.index === 0 && log.segments.length > 0)
-        await inheritEntries(source, requireArchive(cluster), log, first, spares);
+        await inheritEntries(resolver, requireArchive(cluster), log, first);
     }),
   );
   if (isPortError(failure))

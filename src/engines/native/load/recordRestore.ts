@@ -13,8 +13,8 @@ import { assertNotRestoring, readRestoreState, updateRestoreState } from '../../
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { recordNewStart } from '../../../repository/native/newStart.ts';
 import { listRecords, readOrigin, toOriginLog, writeOrigin } from '../../../repository/native/origins.ts';
+import type { NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { measureBackups } from '../../../repository/native/succession.ts';
-import type { NativePoint } from '../../../repository/restorePoint.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { Cluster } from '../cluster.ts';
 import { requireArchive } from '../cluster.ts';
@@ -36,7 +36,7 @@ export type PlannedRestore = Omit<RestoreState, 'startedAt' | 'stage'>;
 export interface Restoring {
   readonly cluster: Cluster;
   readonly planned: PlannedRestore;
-  readonly logs: NativePoint['logs'];
+  readonly logs: NativeCut['logs'];
 }
 
 /** `abandons` is the point of an unfinished restore that the operator has given up. */
@@ -131,7 +131,7 @@ function superseded(current: RestoreState | undefined): DrError {
 }
 
 /** A restore also works with read-only access, unless its logs require their chain snapshots. */
-async function recordOrigin(cluster: Cluster, state: RestoreState, logs: NativePoint['logs']): Promise<void> {
+async function recordOrigin(cluster: Cluster, state: RestoreState, logs: NativeCut['logs']): Promise<void> {
   const failure = await writeState(cluster, state, logs).catch(asFailure);
   if (failure === undefined) return;
   const isRefused = !isPortError(failure) || !failure.isTransient;
@@ -144,7 +144,7 @@ async function recordOrigin(cluster: Cluster, state: RestoreState, logs: NativeP
 async function writeState(
   cluster: Cluster,
   state: RestoreState,
-  logs: NativePoint['logs'],
+  logs: NativeCut['logs'],
 ): Promise<undefined> {
   const { repository } = requireArchive(cluster);
   const { clusterId, source, formerId, point, replaces, startedAt } = state;

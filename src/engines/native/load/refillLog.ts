@@ -1,7 +1,7 @@
-import { type ArchiveRef, coverageOf, type DataObject } from '../../../core/archive.ts';
+import type { ArchiveRef } from '../../../core/archive.ts';
 import { canonicalJson } from '../../../core/canonical.ts';
 import type { Chain, Entry } from '../../../core/chain.ts';
-import { largest, smallest, sumBy } from '../../../core/compare.ts';
+import { smallest, sumBy } from '../../../core/compare.ts';
 import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
 import { attempt, DrError, isPortError, type PortError } from '../../../core/errors.ts';
 import { compareGenerations, type Generation } from '../../../core/generation.ts';
@@ -22,27 +22,27 @@ import { type LiveServers, probeServers } from '../../../log/client/reconfigure/
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../log/loglets/kinds.ts';
 import { askStates, type Copy, stopIfFenced } from '../../../log/loglets/stores.ts';
-import { objectKey } from '../../../repository/native/data/format.ts';
-import { LogArchive, OBJECTS_AHEAD } from '../../../repository/native/data/logArchive.ts';
-import { readSpan, type SpareEntries } from '../../../repository/native/data/spareEntries.ts';
-import type { Repository } from '../../../repository/repository.ts';
-import type { NativePoint } from '../../../repository/restorePoint.ts';
+import { OBJECTS_AHEAD } from '../../../repository/native/data/logArchive.ts';
+import type { LogOfCut } from '../../../repository/native/resolve/needs.ts';
+import { listNeeds, narrowNeed } from '../../../repository/native/resolve/needs.ts';
+import { toReadError } from '../../../repository/native/resolve/resolution.ts';
+import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
 import { retry } from '../../../system/retry.ts';
 import { type Cluster, logContext, newLogIn, requireArchive } from '../cluster.ts';
 import { attachHistory } from './attachHistory.ts';
 import { CopyProgress, type SizedLog } from './copyProgress.ts';
+import type { RestoredCut } from './inherit.ts';
 import { inheritEntries } from './inherit.ts';
 
 interface Refill {
   readonly cluster: Cluster;
   /** The entries of the lost cluster. */
-  readonly archive: LogArchive;
-  readonly spares: SpareEntries | undefined;
+  readonly resolver: Resolver;
   /** The id of the point, and the name from which the id of the first loglet is derived. */
   readonly pointId: string;
   readonly owner: string;
-  readonly log: NativePoint['logs'][number];
+  readonly log: LogOfCut;
   /** The name that the log gets. */
   readonly logId: LogId;
   readonly progress: (entries: readonly Entry[]) => void;
@@ -69,11 +69,7 @@ const AT_A_TIME = 4;
  */
 export type RefillGoal = 'copy' | 'open' | 'attach';
 
-export interface RefillRequest {
-  readonly cluster: Cluster;
-  readonly repository: Repository;
-  readonly point: NativePoint;
-  readonly spares?: SpareEntries;
+export interface RefillRequest extends RestoredCut {
   readonly goal?: RefillGoal;
   /** The sizes of the logs, for an estimate of the remaining time. */
   readonly sizes?: readonly SizedLog[];
@@ -95,11 +91,10 @@ export type RefillLog = (logId: LogId) => Promise<unknown>;
  * step.
  */
 export async function refillLogs<Item>(
-  { cluster, repository, point, spares, goal = 'open', as, assertWanted, onUnreadable, sizes }: RefillRequest,
+  { cluster, point, resolver, goal = 'open', as, assertWanted, onUnreadable, sizes }: RefillRequest,
   items: readonly Item[],
   run: (item: Item, refill: RefillLog) => Promise<unknown>,
 ): Promise<void> {
-  const archive = new LogArchive({ repository, clusterId: point.cluster.id });
   const stage = cluster.reporter.stage(
     `${goal === 'copy' ? 'copying' : 'restoring'} ${plural(items.length, 'log')}`,
   );
@@ -120,8 +115,7 @@ export async function refillLogs<Item>(
     const request = {
       onUnreadable,
       cluster,
-      archive,
-      spares,
+      resolver,
       pointId: point.id,
       owner,
       log,
@@ -177,15 +171,12 @@ async function refillLog(refill: Refill, goal: RefillGoal): Promise<void> {
   if (goal !== 'copy') await continueLog(ctx, chain, log.end);
 }
 
-async function inherit(
-  { cluster, archive, spares, log }: Refill,
-  descriptor: Descriptor,
-): Promise<ArchiveRef> {
+async function inherit({ cluster, resolver, log }: Refill, descriptor: Descriptor): Promise<ArchiveRef> {
   const repositoryId = await cluster.snapshots?.ensureRepositoryIdentity();
   if (repositoryId === undefined) throw new Error('a history cannot be attached without a repository');
   return {
     repositoryId,
-    ...(await inheritEntries(archive, requireArchive(cluster), log, toSegment(descriptor), spares)),
+    ...(await inheritEntries(resolver, requireArchive(cluster), log, toSegment(descriptor))),
   };
 }
 
@@ -276,50 +267,43 @@ const CHUNK = { bytes: 4 * 1024 * 1024, entries: 8_192 };
  * against its digest.
  */
 async function* readChunks(
-  { archive, spares, log, onUnreadable }: Refill,
+  { resolver, log, onUnreadable }: Refill,
   from: Position,
 ): AsyncGenerator<readonly Entry[]> {
-  let next = from;
-  for (const { logletId, from: start, to, manifest } of log.segments) {
-    next = largest(next, start);
-    if (to <= next) continue;
-    const { objects } = await archive.manifest(manifest.key, manifest.digest);
-    const read = (object: DataObject) => {
-      const span = { from: largest(object.from, start), to: smallest(object.to, to) };
-      return readSpan(archive, { logId: log.logId, logletId, object, ...span }, spares);
-    };
-    const downloads = mapAhead(
-      coverageOf(objects, { from: next, to }).used,
-      OBJECTS_AHEAD,
-      async (object) => ({
-        object,
-        entries: await attempt(() => read(object), 'corrupt', 'notFound'),
-      }),
-    );
-    for await (const { object, entries } of downloads) {
+  for (const need of listNeeds(log).flatMap((whole) => narrowNeed(whole, [{ from, to: log.end }]))) {
+    const { pieces, holes } = await resolver.resolve(need);
+    const [hole] = holes;
+    if (hole !== undefined) {
+      const error = toReadError(log.logId, holes);
+      await onUnreadable?.(hole.problem?.key ?? error.subject, error);
+      throw error;
+    }
+    const downloads = mapAhead(pieces, OBJECTS_AHEAD, async (piece) => ({
+      piece,
+      entries: await attempt(() => resolver.read(need, piece), 'corrupt', 'notFound'),
+    }));
+    for await (const { piece, entries } of downloads) {
       if (isPortError(entries)) {
-        await onUnreadable?.(objectKey(archive.clusterId, log.logId, logletId, object), entries);
+        await onUnreadable?.(piece.key, entries);
         throw entries;
       }
-      const wanted = entries.filter(({ position }) => position >= next);
-      yield* toPieces(wanted);
-      next = smallest(object.to, to);
+      yield* splitIntoChunks(entries);
     }
   }
 }
 
-function* toPieces(entries: readonly Entry[]): Generator<readonly Entry[]> {
-  let piece: Entry[] = [];
+function* splitIntoChunks(entries: readonly Entry[]): Generator<readonly Entry[]> {
+  let chunk: Entry[] = [];
   let bytes = 0;
   for (const entry of entries) {
-    piece.push(entry);
+    chunk.push(entry);
     bytes += entry.payload.length;
-    if (bytes < CHUNK.bytes && piece.length < CHUNK.entries) continue;
-    yield piece;
-    piece = [];
+    if (bytes < CHUNK.bytes && chunk.length < CHUNK.entries) continue;
+    yield chunk;
+    chunk = [];
     bytes = 0;
   }
-  if (piece.length > 0) yield piece;
+  if (chunk.length > 0) yield chunk;
 }
 
 /**

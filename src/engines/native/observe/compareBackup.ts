@@ -9,6 +9,7 @@ import { backedUpOf } from '../../../core/reconstruct/beyondEnd.ts';
 import { findRolledBackTail, tailAnswers } from '../../../core/tail.ts';
 import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
 import { encodeAs } from '../../../repository/native/inheritance/author.ts';
+import { isRestoredLoglet } from '../../../repository/native/resolve/relatives.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { readSpan } from '../client/readSpan.ts';
 import type { Cluster, DataBackup } from '../cluster.ts';
@@ -101,7 +102,11 @@ async function compareObject(
   const encoded = isWhole ? await attempt(encode) : undefined;
   if (encoded !== undefined) return isPortError(encoded) ? 'unknown' : 'same';
   const saved = await ignorePortError(() => archive.readObject(logId, segment.logletId, object));
-  if (saved === undefined) return isWhole ? from : 'unknown';
+  if (saved === undefined) {
+    // A restored loglet never changes. Its digests differ if the record that names an object's author is lost.
+    const isRestored = await isRestoredLoglet(archive, { logId, logletId: segment.logletId });
+    return isWhole && !isRestored ? from : 'unknown';
+  }
   const different = stored.find(({ position, payload }) => {
     const other = saved[Number(position - object.from)];
     return other !== undefined && Buffer.compare(other.payload, payload) !== 0;

@@ -1,13 +1,15 @@
 import { type Span, union, within, without } from '../../../core/archive.ts';
 import { type Chain, endOfSegment, type Segment } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
-import { ignorePortError } from '../../../core/errors.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
 import { givenTail } from '../../../core/reconstruct/segments.ts';
 import { ownPart, storedStripes } from '../../../core/stripes.ts';
 import { valuesIn } from '../../../log/askAll.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { askStates } from '../../../log/loglets/stores.ts';
+import { listArchivedNeeds, narrowNeed } from '../../../repository/native/resolve/needs.ts';
+import { Resolver } from '../../../repository/native/resolve/resolver.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
 
 /**
@@ -64,19 +66,11 @@ async function findArchived(
   segment: Segment,
   spans: readonly Span[],
 ): Promise<Span[]> {
-  const ref = segment.archive;
-  const wanted = spans.flatMap((span) => within(span, ref?.spans ?? []));
-  if (ref === undefined || archive === undefined || wanted.length === 0) return [];
-  const manifest = await ignorePortError(
-    () => archive.manifestAt(logId, segment, ref),
-    'corrupt',
-    'notFound',
+  if (archive === undefined) return [];
+  const resolver = new Resolver(archive);
+  const needs = listArchivedNeeds(archive, logId, segment).flatMap((need) => narrowNeed(need, spans));
+  const found = await TaskPool.each(needs, 1, async (need) =>
+    without(need, (await resolver.verify(need)).holes),
   );
-  const intact: Span[] = [];
-  for (const object of manifest?.objects ?? []) {
-    const parts = within(object, wanted);
-    if (parts.length > 0 && (await archive.isRecoverable(logId, segment.logletId, object)))
-      intact.push(...parts);
-  }
-  return intact;
+  return found.flat();
 }

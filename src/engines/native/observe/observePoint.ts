@@ -1,27 +1,23 @@
-import { coverageOf } from '../../../core/archive.ts';
 import type { Chain } from '../../../core/chain.ts';
-import { largest } from '../../../core/compare.ts';
+import { largest, sumBy } from '../../../core/compare.ts';
 import { isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import { plural } from '../../../core/text.ts';
 import type { LiveServers } from '../../../log/client/reconfigure/provision.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
-import { objectKey, objectsIn } from '../../../repository/native/data/format.ts';
-import { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { withReplacements } from '../../../repository/native/data/replacements.ts';
-import { viewForRestore } from '../../../repository/native/moments/batchedEntries.ts';
+import { objectsIn } from '../../../repository/native/data/format.ts';
+import type { LogOfCut, NativeCut } from '../../../repository/native/resolve/needs.ts';
+import { listNeeds } from '../../../repository/native/resolve/needs.ts';
+import { describeHole } from '../../../repository/native/resolve/resolution.ts';
+import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
-import type { Repository } from '../../../repository/repository.ts';
-import type { NativePoint } from '../../../repository/restorePoint.ts';
-import type { PointItem, PointRef, RestorePoints } from '../../../repository/restorePoints.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
-import type { Reporter } from '../../../system/ports.ts';
 import type { Cluster } from '../cluster.ts';
 
 /** One log of a point, as the repository holds it. */
 export interface HeldLog {
-  readonly log: NativePoint['logs'][number];
+  readonly log: LogOfCut;
   readonly objects: number;
   readonly bytes: number;
   /** The reasons why the log cannot be restored. */
@@ -36,7 +32,7 @@ export interface PointState {
   readonly cluster: Pick<Cluster, 'clusterId' | 'name'>;
   readonly repository: string;
   readonly isSigned: boolean;
-  readonly point: NativePoint;
+  readonly point: NativeCut;
   readonly logs: readonly HeldLog[];
   /** All known logs of the lost cluster, including those that are not in the point. */
   readonly knownLogs: readonly LogId[];
@@ -61,13 +57,13 @@ const CONCURRENCY = 8;
  */
 export async function observePoint(
   cluster: Cluster,
-  repository: Repository,
-  point: NativePoint,
+  { point, resolver }: { readonly point: NativeCut; readonly resolver: Resolver },
   { isRestoring = false } = {},
 ): Promise<PointState> {
-  const archive = new LogArchive({ repository, clusterId: point.cluster.id });
+  const { archive } = resolver;
+  const { repository } = archive;
   const stage = cluster.reporter.stage('inspecting the repository');
-  const logs = await mapLimit(point.logs, (log) => heldLog(archive, log));
+  const logs = await mapLimit(point.logs, (log) => heldLog(resolver, log));
   const knownLogs = await toArray(loggedIds(archive));
   stage.done(`${plural(logs.length, 'log')}`);
   const registers = [...(await readAllRegisters(cluster))];
@@ -96,32 +92,16 @@ export async function readAllRegisters({
   );
 }
 
-/**
- * Checks one log without reading its objects: each manifest must be intact, and the objects that it names
- * must exist.
- */
-export async function heldLog(archive: LogArchive, log: NativePoint['logs'][number]): Promise<HeldLog> {
+/** Resolves one log without reading its objects. */
+export async function heldLog(resolver: Resolver, log: LogOfCut): Promise<HeldLog> {
   const { logId, segments, end } = log;
-  const problems: string[] = [];
-  const stored = await toArray(archive.names(logId));
+  const resolved = await mapLimit(listNeeds(log), (need) => resolver.resolve(need));
+  const pieces = resolved.flatMap((one) => one.pieces);
+  const problems = resolved.flatMap(({ holes }) => holes.map((hole) => describeHole(logId, hole)));
+  const [objects, bytes] = [pieces.length, sumBy(pieces, ({ object }) => object.sizeBytes)];
+
+  const stored = await toArray(resolver.archive.names(logId));
   const there = objectsIn(stored);
-  const names = new Set(there.map(({ sha256 }) => sha256));
-  let objects = 0;
-  let bytes = 0;
-  for (const { from, to, manifest } of segments) {
-    try {
-      const { objects: named } = await archive.manifest(manifest.key, manifest.digest);
-      const { used, gaps } = coverageOf(named, { from, to });
-      const gone = used.filter(({ sha256 }) => !names.has(sha256));
-      objects += used.length;
-      bytes += used.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-      for (const one of [...gaps, ...gone])
-        problems.push(`Positions ${one.from} to ${one.to} of log ${logId} are no longer in the repository.`);
-    } catch (error) {
-      if (!isPortError(error, 'corrupt', 'notFound')) throw error;
-      problems.push(`Positions ${from} to ${to} of log ${logId}: ${error.message}.`);
-    }
-  }
   const heldTo = there.map(({ to }) => to).reduce(largest, end);
   const ends = new Map(segments.map(({ logletId, to }) => [logletId, to]));
   const isOverlapped = stored.some(
@@ -136,7 +116,7 @@ export async function heldLog(archive: LogArchive, log: NativePoint['logs'][numb
  */
 async function heldOn(
   { logServers }: Cluster,
-  point: NativePoint,
+  point: NativeCut,
   isRestoring: boolean,
 ): Promise<Pick<PointState, 'strangers' | 'activeOn'>> {
   const wanted = new Set(point.logs.map(({ logId }) => logId));
@@ -172,73 +152,4 @@ async function heldOn(
 
 export function mapLimit<T, R>(all: readonly T[], work: (one: T) => Promise<R>): Promise<R[]> {
   return TaskPool.each(all, CONCURRENCY, work);
-}
-
-export interface VerifiedPoint extends Pick<PointRef, 'id' | 'name' | 'at'> {
-  /** The number of bytes that were read and checked against their digests. */
-  readonly bytes: number;
-  /** Empty if the point could be restored now. */
-  readonly problems: readonly string[];
-}
-
-/**
- * Reads every byte that a point needs. Objects that two points share are read once for each point. `damage`
- * collects the problem of each damaged object, by key.
- */
-export async function verifyPoint(
-  points: RestorePoints,
-  ref: PointRef,
-  reporter: Reporter,
-  damage: Map<string, string> = new Map(),
-): Promise<VerifiedPoint> {
-  const { id, name, at } = ref;
-  const stage = reporter.stage(`reading restore point ${name ?? id}`);
-  const item = await points.read(ref);
-  const found = await verifyItem(points, item, damage);
-  stage.done(`${found.bytes} bytes`);
-  return { id, at, ...(name !== undefined && { name }), ...found };
-}
-
-async function verifyItem(
-  { repository }: RestorePoints,
-  item: PointItem,
-  damage: Map<string, string>,
-): Promise<Pick<VerifiedPoint, 'bytes' | 'problems'>> {
-  if ('problem' in item) return { bytes: 0, problems: [item.problem] };
-  const { point } = item;
-  if (point.engine !== 'native') return { bytes: 0, problems: ['It belongs to a Restate cluster.'] };
-  const archive = await viewForRestore({ repository, clusterId: point.cluster.id });
-  const restorable = await withReplacements(archive.repository, point, 'point');
-  const logs = await mapLimit(restorable.logs, (log) => verifyLog(archive, log, damage));
-  return {
-    bytes: logs.reduce((sum, { bytes }) => sum + bytes, 0),
-    problems: logs.flatMap(({ problems }) => problems),
-  };
-}
-
-export async function verifyLog(
-  archive: LogArchive,
-  log: NativePoint['logs'][number],
-  damage: Map<string, string>,
-) {
-  const { problems } = await heldLog(archive, log);
-  let bytes = 0;
-  if (problems.length > 0) return { bytes, problems };
-  const damaged: string[] = [];
-  for (const { logletId, from, to, manifest } of log.segments) {
-    const { objects } = await archive.manifest(manifest.key, manifest.digest);
-    for (const object of coverageOf(objects, { from, to }).used) {
-      try {
-        await archive.verifyObject(log.logId, logletId, object);
-        bytes += object.sizeBytes;
-      } catch (error) {
-        if (!isPortError(error, 'corrupt', 'notFound')) throw error;
-        if (error.failure === 'corrupt')
-          damage.set(objectKey(archive.clusterId, log.logId, logletId, object), error.detail);
-        if (await archive.isRecoverable(log.logId, logletId, object)) bytes += object.sizeBytes;
-        else damaged.push(`Positions ${object.from} to ${object.to} of log ${log.logId}: ${error.message}.`);
-      }
-    }
-  }
-  return { bytes, problems: damaged };
 }

@@ -1,15 +1,12 @@
 import { findPointDoubt } from '../../../core/restorePoint.ts';
+import type { LogOfCut, NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { asSnapshot, findDocument } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
-import type { NativePoint } from '../../../repository/restorePoint.ts';
 
 /** Like `findPointDoubt`, but leaves out the logs that the repository's snapshots show to be complete. */
-export async function checkPointDoubt(
-  repository: Repository,
-  point: NativePoint,
-): Promise<string | undefined> {
+export async function checkPointDoubt(repository: Repository, point: NativeCut): Promise<string | undefined> {
   if (findPointDoubt(point) === undefined) return undefined;
-  const logs: NativePoint['logs'][number][] = [];
+  const logs: LogOfCut[] = [];
   for (const log of point.logs)
     if (log.from > 0n && !(await wasTrimmedEarlier(repository, point, log))) logs.push(log);
   return findPointDoubt({ ...point, logs });
@@ -18,8 +15,8 @@ export async function checkPointDoubt(
 /** Whether a snapshot from before the point's moment shows that the log already began where the point does. */
 async function wasTrimmedEarlier(
   repository: Repository,
-  { cluster, at }: NativePoint,
-  { logId, chain, from }: NativePoint['logs'][number],
+  { cluster, at }: NativeCut,
+  { logId, chain, from }: LogOfCut,
 ): Promise<boolean> {
   const found = await findDocument({ repository, clusterId: cluster.id }, { logId, ...chain });
   const snapshot = found && asSnapshot(found);

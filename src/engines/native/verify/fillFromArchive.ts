@@ -9,7 +9,7 @@ import { agreed, askAll } from '../../../log/askAll.ts';
 import { readArchived } from '../../../log/loglets/archive.ts';
 import { readCopy } from '../../../log/loglets/readCopy.ts';
 import { askStates, stopIfFenced } from '../../../log/loglets/stores.ts';
-import { reportDamage } from '../../../repository/checks/knownDamage.ts';
+import { reportDamage } from '../../../repository/checks/reportDamage.ts';
 import type { LogRepairInput } from './repairInput.ts';
 
 /**

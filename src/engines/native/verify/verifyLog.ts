@@ -1,9 +1,10 @@
 import { positionsIn, type Span, within, without } from '../../../core/archive.ts';
+import type { Entry } from '../../../core/chain.ts';
 import { findSegment, type Segment } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { isDescribedBy } from '../../../core/descriptor.ts';
-import { attempt, ignorePortError, isPortError, type PortError } from '../../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import { type ClusterState, findVerdict, type LogState } from '../../../core/findings/native/clusterState.ts';
 import { lowerBound } from '../../../core/findings/native/lastLoglet.ts';
 import type { Position } from '../../../core/ids.ts';
@@ -12,8 +13,13 @@ import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
 import { givenTail, uncoveredInAnyStripe } from '../../../core/reconstruct/segments.ts';
 import { inflect, listed, ranges } from '../../../core/text.ts';
 import type { VerifyProblem } from '../../../core/verification.ts';
-import { reportDamage } from '../../../repository/checks/knownDamage.ts';
+import { reportDamage } from '../../../repository/checks/reportDamage.ts';
 import { objectKey } from '../../../repository/native/data/format.ts';
+import { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import type { Piece } from '../../../repository/native/resolve/cover.ts';
+import { listArchivedNeeds } from '../../../repository/native/resolve/needs.ts';
+import { toReadError } from '../../../repository/native/resolve/resolution.ts';
+import { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
 import { type CopyComparison, type CopySpan, common, compareCopies } from '../observe/compareCopies.ts';
@@ -225,7 +231,6 @@ async function verifyArchived(cluster: Cluster, log: LogState, segment: Segment,
     result.problems.push({ ...about, weighs: 'risk', kind: 'backup', message, next: null });
     return result;
   }
-  const manifest = await attempt(() => archive.manifestAt(logId, segment, place));
   // Gaps that the observation already shows are reported as findings.
   const excused = [
     { from: 0n, to: log.rebuilt.trimPoint },
@@ -247,23 +252,30 @@ async function verifyArchived(cluster: Cluster, log: LogState, segment: Segment,
         next: nextCommand('repair'),
       });
   };
-  const results = new Map<string, string | undefined>();
-  if (isPortError(manifest)) report(place.spans, manifest);
-  for (const object of isPortError(manifest) ? [] : manifest.objects) {
-    const entries = await attempt(() => archive.readObject(logId, logletId, object));
-    const key = objectKey(archive.clusterId, logId, logletId, object);
-    if (isPortError(entries)) {
-      const isDamaged = entries.failure === 'corrupt';
-      if (isDamaged) results.set(key, entries.detail);
-      const recovery = isDamaged && (await attempt(() => archive.isRecoverable(logId, logletId, object)));
-      report(within(object, place.spans), isPortError(recovery) ? recovery : entries, recovery === true);
-      continue;
-    }
-    results.set(key, undefined);
+  const resolver = new Resolver(new LogArchive(archive));
+  const intact = new Map<string, undefined>();
+  const onRead = ({ key }: Piece, entries: readonly Entry[]): void => {
+    intact.set(key, undefined);
     result.entries += entries.length;
     result.bytes += sumBy(entries, ({ payload }) => payload.length);
+  };
+  for (const need of listArchivedNeeds(archive, logId, segment)) {
+    const resolution = await attempt(() => resolver.verify(need, () => true, onRead));
+    if (isPortError(resolution)) {
+      report([need], resolution);
+      continue;
+    }
+    const { holes, lost } = resolution;
+    for (const hole of holes) report([hole], toReadError(logId, [hole]));
+    for (const object of lost) {
+      const key = objectKey(archive.clusterId, logId, logletId, object);
+      const message = resolver.damage.get(key);
+      if (message === undefined) continue;
+      const error = new PortError('corrupt', { subject: `read ${key}`, message });
+      report(within(need, without(object, holes)), error, true);
+    }
   }
-  await reportDamage(cluster, archive, results);
+  await reportDamage(cluster, archive, new Map([...intact, ...resolver.damage]));
   return result;
 }
 

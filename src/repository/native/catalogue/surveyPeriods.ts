@@ -1,15 +1,15 @@
 import { without } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import { grouped, sumBy } from '../../../core/compare.ts';
-import type { LogId, Position } from '../../../core/ids.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { ArchiveLocation } from '../location.ts';
 import { joinRanges } from '../moments/check.ts';
 import { type LogletSpan, markerKey } from '../moments/format.ts';
-import { type LogLayout, listNeededSpans, type MomentChange } from '../moments/moment.ts';
+import { listLongestLogs } from '../moments/moment.ts';
 import { newestFirst } from '../moments/moments.ts';
 import { listPeriods, type Period, readPeriod } from '../moments/periods.ts';
 import { mergeSpans } from '../moments/stored.ts';
+import { listNeeds, toLogOfCut } from '../resolve/needs.ts';
 import type { PeriodPage } from './format.ts';
 
 export interface PeriodLimits {
@@ -88,30 +88,17 @@ async function summarize(
   const found = await TaskPool.each(periods, READS_AT_A_TIME, async (period) => {
     const { changes, damage } = await readPeriod(location, period);
     const times = joinRanges(changes.map(({ at }) => ({ from: at, until: at })));
-    return { isDamaged: damage.length > 0, times, needs: listNeeds(changes) };
+    return {
+      isDamaged: damage.length > 0,
+      times,
+      needs: mergeSpans(listLongestLogs(changes).map(toLogOfCut).flatMap(listNeeds)),
+    };
   });
   if (found.some(({ isDamaged }) => isDamaged)) return undefined;
   return {
     times: joinRanges(found.flatMap(({ times }) => times)).map(({ from, until }) => ({ from, until })),
     needs: mergeSpans(found.flatMap(({ needs }) => needs)),
   };
-}
-
-function listNeeds(changes: readonly MomentChange[]): LogletSpan[] {
-  const layouts = new Map<LogId, LogLayout>();
-  const ends = new Map<LogLayout, Position>();
-  for (const change of changes) {
-    for (const layout of change.layouts) layouts.set(layout.logId, layout);
-    for (const { logId, end } of change.ends) {
-      const layout = layouts.get(logId);
-      if (layout !== undefined && end > (ends.get(layout) ?? 0n)) ends.set(layout, end);
-    }
-  }
-  return mergeSpans(
-    [...ends].flatMap(([layout, end]) =>
-      listNeededSpans({ layout, end }).map((span) => ({ ...span, logId: layout.logId })),
-    ),
-  );
 }
 
 function dropRepeated(needs: readonly LogletSpan[], later: readonly LogletSpan[]): LogletSpan[] {

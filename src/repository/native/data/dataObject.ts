@@ -1,7 +1,9 @@
+import { z } from 'zod';
 import type { Span } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import type { Entry } from '../../../core/chain.ts';
-import { crc32c, toJson } from '../../../core/codec/common.ts';
+import { decodeJson } from '../../../core/codec/chain.ts';
+import { clusterIdSchema, crc32c, logletIdSchema, toJson } from '../../../core/codec/common.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import { type ClusterId, type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
@@ -178,16 +180,34 @@ export function replaceChecksums(bytes: Buffer, checksum?: (payload: Buffer) => 
   }
 }
 
-export function hasHead(bytes: Buffer, head: DataHead): boolean {
-  const text = headText(head);
-  const start = HEAD_BYTES + text.length;
-  return (
-    bytes.length >= start &&
-    bytes.readUInt32BE(0) === MAGIC &&
-    bytes.readUInt32BE(4) === text.length &&
-    bytes.subarray(HEAD_BYTES, start).equals(text)
-  );
+/**
+ * Appends spaces to the head, which gives the same entries another name. A repair needs that if the repository
+ * does not let it overwrite a damaged object.
+ */
+export function padHead(bytes: Buffer, spaces: number): Buffer {
+  if (spaces <= 0) return bytes;
+  const end = HEAD_BYTES + bytes.readUInt32BE(4);
+  const padded = Buffer.concat([bytes.subarray(0, end), Buffer.alloc(spaces, ' '), bytes.subarray(end)]);
+  padded.writeUInt32BE(bytes.readUInt32BE(4) + spaces, 4);
+  return padded;
 }
+
+function readHeadText(bytes: Buffer): string {
+  if (bytes.length < HEAD_BYTES || bytes.readUInt32BE(0) !== MAGIC) return '';
+  return bytes.toString('utf8', HEAD_BYTES, HEAD_BYTES + bytes.readUInt32BE(4)).trimEnd();
+}
+
+export function hasHead(bytes: Buffer, head: DataHead): boolean {
+  return readHeadText(bytes) === headText(head).toString();
+}
+
+/** Returns the cluster and the loglet for which an object was written, if its head names any. */
+export function readAuthor(bytes: Buffer): Pick<DataHead, 'clusterId' | 'logletId'> | undefined {
+  const head = decodeJson(authorSchema, readHeadText(bytes));
+  return head.ok ? head.value : undefined;
+}
+
+const authorSchema = z.object({ clusterId: clusterIdSchema, logletId: logletIdSchema });
 
 function headText({ clusterId, logId, logletId, from, to }: DataHead): Buffer {
   return Buffer.from(toJson({ clusterId, logId, logletId, from, to }));

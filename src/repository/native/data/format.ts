@@ -17,6 +17,7 @@ import {
   MAX_POSITION,
   type Position,
 } from '../../../core/ids.ts';
+import type { LogletLocation } from '../../../core/inheritance.ts';
 import type { LogletRef } from '../location.ts';
 import { decodeSigned, padded, withDigest } from '../snapshots/format.ts';
 
@@ -47,6 +48,10 @@ export function objectKey(cluster: ClusterId, log: LogId, loglet: LogletId, obje
   const { from, to, sizeBytes, sha256 } = object;
   const name = `${spanName({ from, to })}-${padded(sizeBytes, SIZE_DIGITS)}-${sha256}`;
   return `${objectsPrefix(cluster, log, loglet)}${name}.entries`;
+}
+
+export function locateObject({ clusterId, logId, logletId }: LogletLocation, object: DataObject): string {
+  return objectKey(clusterId, logId, logletId, object);
 }
 
 /** The range of the keys of the objects that begin within a span. */
@@ -124,6 +129,16 @@ type DataName =
 
 export function objectsIn(names: readonly NamedData[] = []): DataObject[] {
   return names.flatMap((named) => (named.kind === 'object' ? named.object : []));
+}
+
+export interface ManifestRef {
+  readonly key: string;
+  readonly digest: string;
+}
+
+export function toManifestRef(named: NamedData): ManifestRef | undefined {
+  if (named.kind === 'object') return undefined;
+  return { key: named.key, digest: named.kind === 'segment' ? named.ref.digest : named.digest };
 }
 
 export function dataOfKey(key: string): NamedData | undefined {
@@ -220,4 +235,29 @@ export function decodeDataManifest(bytes: Uint8Array): Decoded<DataManifest> {
   return isWhole
     ? decoded
     : { ok: false, problem: 'Its list of objects does not match its range of positions.' };
+}
+
+/** Whether `other` is what a repair stores if it cannot overwrite `damaged`: the same contents under another name. */
+export function isTwin(damaged: NamedData, other: NamedData): boolean {
+  if (damaged.logletId !== other.logletId || damaged.key === other.key) return false;
+  if (damaged.kind === 'segment' && other.kind === 'segment')
+    return damaged.ref.from === other.ref.from && damaged.ref.end === other.ref.end;
+  if (damaged.kind !== 'object' || other.kind !== 'object') return false;
+  const [a, b] = [damaged.object, other.object];
+  return a.from === b.from && a.to === b.to && a.sizeBytes < b.sizeBytes;
+}
+
+/** A manifest that covers its whole segment gets a key that says so. Any other gets a part key. */
+export function manifestKey(
+  cluster: ClusterId,
+  manifest: Pick<DataManifest, 'logId' | 'logletId' | 'index' | 'end' | 'digest'> & {
+    readonly spans: readonly Span[];
+  },
+): string {
+  const { logId, logletId, index, end, spans, digest } = manifest;
+  const [first] = spans;
+  const isWhole = spans.length === 1 && first?.to === end;
+  return isWhole
+    ? segmentKey(cluster, logId, { index, logletId, from: first.from, end, digest })
+    : partKey(cluster, logId, logletId, digest);
 }

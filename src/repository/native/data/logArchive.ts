@@ -1,5 +1,4 @@
 import { type ArchiveRef, type DataObject, OBJECT_BYTES, type Span } from '../../../core/archive.ts';
-import { sha256 } from '../../../core/canonical.ts';
 import type { Entry, Segment } from '../../../core/chain.ts';
 import { toBuffer } from '../../../core/codec/common.ts';
 import { largest } from '../../../core/compare.ts';
@@ -9,21 +8,23 @@ import type { ClusterId, LogId, LogletId } from '../../../core/ids.ts';
 import { encloses } from '../../../core/merging.ts';
 import { sha256InBackground } from '../../../system/hashing.ts';
 import { compressesByDefault } from '../../identity.ts';
-import { listed, type Repository } from '../../repository.ts';
+import { listed, NotReplaced, type Repository } from '../../repository.ts';
 import { listData } from '../catalogue/listData.ts';
-import { findAuthor, findOriginalKey } from '../inheritance/author.ts';
+import { decodeStored, encodeAs, findOriginalKey } from '../inheritance/author.ts';
 import type { LogletRef } from '../location.ts';
 import { listBatchedSpans } from '../moments/periods.ts';
 import { groupStored, isCurrent, mergeSpans } from '../moments/stored.ts';
 import { encodeDocument } from '../snapshots/format.ts';
-import { compressObject, expandObject, isCompressed } from './compression.ts';
+import { compressObject } from './compression.ts';
 import {
   type DecodedObject,
   decodeDataObject,
   type EncodedObject,
   encodeDataObject,
-  hasHead,
+  padHead,
+  readAuthor,
 } from './dataObject.ts';
+import type { ManifestRef } from './format.ts';
 import {
   allDataPrefix,
   type DataManifest,
@@ -34,6 +35,7 @@ import {
   describePage,
   type ManifestBounds,
   type ManifestContents,
+  manifestKey,
   type NamedData,
   objectKey,
   objectOfKey,
@@ -48,7 +50,6 @@ import {
   withoutSetAside,
 } from './format.ts';
 import { Recent } from './recent.ts';
-import { Substitutes } from './substitutes.ts';
 
 /** How often a write is attempted before its unknown outcome is reported. */
 const TRIES = 3;
@@ -56,8 +57,6 @@ const TRIES = 3;
 export const OBJECTS_AHEAD = 2;
 const CACHED_OBJECTS = OBJECTS_AHEAD + 2;
 const CACHED_MANIFESTS = 8;
-
-type ManifestRef = { readonly key: string; readonly digest: string };
 
 interface ArchiveDeps extends Pick<LogArchive, 'repository' | 'clusterId'> {
   readonly objectBytes?: number;
@@ -76,9 +75,9 @@ export class LogArchive {
   readonly clusterId: ClusterId;
   /** The target size of an object. An object ends after the entry that reaches this size. */
   readonly objectBytes: number;
-  readonly substitutes: Substitutes;
   readonly #objects = new Recent<string, DecodedObject>(CACHED_OBJECTS);
   readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
+  readonly #others = new Map<ClusterId, LogArchive>();
   #compression: boolean | undefined;
 
   constructor(deps: ArchiveDeps) {
@@ -86,19 +85,20 @@ export class LogArchive {
     this.clusterId = deps.clusterId;
     this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
     this.#compression = deps.compression;
-    this.substitutes = new Substitutes({
-      clusterId: deps.clusterId,
-      openCluster: (clusterId) => new LogArchive({ ...deps, clusterId }).substitutes,
-      findAuthor: (loglet, object) => findAuthor(this, loglet, object),
-      list: ({ logId, logletId }) => this.objects(logId, logletId),
-      read: (loglet, object) => this.#load(loglet, object),
-    });
   }
 
   /** Returns an archive with the same settings and an empty cache, on another view of the same repository. */
   withRepository(repository: Repository): LogArchive {
     const { clusterId, objectBytes } = this;
     return new LogArchive({ repository, clusterId, objectBytes, compression: this.#compression });
+  }
+
+  /** Returns the archive of any cluster in the same view of the repository. */
+  withCluster(clusterId: ClusterId): LogArchive {
+    if (clusterId === this.clusterId) return this;
+    const other = this.#others.get(clusterId) ?? new LogArchive({ repository: this.repository, clusterId });
+    this.#others.set(clusterId, other);
+    return other;
   }
 
   /** Lists the stored objects of a loglet that were not set aside. Every listed object is complete. */
@@ -174,18 +174,14 @@ export class LogArchive {
       'notFound',
     );
     if (decoded === undefined) return [];
-    return enclosed.filter((one) => this.digestOf(logId, logletId, decoded.copyEntries(one)) === one.sha256);
+    const held: DataObject[] = [];
+    for (const one of enclosed)
+      if (await encodeAs(this, { logId, logletId }, one, decoded.copyEntries(one))) held.push(one);
+    return held;
   }
 
   async #current(prefix: string): Promise<string[]> {
     return withoutSetAside(await listed(this.repository, prefix, (key) => key));
-  }
-
-  /** Returns the digest that an object with these consecutive entries has. */
-  digestOf(logId: LogId, logletId: LogletId, entries: readonly Entry[]): string {
-    return sha256(
-      encodeDataObject({ clusterId: this.clusterId, logId, logletId, ...spanOf(entries) }, entries),
-    );
   }
 
   /** Lists and classifies the keys under a log's data prefix. */
@@ -207,12 +203,24 @@ export class LogArchive {
     return await this.putEncoded({ ...head, bytes: encodeDataObject(head, entries) });
   }
 
-  async putEncoded({ logId, logletId, from, to, bytes }: EncodedObject): Promise<DataObject> {
+  /** If the object's name belongs to a damaged one that cannot be overwritten, the entries get another name. */
+  async putEncoded(encoded: EncodedObject): Promise<DataObject> {
+    const { logId, logletId, from, to, bytes } = encoded;
     const object = { from, to, sizeBytes: bytes.length, sha256: await sha256InBackground(bytes) };
     const stored = await this.toStoredForm(bytes);
     const digest = stored === bytes ? object.sha256 : undefined;
-    await this.#create(objectKey(this.clusterId, logId, logletId, object), stored, digest);
-    return object;
+    const isStored = await this.#createUnlessTaken(
+      objectKey(this.clusterId, logId, logletId, object),
+      stored,
+      digest,
+    );
+    if (isStored) return object;
+    // An inherited object has the head of its author, which a reader accepts only under the inherited name.
+    const entries = decodeDataObject(bytes, { ...encoded, ...readAuthor(bytes), ...object }).copyEntries(
+      object,
+    );
+    const own = encodeDataObject({ clusterId: this.clusterId, logId, logletId, from }, entries);
+    return await this.putEncoded({ ...encoded, bytes: padHead(own, bytes.length - own.length + 1) });
   }
 
   /** Compresses an encoded object, unless compression is off for this repository. */
@@ -221,23 +229,9 @@ export class LogArchive {
     return this.#compression === true ? await compressObject(bytes) : bytes;
   }
 
-  /**
-   * Reads and fully verifies an object. Throws `corrupt` if it does not match its key. If it was deleted after a
-   * merge, its entries come from the merged object.
-   */
+  /** Reads and fully verifies an object. Throws `corrupt` if it does not match its key, and `notFound` if it is gone. */
   async readObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
-    return (await this.#open({ logId, logletId }, object, 'notFound')).copyEntries(object);
-  }
-
-  /** Like `readObject`, but also takes the entries from other objects if this one is damaged. */
-  async recoverObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
-    return (await this.#open({ logId, logletId }, object, 'notFound', 'corrupt')).copyEntries(object);
-  }
-
-  /** Like `isIntact`, but reports whether `recoverObject` would succeed. */
-  async isRecoverable(logId: LogId, logletId: LogletId, object: DataObject): Promise<boolean> {
-    if (await this.isIntact(logId, logletId, object)) return true;
-    return (await this.substitutes.find({ logId, logletId }, object)) !== undefined;
+    return (await this.#load({ logId, logletId }, object)).copyEntries(object);
   }
 
   /** Like `readObject`, but returns only the first entries of a span, as many as fit in `maxBytes`. */
@@ -247,12 +241,12 @@ export class LogArchive {
     object: DataObject,
     wanted: Span & { readonly maxBytes: number },
   ): Promise<readonly Entry[]> {
-    return (await this.#open({ logId, logletId }, object, 'notFound')).copyEntries(wanted, wanted.maxBytes);
+    return (await this.#load({ logId, logletId }, object)).copyEntries(wanted, wanted.maxBytes);
   }
 
   /** Like `readObject`, but only leaves the object in the cache. */
   async verifyObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<void> {
-    await this.#open({ logId, logletId }, object, 'notFound');
+    await this.#load({ logId, logletId }, object);
   }
 
   /** Like `readObject`, but downloads this very object, even if it is cached. */
@@ -265,18 +259,6 @@ export class LogArchive {
     return !isPortError(await attempt(() => this.#download(logId, logletId, object), 'corrupt', 'notFound'));
   }
 
-  async #open(
-    loglet: LogletRef,
-    object: DataObject,
-    ...substituted: readonly ('notFound' | 'corrupt')[]
-  ): Promise<DecodedObject> {
-    const own = await attempt(() => this.#load(loglet, object), ...substituted);
-    if (!isPortError(own)) return own;
-    const substitute = await this.substitutes.find(loglet, object);
-    if (substitute === undefined) throw own;
-    return substitute;
-  }
-
   #load({ logId, logletId }: LogletRef, object: DataObject): Promise<DecodedObject> {
     const key = objectKey(this.clusterId, logId, logletId, object);
     return this.#objects.get(key, () => this.#download(logId, logletId, object));
@@ -284,16 +266,18 @@ export class LogArchive {
 
   async #download(logId: LogId, logletId: LogletId, object: DataObject): Promise<DecodedObject> {
     const key = objectKey(this.clusterId, logId, logletId, object);
-    const stored = await this.repository.get(key);
-    if (stored === undefined) throw gone(await findOriginalKey(this.repository, key));
-    const own = { clusterId: this.clusterId, logId, logletId, ...object };
     try {
-      const bytes = await expandObject(toBuffer(stored), object.sizeBytes);
-      const computed = { sha256: await sha256InBackground(bytes), checksums: isCompressed(stored) };
-      const author = hasHead(bytes, own) ? own : await findAuthor(this, own, object);
-      return decodeDataObject(bytes, { ...author, ...object }, computed);
+      const stored = await this.repository.get(key);
+      if (stored === undefined) throw gone(key);
+      return await decodeStored(
+        this.repository,
+        { clusterId: this.clusterId, logId, logletId },
+        object,
+        toBuffer(stored),
+      );
     } catch (error) {
-      if (!isPortError(error)) throw error;
+      if (!isPortError(error, 'corrupt', 'notFound')) throw error;
+      if (error.failure === 'corrupt') await this.repository.onDamage?.(key, error.detail);
       const subject = `read ${await findOriginalKey(this.repository, key)}`;
       throw new PortError(error.failure, { subject, message: error.message, cause: error });
     }
@@ -302,8 +286,7 @@ export class LogArchive {
   /** Writes the manifest that declares a segment stored. Its objects must already be durable. */
   async putManifest(logId: LogId, segment: ManifestBounds, held: ManifestContents): Promise<DataManifest> {
     const manifest = describeManifest(this.clusterId, logId, segment, held);
-    await this.#create(manifestKey(this.clusterId, manifest), encodeDocument(manifest));
-    return manifest;
+    return await this.#putManifest(manifest, (one) => manifestKey(this.clusterId, one));
   }
 
   /**
@@ -326,10 +309,23 @@ export class LogArchive {
   }
 
   async #putPartial(manifest: DataManifest): Promise<ManifestRef> {
-    const { logId, logletId, digest } = manifest;
-    const key = partKey(this.clusterId, logId, logletId, digest);
-    await this.#create(key, encodeDocument(manifest));
-    return { key, digest };
+    const toKey = ({ logId, logletId, digest }: DataManifest): string =>
+      partKey(this.clusterId, logId, logletId, digest);
+    const stored = await this.#putManifest(manifest, toKey);
+    return { key: toKey(stored), digest: stored.digest };
+  }
+
+  /** If a damaged manifest cannot be overwritten, this one gets another name by listing its last object again. */
+  async #putManifest(
+    manifest: DataManifest,
+    toKey: (manifest: DataManifest) => string,
+  ): Promise<DataManifest> {
+    const { logId, spans, objects } = manifest;
+    const [key, bytes] = [toKey(manifest), encodeDocument(manifest)];
+    if (objects.length === 0) await this.#create(key, bytes);
+    if (objects.length === 0 || (await this.#createUnlessTaken(key, bytes))) return manifest;
+    const repeated = { spans, objects: [...objects, ...objects.slice(-1)] };
+    return await this.#putManifest(describeManifest(this.clusterId, logId, manifest, repeated), toKey);
   }
 
   /** The manifest that a chain names. */
@@ -361,6 +357,17 @@ export class LogArchive {
     return await this.#manifests.get(key, load);
   }
 
+  /** Returns false if the key keeps its damaged content. */
+  async #createUnlessTaken(key: string, bytes: Uint8Array, digest?: string): Promise<boolean> {
+    try {
+      await this.#create(key, bytes, digest);
+      return true;
+    } catch (error) {
+      if (error instanceof NotReplaced) return false;
+      throw error;
+    }
+  }
+
   /** Objects are content-addressed, so if the key already exists, it has the same content. */
   async #create(key: string, bytes: Uint8Array, digest?: string): Promise<void> {
     for (let tries = 1; ; tries += 1) {
@@ -369,21 +376,6 @@ export class LogArchive {
       if (tries === TRIES) throw outcome;
     }
   }
-}
-
-/** A manifest that covers its whole segment gets a key that says so. Any other gets a part key. */
-function manifestKey(
-  cluster: ClusterId,
-  manifest: Pick<DataManifest, 'logId' | 'logletId' | 'index' | 'end' | 'digest'> & {
-    readonly spans: readonly Span[];
-  },
-): string {
-  const { logId, logletId, index, end, spans, digest } = manifest;
-  const [first] = spans;
-  const isWhole = spans.length === 1 && first?.to === end;
-  return isWhole
-    ? segmentKey(cluster, logId, { index, logletId, from: first.from, end, digest })
-    : partKey(cluster, logId, logletId, digest);
 }
 
 function spanOf(entries: readonly Entry[]): Span {

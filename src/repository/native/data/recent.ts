@@ -9,6 +9,10 @@ export class Recent<K, V> {
     this.#capacity = capacity;
   }
 
+  clear(): void {
+    this.#cached.clear();
+  }
+
   async get(key: K, load: () => Promise<V>): Promise<V> {
     const value = this.#cached.get(key) ?? load();
     this.#cached.delete(key);

@@ -2,37 +2,47 @@ import type { DataObject } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import type { Entry } from '../../../core/chain.ts';
 import type { LogletLocation } from '../../../core/inheritance.ts';
+import { sha256InBackground } from '../../../system/hashing.ts';
 import type { Repository } from '../../repository.ts';
-import { encodeDataObject } from '../data/dataObject.ts';
-import { objectKey, objectOfKey } from '../data/format.ts';
+import { expandObject, isCompressed } from '../data/compression.ts';
+import {
+  type DecodedObject,
+  decodeDataObject,
+  encodeDataObject,
+  hasHead,
+  padHead,
+  readAuthor,
+} from '../data/dataObject.ts';
+import { locateObject, objectOfKey } from '../data/format.ts';
 import type { ArchiveLocation, LogletRef } from '../location.ts';
 import { toLocation } from './record.ts';
 
-/** Returns the loglet for which an object was first written. The object's header names that one, even in an heir. */
-export async function findAuthor(
-  { repository, clusterId }: ArchiveLocation,
-  { logId, logletId }: LogletRef,
+/** Lists a loglet, followed by those through which it has inherited the object. The last one is the object's author. */
+export async function listHolders(
+  repository: Repository,
+  heir: LogletLocation,
   object: DataObject,
-): Promise<LogletLocation> {
-  let author = { clusterId, logId, logletId };
-  for (;;) {
-    const holder = (await repository.inheritances?.find(author))?.findHolder(object);
-    if (holder === undefined) return author;
-    author = holder;
+): Promise<LogletLocation[]> {
+  const holders = [heir];
+  // The loop also visits the holders that it adds.
+  for (const holder of holders) {
+    const earlier = (await repository.inheritances?.find(holder))?.findHolder(object);
+    if (earlier !== undefined) holders.push(earlier);
   }
+  return holders;
 }
 
 /** Encodes these entries as this very object. Returns `undefined` if the object holds other entries. */
 export async function encodeAs(
-  location: ArchiveLocation,
-  loglet: LogletRef,
+  { repository, clusterId }: ArchiveLocation,
+  { logId, logletId }: LogletRef,
   object: DataObject,
   entries: readonly Entry[],
 ): Promise<Buffer | undefined> {
-  const bytes = encodeDataObject(
-    { ...(await findAuthor(location, loglet, object)), from: object.from },
-    entries,
-  );
+  const own = { clusterId, logId, logletId };
+  const author = (await listHolders(repository, own, object)).at(-1) ?? own;
+  const plain = encodeDataObject({ ...author, from: object.from }, entries);
+  const bytes = padHead(plain, object.sizeBytes - plain.length);
   return sha256(bytes) === object.sha256 ? bytes : undefined;
 }
 
@@ -41,6 +51,21 @@ export async function findOriginalKey(repository: Repository, key: string): Prom
   const location = toLocation(key);
   const object = objectOfKey(key);
   if (location === undefined || object === undefined) return key;
-  const { clusterId, logId, logletId } = await findAuthor({ ...location, repository }, location, object);
-  return objectKey(clusterId, logId, logletId, object);
+  return locateObject((await listHolders(repository, location, object)).at(-1) ?? location, object);
+}
+
+/** Throws `corrupt` unless the stored bytes are this object of this loglet. */
+export async function decodeStored(
+  repository: Repository,
+  own: LogletLocation,
+  object: DataObject,
+  stored: Buffer,
+): Promise<DecodedObject> {
+  const bytes = await expandObject(stored, object.sizeBytes);
+  const computed = { sha256: await sha256InBackground(bytes), checksums: isCompressed(stored) };
+  // The heir's record vouches for an inherited object, so the records of earlier clusters are not needed.
+  const isInherited =
+    !hasHead(bytes, { ...own, ...object }) && (await repository.inheritances?.find(own))?.findHolder(object);
+  const author = isInherited ? readAuthor(bytes) : undefined;
+  return decodeDataObject(bytes, { ...own, ...author, ...object }, computed);
 }

@@ -22,16 +22,18 @@ export async function unpackBatches(archive: LogArchive, logId?: LogId): Promise
 
 /**
  * Returns the archive as it would be after `unpackBatches`, without changing the repository. The result is
- * only for reading: objects that are created in it stay in memory.
+ * only for reading: objects that are created in it stay in memory. Batches also replace the objects that `intact` hides.
  */
-export async function viewWithBatches(location: ArchiveLocation, logId?: LogId): Promise<LogArchive> {
-  const view = new LogArchive({
-    repository: withScratch(location.repository),
-    clusterId: location.clusterId,
-    compression: false,
-  });
-  await unpackBatches(view, logId);
-  return view;
+export async function viewWithBatches(
+  { repository, clusterId }: ArchiveLocation,
+  logId?: LogId,
+  intact: Repository = repository,
+): Promise<LogArchive> {
+  const scratch = new Map<string, Uint8Array>();
+  const open = (stored: Repository) =>
+    new LogArchive({ repository: withScratch(stored, scratch), clusterId, compression: false });
+  await unpackBatches(open(intact), logId);
+  return open(repository);
 }
 
 /** The plan of a restore keeps this much of the entries that it has read, so that the apply need not download them again. */
@@ -57,8 +59,8 @@ export function withSharedBatches(repository: Repository): Repository {
 }
 
 /** Like `viewWithBatches`, but lists the data of each log only once, unless a read shows that an object has gone since. */
-export async function viewForRestore(location: ArchiveLocation): Promise<LogArchive> {
-  const view = await viewWithBatches(location);
+export async function viewForRestore(location: ArchiveLocation, intact?: Repository): Promise<LogArchive> {
+  const view = await viewWithBatches(location, undefined, intact);
   const { repository } = view;
   const listings = new Map<string | undefined, readonly string[]>();
   const toLogPrefix = (key: string): string | undefined => /^clusters\/[^/]+\/data\/[^/]+\//.exec(key)?.[0];
@@ -80,8 +82,7 @@ export async function viewForRestore(location: ArchiveLocation): Promise<LogArch
   );
 }
 
-function withScratch(repository: Repository): Repository {
-  const scratch = new Map<string, Uint8Array>();
+function withScratch(repository: Repository, scratch: Map<string, Uint8Array>): Repository {
   return withMethods(repository, {
     scratchKeys: () => scratch.keys(),
     putIfAbsent: async (key, bytes) => {

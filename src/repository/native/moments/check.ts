@@ -1,19 +1,22 @@
-import { type Span, union, without } from '../../../core/archive.ts';
-import { grouped, omitUndefined } from '../../../core/compare.ts';
-import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import type { LogId } from '../../../core/ids.ts';
 import type { IncompleteMoment } from '../../../core/incompleteMoment.ts';
 import { type ArchiveReport, MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { hideObjects, withoutKnownDamage } from '../../checks/knownDamage.ts';
 import { type ObjectProblem, toMissing } from '../../checks/problem.ts';
 import { findListedAt, withoutCatalogue } from '../catalogue/store.ts';
-import { objectsPrefix } from '../data/format.ts';
+import { LogArchive } from '../data/logArchive.ts';
+import { listNeeds, toLogOfCut } from '../resolve/needs.ts';
+import type { Hole } from '../resolve/resolution.ts';
+import type { ResolverOptions } from '../resolve/resolver.ts';
+import { checkNeeds, Resolver } from '../resolve/resolver.ts';
 import { batchesPrefix, type LogletSpan, parseSummary, periodsPrefix } from './format.ts';
 import { findIncompleteMoment } from './incomplete.ts';
 import {
   compareRanks,
   type LogLayout,
-  listNeededSpans,
+  listLongestLogs,
   type Moment,
   type MomentChange,
   type MomentLog,
@@ -31,7 +34,7 @@ import {
   readBatch,
   readPeriod,
 } from './periods.ts';
-import { isCurrent, listHeldSpans, listStored, mergeSpans, type StoredLoglet } from './stored.ts';
+import { mergeSpans } from './stored.ts';
 
 type TimeRange = { readonly from: number; readonly until: number };
 
@@ -40,49 +43,13 @@ export interface MomentProblem extends ObjectProblem {
   readonly logId?: LogId;
 }
 
-/** The first position of a log that the repository lacks. Entries that were dismissed have no `problem`. */
-interface Hole {
-  readonly from: Position;
-  readonly problem?: MomentProblem;
-}
-
-/** The entries in the repository, judging by the names of the data objects and the heads of the batches. */
-class HeldEntries {
-  readonly #location: ArchiveLocation;
-  readonly #stored: ReadonlyMap<LogletId, StoredLoglet>;
-  readonly #spans = new Map<LogletId, Span[]>();
-
-  constructor(
-    location: ArchiveLocation,
-    batched: readonly LogletSpan[],
-    stored: ReadonlyMap<LogletId, StoredLoglet>,
-  ) {
-    this.#location = location;
-    this.#stored = stored;
-    const current = grouped(
-      batched.filter((span) => isCurrent(span, stored)),
-      ({ logletId }) => logletId,
-    );
-    for (const id of new Set([...stored.keys(), ...current.keys()]))
-      this.#spans.set(id, union([...listHeldSpans(stored.get(id)), ...(current.get(id) ?? [])]));
+/** Finds the first hole of a log at a moment. It is also one of every later moment with the same layout. */
+async function findHole(resolver: Resolver, log: MomentLog): Promise<Hole | undefined> {
+  for (const need of listNeeds(toLogOfCut(log))) {
+    const [hole] = (await resolver.check(need)).holes;
+    if (hole !== undefined) return hole;
   }
-
-  holds(span: LogletSpan): boolean {
-    return isCurrent(span, this.#stored) && without(span, this.#spans.get(span.logletId) ?? []).length === 0;
-  }
-
-  findHole(layout: LogLayout): Hole {
-    const { logId } = layout;
-    for (const needed of listNeededSpans({ layout, end: MAX_POSITION })) {
-      if (!isCurrent(needed, this.#stored)) return { from: needed.from };
-      const [gap] = without(needed, this.#spans.get(needed.logletId) ?? []);
-      if (gap === undefined) continue;
-      const key = objectsPrefix(this.#location.clusterId, logId, needed.logletId);
-      const problem = `No intact object holds position ${gap.from} of log ${logId}.`;
-      return { from: gap.from, problem: { ...toMissing(key, problem), logId } };
-    }
-    return { from: MAX_POSITION };
-  }
+  return undefined;
 }
 
 interface CheckedMoment {
@@ -118,6 +85,7 @@ export async function checkNewestMoment(
 export async function checkNewestPeriod(
   location: ArchiveLocation,
   periods: readonly Period[],
+  options?: ResolverOptions,
 ): Promise<CheckedMoment> {
   const [newest] = newestFirst(periods);
   const key = newest?.sources.find((one) => parseSummary(one)?.firstAt !== 0);
@@ -131,7 +99,7 @@ export async function checkNewestPeriod(
   const moment = replayMoments(read.value.moments);
   const logs = [...(moment?.logs.values() ?? [])];
   const batched = await listBatchedSpans(location, periods.filter(isWhole));
-  return { moment, problems: await findMissingEntries(location, logs, batched) };
+  return { moment, problems: await findMissingEntries(location, logs, batched, options) };
 }
 
 function isWhole({ isOpen, sources, batches }: Period): boolean {
@@ -173,18 +141,15 @@ async function findMissingEntries(
   location: ArchiveLocation,
   logs: readonly MomentLog[],
   batched: readonly LogletSpan[],
+  options: ResolverOptions = {},
 ): Promise<MomentProblem[]> {
-  const findProblems = async (view: ArchiveLocation): Promise<MomentProblem[]> => {
-    const held = new HeldEntries(location, batched, await listStored(view));
-    return logs.flatMap(({ layout, end }) => {
-      const { from, problem = [] } = held.findHole(layout);
-      return from < end ? problem : [];
-    });
-  };
-  const problems = await findProblems(location);
-  // Only a complete listing shows that an object is missing.
-  const isDoubtful = problems.length > 0 && (await findListedAt(location)) !== undefined;
-  return isDoubtful ? await findProblems(withoutCatalogue(location)) : problems;
+  const resolver = new Resolver(new LogArchive(location), { ...options, listBatched: async () => batched });
+  const problems: MomentProblem[] = [];
+  for (const log of logs) {
+    const { problem } = (await findHole(resolver, log)) ?? {};
+    if (problem !== undefined) problems.push({ ...problem, logId: log.layout.logId });
+  }
+  return problems;
 }
 
 /**
@@ -211,19 +176,20 @@ async function checkOnce(
   const { periods, skipped } = await outlinePeriods(location, () => !hasDamagedIndex);
   if (periods.length === 0) return undefined;
   const { open, batched } = await readOpenPeriods(location, periods);
-  const held = new HeldEntries(location, batched, await listStored(intact));
-  if (!skipped.needs.every((span) => held.holds(span)))
+  const resolver = new Resolver(new LogArchive(intact), { listBatched: async () => batched });
+  if ((await checkNeeds(resolver, skipped.needs)).length > 0)
     return await checkOnce(withoutCatalogue(location), intact);
+
   const problems = new Map<string, ObjectProblem>();
   const checked = await TaskPool.each(periods, PERIODS_AT_A_TIME, async (period) => {
     const { changes, damage } = open.get(period) ?? (await readPeriod(location, period));
     for (const one of damage) problems.set(one.key, { ...one, state: 'damaged' });
-    return { period, ranges: groupByState(judgeMoments(changes, held, problems)) };
+    return { period, ranges: groupByState(await judgeMoments(changes, resolver, problems)) };
   });
   const contested = listContested(checked);
   const ranked = await TaskPool.each([...contested], PERIODS_AT_A_TIME, async (period) => {
     const { changes } = open.get(period) ?? (await readPeriod(location, period));
-    return judgeMoments(changes, held, problems).map((moment, index) => ({
+    return (await judgeMoments(changes, resolver, problems)).map((moment, index) => ({
       ...moment,
       rank: rankMoment(replayMoments(changes.slice(0, index + 1))),
     }));
@@ -276,22 +242,25 @@ function judgeTimes(moments: readonly (JudgedTime & { readonly rank: Rank })[]):
 }
 
 /** Finds which of a period's moments lack entries, and collects the causes. */
-function judgeMoments(
+async function judgeMoments(
   changes: readonly MomentChange[],
-  held: HeldEntries,
+  resolver: Resolver,
   problems: Map<string, ObjectProblem>,
-): JudgedTime[] {
+): Promise<JudgedTime[]> {
+  const firstHoles = new Map<LogLayout, Hole | undefined>();
+  for (const log of listLongestLogs(changes)) firstHoles.set(log.layout, await findHole(resolver, log));
+
   const moments: JudgedTime[] = [];
-  const holes = new Map<LogId, Hole>();
+  const holes = new Map<LogId, Hole | undefined>();
   const broken = new Set<LogId>();
   for (const { at, layouts, ends } of changes) {
-    for (const layout of layouts) holes.set(layout.logId, held.findHole(layout));
+    for (const layout of layouts) holes.set(layout.logId, firstHoles.get(layout));
     for (const { logId, end } of ends) {
-      const { from = 0n, problem } = holes.get(logId) ?? {};
+      const hole = holes.get(logId);
       broken.delete(logId);
-      if (end <= from) continue;
+      if (hole === undefined || end <= hole.from) continue;
       broken.add(logId);
-      if (problem !== undefined) problems.set(problem.key, toMissing(problem.key, problem.problem));
+      if (hole.problem !== undefined) problems.set(hole.problem.key, hole.problem);
     }
     moments.push({ at, isBroken: broken.size > 0 });
   }

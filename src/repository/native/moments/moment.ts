@@ -90,6 +90,20 @@ export function replayMoments(changes: readonly MomentChange[]): Moment | undefi
   return { id, at, pauseMs, logs, ...(incomplete && { incomplete }) };
 }
 
+/** Returns each layout of these moments with the highest end that it has in any of them. */
+export function listLongestLogs(changes: readonly MomentChange[]): MomentLog[] {
+  const layouts = new Map<LogId, LogLayout>();
+  const ends = new Map<LogLayout, Position>();
+  for (const change of changes) {
+    for (const layout of change.layouts) layouts.set(layout.logId, layout);
+    for (const { logId, end } of change.ends) {
+      const layout = layouts.get(logId);
+      if (layout !== undefined && end > (ends.get(layout) ?? 0n)) ends.set(layout, end);
+    }
+  }
+  return [...ends].map(([layout, end]) => ({ layout, end }));
+}
+
 /** Lists the positions that a moment needs of each loglet. */
 export function listNeededSpans({ layout, end }: MomentLog): (LogLayout['segments'][number] & Span)[] {
   const { segments, from, gaps = [] } = layout;

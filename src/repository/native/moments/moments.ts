@@ -1,25 +1,8 @@
-import { coverageOf, coverageOfAll, without } from '../../../core/archive.ts';
-import { ascending } from '../../../core/compare.ts';
 import type { ClusterId } from '../../../core/ids.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
 import { listFolders } from '../../folders.ts';
 import type { Repository } from '../../repository.ts';
-import type { NativePoint } from '../../restorePoint.ts';
-import { withoutCatalogue } from '../catalogue/store.ts';
-import type { LogArchive } from '../data/logArchive.ts';
-import { withReplacements } from '../data/replacements.ts';
-import type { SpareEntries } from '../data/spareEntries.ts';
-import { withDigest } from '../snapshots/format.ts';
-import { viewForRestore } from './batchedEntries.ts';
 import { type Batch, MOMENTS_PREFIX, parsePeriodKey } from './format.ts';
-import {
-  compareRanks,
-  listNeededSpans,
-  type Moment,
-  type MomentLog,
-  rankMoment,
-  replayMoments,
-} from './moment.ts';
+import { compareRanks, type Moment, rankMoment, replayMoments } from './moment.ts';
 import {
   type ArchiveLocation,
   listPeriods,
@@ -28,11 +11,8 @@ import {
   type PeriodContent,
   readPeriod,
 } from './periods.ts';
-import { listLoglet } from './stored.ts';
 
 export type ArchivedMoment = Moment & Pick<Batch, 'clusterName' | 'writtenBy'>;
-
-const LOGS_AT_A_TIME = 16;
 
 /** Lists the clusters whose entries a follower has archived. */
 export async function listArchivedClusters(repository: Repository): Promise<ClusterId[]> {
@@ -87,49 +67,4 @@ export async function findArchivedMoment(
 function momentAt({ batches: [batch], changes }: PeriodContent, index: number): ArchivedMoment | undefined {
   const moment = replayMoments(changes.slice(0, index + 1));
   return moment && batch && { ...moment, clusterName: batch.clusterName, writtenBy: batch.writtenBy };
-}
-
-/**
- * Presents a moment as a restore point, without writing anything. The point's manifests and its newest entries
- * exist only in the returned view of the repository, which must not be used for writing. Entries that the
- * repository has lost are missing from the manifests, so the checks of a restore point report them. With
- * `spares`, the manifests name the objects of other clusters for those entries, which only `spares` can read.
- */
-export async function openMoment(
-  location: ArchiveLocation,
-  { logs, clusterName, incomplete: _, ...head }: ArchivedMoment,
-  spares?: SpareEntries,
-): Promise<{ readonly point: NativePoint; readonly repository: Repository }> {
-  const view = await viewForRestore(location);
-  const sorted = [...logs.values()].sort((a, b) => ascending(a.layout.logId, b.layout.logId));
-  const point = withDigest({
-    ...({ schemaVersion: 1, kind: 'restore-point', engine: 'native' } as const),
-    ...head,
-    cluster: { id: location.clusterId, name: clusterName },
-    logs: await TaskPool.each(sorted, LOGS_AT_A_TIME, (log) => describeLog(view, log, spares)),
-  });
-  return { point: await withReplacements(view.repository, point, 'moment'), repository: view.repository };
-}
-
-async function describeLog(
-  view: LogArchive,
-  log: MomentLog,
-  spares: SpareEntries | undefined,
-): Promise<NativePoint['logs'][number]> {
-  const { logId } = log.layout;
-  const segments: NativePoint['logs'][number]['segments'][number][] = [];
-  for (const needed of listNeededSpans(log)) {
-    const { logletId, from, to } = needed;
-    const stored = await listLoglet(withoutCatalogue(view), { logId, logletId });
-    const own = coverageOf(stored.setAside === (needed.setAside ?? 0) ? stored.objects : [], needed);
-    const others = own.gaps.length > 0 ? await spares?.listObjects({ logId, logletId }) : undefined;
-    const { used, gaps } = others
-      ? coverageOf([...own.used, ...coverageOfAll(others, own.gaps).used], needed)
-      : own;
-    const [segment, spans] = [{ ...needed, end: to }, without(needed, gaps)];
-    const { digest } = await view.putManifest(logId, segment, { spans, objects: used });
-    const key = view.manifestKeyAt(logId, segment, { manifest: digest, spans });
-    segments.push({ logletId, from, to, manifest: { key, digest } });
-  }
-  return { ...log.layout, end: log.end, segments };
 }

@@ -6,7 +6,7 @@ import {
   type Generation,
   greatestGeneration,
 } from '../../../core/generation.ts';
-import type { LogId } from '../../../core/ids.ts';
+import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import type { Random } from '../../../system/ports.ts';
 import { createObject, type SnapshotWriter } from '../../documents.ts';
@@ -52,12 +52,14 @@ const DOCUMENTS_AHEAD = 32;
  */
 export class Snapshots {
   readonly repository: Repository;
+  readonly clusterId: ClusterId;
   readonly #writer: SnapshotWriter;
   readonly #random: Random;
 
   constructor(deps: SnapshotWriter & { readonly random: Random }) {
     const { random, ...writer } = deps;
     this.repository = deps.repository;
+    this.clusterId = deps.clusterId;
     this.#writer = writer;
     this.#random = random;
   }

@@ -8,6 +8,7 @@ import { applyPrune, planPruneBackups } from '../../../../src/engines/native/bac
 import { testRestore } from '../../../../src/engines/native/backup/testSnapshots.ts';
 import type { BackedUpCluster } from '../../../../src/engines/native/cluster.ts';
 import { requireNative } from '../../../../src/engines/native/load/choosePoint.ts';
+import { openCut } from '../../../../src/engines/native/load/openCut.ts';
 import { checkPointDoubt } from '../../../../src/engines/native/observe/pointDoubt.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
@@ -57,8 +58,7 @@ async function start() {
     async restore() {
       const into = await TestCluster.empty({ clusterId: OTHER, seed: 2 });
       const tested = await testRestorePoint(
-        deps.points,
-        await latest(),
+        await openCut(deps.points.repository, await latest()),
         operationsOn(into, { clusterId: OTHER }),
       );
       expect(tested.problems).toEqual([]);

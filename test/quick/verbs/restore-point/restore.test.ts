@@ -5,6 +5,7 @@ import { clusterId, type LogId, logId } from '../../../../src/core/ids.ts';
 import { newestPoint } from '../../../../src/engines/assess/backups.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
+import { openCut } from '../../../../src/engines/native/load/openCut.ts';
 import { observePoint } from '../../../../src/engines/native/observe/observePoint.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
@@ -70,11 +71,11 @@ async function cluster(): Promise<TestCluster> {
 
 async function restored(point: NativePoint, world: TestCluster, change: Change = same) {
   const { cluster, archive } = seen(world, change);
-  const { repository } = archive;
+  const cut = await openCut(archive.repository, point);
   const replaces = [{ clusterId: point.cluster.id, lastAt: point.at }];
-  const plan = planRestorePoint({ ...(await observePoint(cluster, repository, point)), replaces });
+  const plan = planRestorePoint({ ...(await observePoint(cluster, cut)), replaces });
   const { journal } = memoryJournal({ runId: 'run', clock: world.clock });
-  if (plan.decision === 'apply') await applyRestorePoint({ cluster, repository, point, plan, journal });
+  if (plan.decision === 'apply') await applyRestorePoint({ ...cut, cluster, plan, journal });
   return plan;
 }
 
@@ -190,7 +191,7 @@ test('a test restore reads back every entry of a point, and reports the missing 
   const points = new RestorePoints(lost.repository);
   const tried = async () => {
     const into = await TestCluster.empty({ clusterId: OTHER, repository: lost.repository, servers: 1 });
-    return await testRestorePoint(points, point, seen(into).cluster);
+    return await testRestorePoint(await openCut(points.repository, point), seen(into).cluster);
   };
   expect(await tried()).toMatchObject({ ok: true, problems: [], logs: [{ end: 5n }, { from: 2n, end: 5n }] });
   const archive = new LogArchive({ repository: lost.repository, clusterId: lost.clusterId });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { crc32c } from '../../../../src/core/codec/common.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
-import { verifyPoint } from '../../../../src/engines/native/observe/observePoint.ts';
+import { verifyPoint } from '../../../../src/engines/native/observe/verifyPoint.ts';
 import { objectKey } from '../../../../src/repository/native/data/format.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';

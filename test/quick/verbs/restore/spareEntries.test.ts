@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { formatTime } from '../../../../src/core/moment.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import { prepareDataBackup } from '../../../../src/engines/native/backup/repairData.ts';
-import { reportDamage } from '../../../../src/repository/checks/knownDamage.ts';
+import { reportDamage } from '../../../../src/repository/checks/reportDamage.ts';
 import { objectKey } from '../../../../src/repository/native/data/format.ts';
 import { CLUSTER_ID, LOG } from '../../../support/cluster.ts';
 import { RestoredSite } from '../../../support/restoredSite.ts';
@@ -91,15 +91,15 @@ describe.each(['moment', 'point'])('the restore of a %s', (kind) => {
     },
   );
 
-  test('uses no duplicate unless a chain snapshot shows that the loglet never reassigns a position', async () => {
+  test('needs a chain snapshot that shows the kind of the loglet only if it has digests', async () => {
     const site = await damageBesideDuplicate();
     const { repository } = site.world;
     for await (const key of repository.list(`clusters/${CLUSTER_ID}/logs/`)) await repository.delete(key);
     site.lose();
-    expect(await site.plan()).toMatchObject({
-      decision: 'refuse',
-      logs: [{ unreadable: [{ from: 1n, to: 2n }] }],
-    });
+    const { decision, logs } = await site.plan();
+    expect([decision, logs[0].unreadable]).toEqual(
+      kind === 'point' ? ['refuse', [{ from: 1n, to: 2n }]] : ['apply', undefined],
+    );
   });
 });
 

@@ -72,11 +72,7 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
     'read.ok',
   ),
   mutation('archive: a wrong clock dates the moments', 'candidates.find(agrees) ?? stored', 'own'),
-  mutation(
-    'archive: a prune ignores the moments',
-    'smallest(momentsFrom?.(logId) ?? NEVER, ofPoints?.from ?? NEVER)',
-    'ofPoints?.from ?? NEVER',
-  ),
+  mutation('archive: a prune ignores the moments', 'ofMoments?.(logId) ?? NEVER', 'NEVER'),
   mutation(
     'archive: moments expire with their batches',
     'const isExpired = (lastAt < expiry && period !== lastBefore) || lastAt === 0;',

@@ -19,8 +19,8 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'a restore ignores the uploads of an earlier restore',
-    'for (const restore of this.#restores)',
-    'for (const restore of [])',
+    'all.filter(({ source }) => source === clusterId)',
+    '[]',
   ),
   mutation('two attempts of a restore count as a fork', 'if (firstLoglets.some(isRival)) continue;', ''),
   mutation(
@@ -93,15 +93,19 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   ),
   mutation('the last moment before the retention expires', 'isNeeded ? earlier[0] : undefined', 'undefined'),
   ...[
-    ['a prune deletes inherited objects', 'plan.deleted.filter((key) => !isInherited(key))', 'plan.deleted'],
-    ['a prune follows only the last restore', 'if (mayBeRestored(logletId)) await claim(prefix, from);', ''],
+    ['a prune deletes inherited objects', 'plan.deleted.filter((key) => !claimed.has(key))', 'plan.deleted'],
+    [
+      'a prune follows only the last restore',
+      'if (inheritance !== undefined) await this.#passOn(inheritance, claim);',
+      '',
+    ],
     ['the restore succeeds with an incomplete copy', 'if (uncopied.length > 0)', 'if (false)'],
     ['a copy cannot skip a gap', '(descriptor.restored !== undefined && close !== undefined)', 'false'],
     [
       'an heir ignores the parts of a damaged object',
-      'await author.#findInLoglet(original, object)',
-      'undefined',
+      'await listHolders(this.#archive.repository, loglet, object)',
+      '[loglet]',
     ],
-    ['the entries of open batches are inherited', 'fits && stored.has(key)', 'fits'],
+    ['the entries of open batches are inherited', '!isAssembled && !unpacked.has(key)', '!isAssembled'],
   ].map(([name, code, instead]) => mutation(name, code, instead, 'append-first')),
 ];

@@ -12,6 +12,8 @@ export interface Inspection {
   readonly keys: Iterable<string>;
   /** More such objects, which are listed only when their turn comes. */
   readonly unlisted?: readonly UnlistedKeys[];
+  /** Whether a damaged object that cannot be overwritten has been stored again under another name. */
+  isReplaced?(key: string): boolean;
   /**
    * Replaces the objects that the follower or the cluster can still supply, or asks the task that writes
    * them.

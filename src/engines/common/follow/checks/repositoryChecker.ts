@@ -167,7 +167,8 @@ export class RepositoryChecker {
     const index = (problems: readonly ObjectProblem[]): Map<string, ObjectProblem> =>
       new Map(problems.map((problem) => [problem.key, damaged.get(problem.key) ?? problem]));
     const newest = index(found.newest);
-    const all = index([...found.newest, ...damaged.values(), ...found.older]);
+    const unreplaced = [...damaged.values()].filter(({ key }) => !found.isReplaced?.(key));
+    const all = index([...found.newest, ...unreplaced, ...found.older]);
     const added = [...all.values()].filter(({ key }) => !this.#unusable.has(key));
     this.#unusable = new Set(all.keys());
     this.#problemsTotal += added.length;

@@ -5,13 +5,13 @@ import { requireRegister } from '../../../../engines/native/cluster.ts';
 import { dropLeftovers } from '../../../../engines/native/load/earlierRestore.ts';
 import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import { proveMayRestore } from '../../../../engines/native/load/placeRestored.ts';
-import { withoutPositions } from '../../../../engines/native/load/pointDamage.ts';
 import { refillLogs } from '../../../../engines/native/load/refillLog.ts';
 import { probeServers } from '../../../../log/client/reconfigure/provision.ts';
 import { recordLog } from '../../../../log/client/recordLog.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import type { Procedure } from '../../../../plans/steps.ts';
 import { checkStep } from '../../../../plans/steps.ts';
+import { withoutPositions } from '../../../../repository/native/resolve/needs.ts';
 import type { Steps } from '../../../../runs/step.ts';
 import type { Applying } from '../../../planTarget.ts';
 import type { RestoreAsPlan } from './draft.ts';
@@ -22,14 +22,11 @@ interface PastApply extends Applying<RestoreAsPlan>, OpenCut {
 }
 
 export function restoreAsSteps({ source, logId }: Draft<RestoreAsPlan>): Procedure<PastApply, void> {
-  const refill = (
-    { cluster, repository, spares, point }: PastApply,
-    goal: 'copy' | 'open',
-  ): Promise<void> => {
+  const refill = ({ cluster, resolver, point }: PastApply, goal: 'copy' | 'open'): Promise<void> => {
     const logs = point.logs
       .filter((log) => log.logId === source.logId)
       .map((log) => withoutPositions(log, source.unreadable ?? []));
-    const request = { cluster, repository, spares, point: { ...point, logs }, goal, as: logId };
+    const request = { cluster, resolver, point: { ...point, logs }, goal, as: logId };
     return refillLogs(request, [source.logId], (id, run) => run(id));
   };
   const steps: Steps<PastApply> = [

@@ -18,7 +18,6 @@ import { probeServers } from '../../../../log/client/reconfigure/provision.ts';
 import { storesOf } from '../../../../log/loglets/kinds.ts';
 import type { InventoryItem } from '../../../../log/logServer.ts';
 import { assertNotRestoring } from '../../../../log/restoreState.ts';
-import { LogArchive } from '../../../../repository/native/data/logArchive.ts';
 import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { toArray } from '../../../../system/concurrency.ts';
@@ -69,10 +68,10 @@ export async function observePast(cluster: BackedUpCluster, request: PastRequest
   const toRead = {
     point: { ...point, logs: isInstalled || obstacles.length > 0 ? [] : [log] },
     registers: new Map(),
-    spares: chosen.spares,
+    resolver: chosen.resolver,
   };
-  const unreadable = (await findPointDamage(repository, toRead, cluster.reporter)).unreadable.get(source);
-  const { objects, bytes } = await heldLog(new LogArchive({ repository, clusterId: point.cluster.id }), log);
+  const unreadable = (await findPointDamage(toRead, cluster.reporter)).unreadable.get(source);
+  const { objects, bytes } = await heldLog(chosen.resolver, log);
   return {
     cluster: { id: clusterId, name },
     repository: { url: repository.url, isSigned: repository.signed !== undefined },

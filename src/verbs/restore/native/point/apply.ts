@@ -16,7 +16,6 @@ import { inheritAll } from '../../../../engines/native/load/inherit.ts';
 import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import { openCut } from '../../../../engines/native/load/openCut.ts';
 import { proveMayRestore } from '../../../../engines/native/load/placeRestored.ts';
-import { withoutPositions } from '../../../../engines/native/load/pointDamage.ts';
 import type { PlannedRestore, Restoring } from '../../../../engines/native/load/recordRestore.ts';
 import {
   beginRestore,
@@ -32,9 +31,10 @@ import { readAllRegisters } from '../../../../engines/native/observe/observePoin
 import { readRestoreState } from '../../../../log/restoreState.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { applier, checkStep, type Procedure, runSteps } from '../../../../plans/steps.ts';
-import type { SpareEntries } from '../../../../repository/native/data/spareEntries.ts';
+import type { NativeCut } from '../../../../repository/native/resolve/needs.ts';
+import { withoutPositions } from '../../../../repository/native/resolve/needs.ts';
+import type { Resolver } from '../../../../repository/native/resolve/resolver.ts';
 import type { Repository } from '../../../../repository/repository.ts';
-import type { NativePoint } from '../../../../repository/restorePoint.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import type { Step, Steps } from '../../../../runs/step.ts';
 import { stepResult } from '../../../../runs/step.ts';
@@ -44,9 +44,8 @@ import type { PlannedPoint, RestorePointPlan } from './draft.ts';
 import { cutTitle, newIdText } from './text.ts';
 
 interface PointApply extends Applying<RestorePointPlan> {
-  readonly repository: Repository;
-  readonly point: NativePoint;
-  readonly spares?: SpareEntries;
+  readonly point: NativeCut;
+  readonly resolver: Resolver;
   /** The cluster under the id that the plan gives it. The default is `cluster`. */
   readonly target?: Cluster;
   /** Writes that id into the configuration. */

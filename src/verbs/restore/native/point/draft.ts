@@ -37,7 +37,7 @@ import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import type { HeldLog, PointState } from '../../../../engines/native/observe/observePoint.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
-import type { NativePoint } from '../../../../repository/restorePoint.ts';
+import type { NativeCut } from '../../../../repository/native/resolve/needs.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
 import { timingShape } from '../timing.ts';
 
@@ -73,7 +73,7 @@ export const plannedPointSchema = z.strictObject({
 });
 export type PlannedPoint = Frozen<z.infer<typeof plannedPointSchema>>;
 
-export function toPlannedPoint({ id, name, at, cluster }: NativePoint, isArchived = false): PlannedPoint {
+export function toPlannedPoint({ id, name, at, cluster }: NativeCut, isArchived = false): PlannedPoint {
   return { id, at, cluster, ...omitUndefined({ name }), ...(isArchived && { archived: true }) };
 }
 

@@ -69,7 +69,7 @@ export async function observeAndPlanPoint(
 
   request.opened?.set(chosen.point.id, { ...chosen, repository });
   const isEarlier = earlier?.point.id === chosen.point.id;
-  const state = await observePoint(cluster, repository, chosen.point, {
+  const state = await observePoint(cluster, chosen, {
     isRestoring: unfinished !== undefined,
   });
   const candidates = [...state.candidates, ...empty.joining];
@@ -107,19 +107,18 @@ export async function observeAndPlanPoint(
         ...(await KnownDamage.read(repository, source)).problems.map(({ key }) => key),
         ...(unfinished?.damaged ?? []),
       ]);
-  const { unreadable, unread: objects } = await findPointDamage(
-    repository,
-    observed,
-    cluster.reporter,
-    suspects,
-  );
+  const {
+    unreadable,
+    bypassed,
+    unread: objects,
+  } = await findPointDamage(observed, cluster.reporter, suspects);
   const pass = objects === 0 ? undefined : await openContentPasses(repository, source).newest();
   const unread = objects === 0 ? undefined : { objects, ...omitUndefined({ checkedAt: pass?.beganAt }) };
   return planRestorePoint({
     ...observed,
     unreadable,
     unread,
-    bypassed: [...chosen.spares.bypassed].sort(),
+    bypassed,
     acceptLoss,
   });
 }

@@ -57,7 +57,7 @@ export const createRestorePointKind = (
     const { newClusterId } = saved;
     const cut =
       opened.get(saved.point.id) ?? (await openPlannedCut(withSharedBatches(repository), saved.point));
-    for (const key of saved.bypassed ?? []) cut.spares.bypassed.add(key);
+    for (const key of saved.bypassed ?? []) cut.resolver.avoid(key);
     const plan = { ...saved, replaces: saved.replaces ?? (await listReplacedByDefault(repository, saved)) };
     const target = newClusterId === undefined ? cluster : await connectAs(newClusterId);
     const uncopied = await applyRestorePoint({ ...cut, cluster, target, plan, journal, adoptClusterId });

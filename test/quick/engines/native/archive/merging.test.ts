@@ -228,7 +228,9 @@ test.each([{}, { appendFirst: true }])(
     site.lose();
     expect((await site.apply(await site.plan('latest', order))).exit).toBe(0);
     await site.archive('X');
-    expect(await site.pruneReplaced()).toMatchObject([{ keptBecause: expect.stringContaining('no intact') }]);
+    const objects = await site.listObjects(CLUSTER_ID);
+    expect((await site.pruneReplaced())[0].deleted).not.toEqual([]);
+    expect(await site.listObjects(CLUSTER_ID)).toEqual(objects);
     site.lose();
     expect(await site.restore('latest', order)).toBe(`${aged.text}X`);
   },

@@ -3,13 +3,14 @@ import { DAY_MS, HOUR_MS } from '../../../../../src/core/quantities.ts';
 import { ContentReader } from '../../../../../src/engines/common/follow/checks/contentReader.ts';
 import { Archiver } from '../../../../../src/engines/native/archive/archiver.ts';
 import { prepareDataBackup } from '../../../../../src/engines/native/backup/repairData.ts';
-import { verifyLog } from '../../../../../src/engines/native/observe/observePoint.ts';
-import { DataCheck } from '../../../../../src/repository/checks/dataCheck.ts';
-import { KnownDamage, reportDamage } from '../../../../../src/repository/checks/knownDamage.ts';
+import { verifyLog } from '../../../../../src/engines/native/verify/verifyLog.ts';
+import { KnownDamage } from '../../../../../src/repository/checks/knownDamage.ts';
+import { reportDamage } from '../../../../../src/repository/checks/reportDamage.ts';
 import { readCatalogue, withCatalogue } from '../../../../../src/repository/native/catalogue/store.ts';
 import { logletOfKey, objectOfKey } from '../../../../../src/repository/native/data/format.ts';
 import { reportArchive } from '../../../../../src/repository/native/moments/check.ts';
 import { listHeldSpans, listLoglet } from '../../../../../src/repository/native/moments/stored.ts';
+import { DataIndex } from '../../../../../src/repository/native/resolve/dataIndex.ts';
 import { withMethods } from '../../../../../src/system/ports.ts';
 import { assess } from '../../../../../src/verbs/assess/native.ts';
 import { SMALL_PAGES, startAgedSite } from '../../../../support/agedSite.ts';
@@ -189,8 +190,7 @@ test.each(['objects', 'indexes'])('known damage of catalogued %s counts at once'
 test('the background check reads the catalogued objects within its budget', async () => {
   const { repository, objects, openView, site } = await startCatalogued();
   for (const key of objects) await repository.put(key, Buffer.from('rotten'));
-  const check = new DataCheck(openView().repository, CLUSTER_ID);
-  await check.list();
+  const check = await DataIndex.outline({ repository: openView().repository, clusterId: CLUSTER_ID });
   const damage = new KnownDamage(repository);
   const reader = new ContentReader({ ...site.open().cluster, repository, damage });
   const read = () => reader.read(check, 10 * 64 * 1024, new AbortController().signal);

@@ -1,0 +1,74 @@
+import type { DataObject, Span } from '../../../core/archive.ts';
+import { coverageOf, spanAt } from '../../../core/archive.ts';
+import type { Entry } from '../../../core/chain.ts';
+import { smallest } from '../../../core/compare.ts';
+import { ignorePortError, PortError } from '../../../core/errors.ts';
+import type { LogletLocation } from '../../../core/inheritance.ts';
+import { locateObject } from '../data/format.ts';
+import type { LogArchive } from '../data/logArchive.ts';
+import { encodeAs, listHolders } from '../inheritance/author.ts';
+
+type ListOverlapping = (holder: LogletLocation, span: Span) => Promise<readonly DataObject[]>;
+
+/**
+ * Assembles a lost object from the objects that overlap it: the parts of a merged object, or the merged object of a
+ * part. The digest in the lost object's name proves that they hold the same entries.
+ */
+export class Assembler {
+  readonly #archive: LogArchive;
+  readonly #list: ListOverlapping;
+  /** Whether each object could be assembled at the last attempt. */
+  readonly #outcomes = new Map<string, boolean>();
+
+  constructor(archive: LogArchive, list: ListOverlapping) {
+    this.#archive = archive;
+    this.#list = list;
+  }
+
+  async canAssemble(loglet: LogletLocation, object: DataObject): Promise<boolean> {
+    return this.#outcomes.get(object.sha256) ?? (await this.#find(loglet, object)) !== undefined;
+  }
+
+  /** Throws `notFound` if other objects no longer reproduce this one. */
+  async assemble(loglet: LogletLocation, object: DataObject): Promise<readonly Entry[]> {
+    const entries = await this.#find(loglet, object);
+    if (entries !== undefined) return entries;
+    throw new PortError('notFound', {
+      subject: `read ${locateObject(loglet, object)}`,
+      message: 'no intact object has its entries',
+    });
+  }
+
+  async #find(loglet: LogletLocation, object: DataObject): Promise<readonly Entry[] | undefined> {
+    const entries = await this.#collect(loglet, object);
+    const location = this.#archive.withCluster(loglet.clusterId);
+    const isSame = entries !== undefined && (await encodeAs(location, loglet, object, entries)) !== undefined;
+    this.#outcomes.set(object.sha256, isSame);
+    return isSame ? entries : undefined;
+  }
+
+  /** The objects that overlap an inherited one are not inherited with it, so the earlier clusters are searched too. */
+  async #collect(loglet: LogletLocation, object: DataObject): Promise<Entry[] | undefined> {
+    const untried = new Map<DataObject, LogletLocation>();
+    for (const holder of await listHolders(this.#archive.repository, loglet, object))
+      for (const other of await this.#list(holder, object))
+        if (other.sha256 !== object.sha256) untried.set(other, holder);
+    if (coverageOf([...untried.keys()], object).gaps.length > 0) return undefined;
+
+    const parts: (readonly Entry[])[] = [];
+    for (let { from } = object; from < object.to; ) {
+      const [other] = coverageOf([...untried.keys()], spanAt(from)).used;
+      const holder = other && untried.get(other);
+      if (other === undefined || holder === undefined) return undefined;
+      untried.delete(other);
+      const wanted = { from, to: smallest(other.to, object.to), maxBytes: Infinity };
+      const read = () =>
+        this.#archive.withCluster(holder.clusterId).readChunk(holder.logId, holder.logletId, other, wanted);
+      const entries = await ignorePortError(read, 'corrupt', 'notFound');
+      if (entries === undefined) continue;
+      parts.push(entries);
+      from = wanted.to;
+    }
+    return parts.flat();
+  }
+}

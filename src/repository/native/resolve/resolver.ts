@@ -1,0 +1,362 @@
+import type { DataObject, Span } from '../../../core/archive.ts';
+import { coverageOf, holds, within, without } from '../../../core/archive.ts';
+import type { Entry } from '../../../core/chain.ts';
+import { ascending } from '../../../core/compare.ts';
+import { attempt, ignorePortError, isPortError, type PortError } from '../../../core/errors.ts';
+import type { LogletId } from '../../../core/ids.ts';
+import type { LogletLocation } from '../../../core/inheritance.ts';
+import { Semaphore, TaskPool } from '../../../system/concurrency.ts';
+import type { ObjectProblem } from '../../checks/problem.ts';
+import { toMissing, toSentence } from '../../checks/problem.ts';
+import type { ManifestRef } from '../data/format.ts';
+import { locateObject } from '../data/format.ts';
+import type { LogArchive } from '../data/logArchive.ts';
+import { Recent } from '../data/recent.ts';
+import { toPrefix } from '../inheritance/record.ts';
+import type { LogletRef } from '../location.ts';
+import type { LogletSpan } from '../moments/format.ts';
+import type { Origin } from '../origins.ts';
+import type { SnapshotRef } from '../snapshots/format.ts';
+import { Assembler } from './assembler.ts';
+import type { Piece } from './cover.ts';
+import { Cover } from './cover.ts';
+import { DataIndex } from './dataIndex.ts';
+import type { Need } from './needs.ts';
+import type { RestoredSpan } from './relatives.ts';
+import { findProofOfKind, isRestoredLoglet, listRecordedRestores, listRestoredSpans } from './relatives.ts';
+import type { Hole, Resolution } from './resolution.ts';
+export interface ResolverOptions {
+  /** The id of the cut that the needs belong to. */
+  readonly cutId?: string;
+  /** The entries in open batches, for a caller that only asks for holes. A restore unpacks the batches instead. */
+  readonly listBatched?: () => Promise<readonly LogletSpan[]>;
+  /** Leaves out what other clusters hold in place of lost objects, so that a repair finds its work. */
+  readonly isOwnOnly?: boolean;
+}
+
+const INTACT: Resolution = { pieces: [], holes: [], lost: [] };
+/** After each listing, `check` reads at most this many manifests that show no sign of a problem. */
+const MANIFESTS_PER_LISTING = 64;
+/** The number of objects that `verify` has in memory at once. */
+const DOWNLOADS = 4;
+
+/**
+ * Says where the entries of one cluster's backups can be read (protocol §9). A restore reads the pieces that it
+ * names, and every report, repair and prune asks it too. It takes each position from the first of these places:
+ *
+ *   1. The objects that the manifest names, or for a moment, any current object of the loglet.
+ *   2. Other objects of the loglet, if its entries can never have changed.
+ *   3. The backups of a cluster that was restored from the loglet.
+ *   4. Any objects, also of earlier clusters, whose entries reproduce the digest of a lost object.
+ *
+ * It remembers its listings, and the objects that it has failed to read. Calls may throw `PortError`.
+ */
+export class Resolver {
+  readonly archive: LogArchive;
+  /** The objects that were found damaged, with the reason. */
+  readonly damage: Map<string, string> = new Map();
+  readonly #options: ResolverOptions;
+  readonly #assembler: Assembler;
+  readonly #downloads = new Semaphore(DOWNLOADS);
+  readonly #unreadable = new Map<string, ObjectProblem>();
+  readonly #manifests = new Map<string, readonly DataObject[]>();
+  readonly #logs = new Recent<string, DataIndex>(Infinity);
+  readonly #heirs = new Recent<LogletId, RestoredSpan[]>(Infinity);
+  readonly #proofs = new Recent<LogletId, SnapshotRef | 'restored' | undefined>(Infinity);
+  readonly #restores = new Recent<void, Origin[]>(1);
+  readonly #batched = new Recent<void, readonly LogletSpan[]>(1);
+  readonly #outline = new Recent<void, DataIndex>(1);
+  #hasOutline = false;
+  #manifestsLeft = MANIFESTS_PER_LISTING;
+
+  constructor(archive: LogArchive, options: ResolverOptions = {}) {
+    this.archive = archive;
+    this.#options = options;
+    this.#assembler = new Assembler(archive, (holder, span) => this.#listOverlapping(holder, span));
+  }
+
+  /** Lists all logs once. Call it after reading the cuts, because a cut is written after its objects. */
+  outline(): Promise<DataIndex> {
+    this.#hasOutline = true;
+    return this.#outline.get(undefined, () => DataIndex.outline(this.archive));
+  }
+
+  /** Returns a resolver with new listings. It keeps only the manifests that still exist, which never change. */
+  async renew(): Promise<Resolver> {
+    const next = new Resolver(this.archive.withRepository(this.archive.repository), this.#options);
+    const { keys } = await next.outline();
+    for (const [key, objects] of this.#manifests) if (keys.has(key)) next.#manifests.set(key, objects);
+    return next;
+  }
+
+  /** Stops using an object that an earlier run has failed to read. */
+  avoid(key: string): void {
+    this.#unreadable.set(key, { key, state: 'damaged', problem: 'It could not be read.' });
+  }
+
+  /** Like `resolve`, but for many needs: it returns no pieces if the outline shows no sign of a problem. */
+  async check(need: Need): Promise<Resolution> {
+    return (await this.#looksIntact(need)) ? INTACT : await this.resolve(need);
+  }
+
+  /** Judges by a complete listing. It downloads entries only to reproduce the digest of a lost object. */
+  async resolve(need: Need): Promise<Resolution> {
+    const own = this.#locate(need);
+    const index = await this.#list(own);
+    const { setAside } = index.get(need.logletId);
+    const manifest = need.manifest && (await this.#readManifest(index, need.manifest));
+    const manifestProblem = manifest && 'state' in manifest ? manifest : undefined;
+    const named = manifest && !('state' in manifest) ? coverageOf(manifest, need).used : [];
+    const isUsable = (object: DataObject): boolean => {
+      const key = locateObject(own, object);
+      return index.keys.has(key) && !this.#unreadable.has(key);
+    };
+    const lost = named.filter((object) => !isUsable(object));
+    const isDismissed = need.manifest === undefined && setAside !== (need.setAside ?? 0);
+
+    const cover = new Cover(need);
+    cover.add(own, named.filter(isUsable));
+    if (need.manifest === undefined && !isDismissed) await this.#addCurrent(cover, own, setAside);
+    if (cover.isComplete) return { ...INTACT, pieces: cover.pieces, lost };
+
+    // Even a loglet of a fixed kind reassigns positions if its sequencer's memory is rolled back.
+    const mayDiffer = isDismissed || index.hasDismissal(need.logletId);
+    const proof = mayDiffer ? undefined : await this.#proveFixed(need);
+    const unproven = cover.pieces.length;
+    if (proof !== undefined) await this.#addCurrent(cover, own, setAside);
+    for (const heir of cover.isComplete ? [] : await this.#listHeirs(need))
+      if (proof !== undefined || heir.cutId === this.#options.cutId)
+        cover.add(heir.holder, await this.#listUsable(heir.holder), heir);
+    const usesProof = proof !== 'restored' && cover.pieces.length > unproven;
+
+    const unusable = need.manifest ? lost : this.#listUnreadable(index, own);
+    const digests =
+      need.manifest || cover.isComplete
+        ? unusable
+        : [...unusable, ...(await this.#listInherited(index, own))];
+    for (const object of digests)
+      if (cover.lacks(object) && (await this.#assembler.canAssemble(own, object)))
+        cover.addAssembled(own, object);
+
+    const holes = cover.gaps.flatMap((gap): Hole[] =>
+      isDismissed ? [gap] : this.#explain(own, gap, manifestProblem, unusable),
+    );
+    return { pieces: cover.pieces, holes, lost, manifestProblem, proof: usesProof ? proof : undefined };
+  }
+
+  /** Returns the entries of a piece of this need. If they cannot be read anywhere, it throws the piece's error. */
+  async read(need: Need, piece: Piece): Promise<readonly Entry[]> {
+    const entries = await this.#tryToRead(piece, (holder) =>
+      holder.readObject(piece.holder.logId, piece.holder.logletId, piece.object),
+    );
+    if (!isPortError(entries)) return entries.filter(({ position }) => holds([piece], position));
+    const { pieces, holes } = await this.resolve({ ...need, from: piece.from, to: piece.to });
+    if (holes.length > 0) throw entries;
+    return (await TaskPool.each(pieces, 1, (other) => this.read(need, other))).flat();
+  }
+
+  /** Returns all entries of a lost object of this need, or `undefined` unless other objects have them. */
+  async recover(need: Need, object: DataObject): Promise<readonly Entry[] | undefined> {
+    const holder = this.#locate(need);
+    const { from, to } = object;
+    const piece = { from, to, holder, object, key: locateObject(holder, object), isAssembled: true } as const;
+    return await ignorePortError(() => this.read(need, piece), 'corrupt', 'notFound');
+  }
+
+  /** Like `resolve`, but downloads the selected pieces, and any that take the place of an unreadable one. */
+  async verify(
+    need: Need,
+    isSelected: (piece: Piece) => boolean = () => true,
+    onRead?: (piece: Piece, entries: readonly Entry[]) => void,
+  ): Promise<Resolution> {
+    let resolution = await this.resolve(need);
+    const settled = new Set(resolution.pieces.filter((piece) => !isSelected(piece)).map(({ key }) => key));
+    for (;;) {
+      const unread = resolution.pieces.filter(({ key, isAssembled }) => !isAssembled && !settled.has(key));
+      const results = await TaskPool.each(unread, DOWNLOADS, async (piece) => {
+        const { holder, object } = piece;
+        const download = () =>
+          this.#tryToRead(piece, (archive) => archive.downloadObject(holder.logId, holder.logletId, object));
+        const entries = await this.#downloads.take(download);
+        if (isPortError(entries)) return false;
+        settled.add(piece.key);
+        onRead?.(piece, entries);
+        return true;
+      });
+      if (!results.includes(false)) return resolution;
+      resolution = await this.resolve(need);
+    }
+  }
+
+  async #tryToRead(
+    { holder, object, key, isAssembled }: Piece,
+    read: (holder: LogArchive) => Promise<readonly Entry[]>,
+  ): Promise<readonly Entry[] | PortError> {
+    const entries = await attempt(
+      () =>
+        isAssembled
+          ? this.#assembler.assemble(holder, object)
+          : read(this.archive.withCluster(holder.clusterId)),
+      'corrupt',
+      'notFound',
+    );
+    if (!isPortError(entries)) return entries;
+    const isMissing = entries.failure === 'notFound';
+    // A merge may have replaced the object since it was listed.
+    if (isMissing && (await this.#list(holder)).keys.has(key)) this.#relist();
+    const problem = toSentence(entries.detail);
+    if (!isMissing) this.damage.set(key, entries.detail);
+    if (!isAssembled) this.#unreadable.set(key, { key, state: isMissing ? 'missing' : 'damaged', problem });
+    return entries;
+  }
+
+  #relist(): void {
+    this.#logs.clear();
+    this.#hasOutline = false;
+  }
+
+  async #looksIntact(need: Need): Promise<boolean> {
+    const index = await this.outline();
+    const { logletId, manifest } = need;
+    const { pages, setAside } = index.get(logletId);
+    const held = index.listHeld(logletId);
+    if (manifest === undefined) {
+      if (setAside !== (need.setAside ?? 0)) return false;
+      const gaps = without(need, held);
+      const batched = gaps.length === 0 ? [] : await this.#listBatched(need, setAside);
+      return gaps.every((gap) => without(gap, batched).length === 0);
+    }
+    if (!index.keys.has(manifest.key) || without(need, held).length > 0) return false;
+    if (!this.#manifests.has(manifest.key) && !index.hasDismissal(logletId)) {
+      if (this.#manifestsLeft <= 0 || within(need, pages).length > 0) return true;
+      this.#manifestsLeft -= 1;
+    }
+    const named = await this.#readManifest(index, manifest);
+    const exists = (object: DataObject): boolean =>
+      index.keys.has(locateObject(this.#locate(need), object)) || holds(pages, object.from);
+    return !('state' in named) && coverageOf(named, need).used.every(exists);
+  }
+
+  async #addCurrent(cover: Cover, own: LogletLocation, setAside: number): Promise<void> {
+    cover.add(own, await this.#listUsable(own));
+    if (!cover.isComplete) cover.skip(await this.#listBatched(own, setAside));
+  }
+
+  async #list({ clusterId, logId }: LogletLocation): Promise<DataIndex> {
+    const outline =
+      this.#hasOutline && clusterId === this.archive.clusterId ? await this.outline() : undefined;
+    if (outline?.unlisted.length === 0) return outline;
+    return await this.#logs.get(`${clusterId} ${logId}`, () =>
+      DataIndex.listLog(this.archive.withCluster(clusterId), logId),
+    );
+  }
+
+  async #listUsable(holder: LogletLocation): Promise<DataObject[]> {
+    const { objects } = (await this.#list(holder)).get(holder.logletId);
+    if (this.#unreadable.size === 0) return objects;
+    return objects.filter((object) => !this.#unreadable.has(locateObject(holder, object)));
+  }
+
+  #listUnreadable(index: DataIndex, own: LogletLocation): DataObject[] {
+    if (this.#unreadable.size === 0) return [];
+    return index
+      .get(own.logletId)
+      .objects.filter((object) => this.#unreadable.has(locateObject(own, object)));
+  }
+
+  async #listOverlapping(holder: LogletLocation, span: Span): Promise<DataObject[]> {
+    if (this.#options.isOwnOnly && holder.clusterId !== this.archive.clusterId) return [];
+    const overlaps = ({ from, to }: Span): boolean => from < span.to && span.from < to;
+    // After a large loss, this test saves a search of all objects for each lost one.
+    if (!(await this.#list(holder)).listHeld(holder.logletId).some(overlaps)) return [];
+    return (await this.#listUsable(holder)).filter(overlaps);
+  }
+
+  async #listBatched({ logletId }: LogletRef, setAside: number): Promise<Span[]> {
+    const all = await this.#batched.get(undefined, async () => (await this.#options.listBatched?.()) ?? []);
+    return all.filter((span) => span.logletId === logletId && (span.setAside ?? 0) === setAside);
+  }
+
+  async #listHeirs(loglet: LogletRef): Promise<RestoredSpan[]> {
+    if (this.#options.isOwnOnly) return [];
+    const { repository, clusterId } = this.archive;
+    const all = await this.#restores.get(undefined, () => listRecordedRestores(repository));
+    const restores = all.filter(({ source }) => source === clusterId);
+    return await this.#heirs.get(loglet.logletId, () => listRestoredSpans(repository, restores, loglet));
+  }
+
+  /** A moment names no objects, but the manifest that a restore has written names the inherited ones. */
+  async #listInherited(index: DataIndex, own: LogletLocation): Promise<DataObject[]> {
+    const inheritance = await this.archive.repository.inheritances?.find(own);
+    const refs = inheritance === undefined ? [] : index.listManifests(own.logletId);
+    const manifests = await TaskPool.each(refs, 1, (ref) => this.#readManifest(index, ref));
+    return manifests
+      .flatMap((objects) => ('state' in objects ? [] : objects))
+      .filter((object) => inheritance?.findHolder(object));
+  }
+
+  #proveFixed(loglet: LogletRef): Promise<SnapshotRef | 'restored' | undefined> {
+    return this.#proofs.get(loglet.logletId, async () =>
+      (await isRestoredLoglet(this.archive, loglet))
+        ? 'restored'
+        : await findProofOfKind(this.archive, loglet),
+    );
+  }
+
+  async #readManifest(
+    index: DataIndex,
+    { key, digest }: ManifestRef,
+  ): Promise<readonly DataObject[] | ObjectProblem> {
+    const missing = toMissing(key, 'It lists the objects of a segment.');
+    if (!index.keys.has(key)) return missing;
+    const known = this.#manifests.get(key);
+    if (known !== undefined) return known;
+    const manifest = await attempt(() => this.archive.manifest(key, digest), 'corrupt', 'notFound');
+    if (isPortError(manifest))
+      return manifest.failure === 'notFound' ? missing : { key, state: 'damaged', problem: manifest.detail };
+    this.#manifests.set(key, manifest.objects);
+    return manifest.objects;
+  }
+
+  #explain(
+    own: LogletLocation,
+    gap: Span,
+    manifestProblem: ObjectProblem | undefined,
+    lost: readonly DataObject[],
+  ): Hole[] {
+    const { logId } = own;
+    const cover = new Cover(gap);
+    cover.add(own, lost);
+    const named = cover.pieces.map(({ from, to, key, object }) => {
+      const held = `It held positions ${object.from} to ${object.to - 1n} of log ${logId}.`;
+      return { from, to, problem: this.#unreadable.get(key) ?? toMissing(key, held) };
+    });
+    const unnamed = cover.gaps.map((span) => {
+      const absent = `No intact object holds position ${span.from} of log ${logId}.`;
+      return { ...span, problem: manifestProblem ?? toMissing(toPrefix(own), absent) };
+    });
+    return [...named, ...unnamed].sort((a, b) => ascending(a.from, b.from));
+  }
+
+  #locate({ logId, logletId }: LogletRef): LogletLocation {
+    return { clusterId: this.archive.clusterId, logId, logletId };
+  }
+}
+
+export interface BrokenNeed extends Resolution {
+  readonly need: Need;
+}
+
+const PARALLEL_CHECKS = 8;
+
+/** Checks many needs, and returns those with a hole, a lost object or an unusable manifest. */
+export async function checkNeeds(resolver: Resolver, needs: readonly Need[]): Promise<BrokenNeed[]> {
+  // The newest segments come first, because their objects are the ones that get merged and then overlap.
+  const found = await TaskPool.each(needs.toReversed(), PARALLEL_CHECKS, async (need) => ({
+    ...(await resolver.check(need)),
+    need,
+  }));
+  return found
+    .filter(({ holes, lost, manifestProblem }) => holes.length + lost.length > 0 || manifestProblem)
+    .reverse();
+}
