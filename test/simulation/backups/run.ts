@@ -13,15 +13,16 @@ import { appendToAll, runRoutine, takeBackup, takePoint } from './routine.ts';
 import { findSequence } from './sequences.ts';
 import { Site } from './site.ts';
 import { runAppendFirst } from './sites/appendFirst.ts';
+import { runGenerations } from './sites/generations/run.ts';
 import { runSites } from './sites/run.ts';
 import { BackupWorld } from './world.ts';
 
 /**
  * `backups` follows one cluster at a time. In `sites`, several clusters share the repository. `aged` catalogues
  * and merges the archive in every seed, which `backups` does in every tenth. In `append-first`, accidents strike
- * while a restore is copying.
+ * while a restore is copying. `generations` is the second history of each seed of `sites`, by itself.
  */
-export const BACKUP_PROFILES = ['backups', 'sites', 'aged', 'append-first'];
+export const BACKUP_PROFILES = ['backups', 'sites', 'aged', 'append-first', 'generations'];
 const EVENT_LIMIT = 200_000;
 
 interface BackupRun extends RunReport {
@@ -29,13 +30,32 @@ interface BackupRun extends RunReport {
   readonly fingerprint: number;
 }
 
-/** Runs one history of backups and disasters. Its `verdicts` count what happened in it. */
+/** Runs the backups and disasters of one seed. Its `verdicts` count what happened in them. */
 export async function runBackupSeed(
   seed: number,
   { told = false, profile = 'backups' } = {},
 ): Promise<BackupRun> {
-  const hasSeveralSites = profile === 'sites' || profile === 'append-first';
-  const run = { sites: runSites, 'append-first': runAppendFirst }[profile] ?? live;
+  const first = await runHistory(seed, told, profile);
+  if (profile !== 'sites' || first.violations.length > 0) return first;
+  const second = await runHistory(seed, told, 'generations');
+  const verdicts = { ...first.verdicts };
+  for (const [name, times] of Object.entries(second.verdicts)) verdicts[name] = (verdicts[name] ?? 0) + times;
+  return {
+    ...second,
+    profile,
+    verdicts,
+    acked: first.acked + second.acked,
+    events: first.events + second.events,
+    elapsedMs: first.elapsedMs + second.elapsedMs,
+    fingerprint: (first.fingerprint ^ second.fingerprint) >>> 0,
+    story: [...first.story, ...second.story],
+  };
+}
+
+async function runHistory(seed: number, told: boolean, profile: string): Promise<BackupRun> {
+  const run =
+    { sites: runSites, 'append-first': runAppendFirst, generations: runGenerations }[profile] ?? live;
+  const hasSeveralSites = run !== live;
   const isAged = profile === 'aged' || (profile === 'backups' && seed % 10 === 8);
   const world = new BackupWorld(seed, told, { hasSeveralSites, isAged });
   const { scheduler, outcomes, violations, story } = world;

@@ -23,6 +23,7 @@ export class Scheduler {
   readonly #rng: Rng;
   readonly #heap: SimEvent[] = [];
   #now = 0;
+  #realWork: Promise<unknown> | undefined;
   /** The number of events that have run. */
   events = 0;
   /** A digest of the order in which the events ran. */
@@ -47,6 +48,16 @@ export class Scheduler {
     return event;
   }
 
+  /** Stops virtual time while `work` waits for real I/O, whose duration would otherwise change the history. */
+  async freeze<T>(work: Promise<T>): Promise<T> {
+    this.#realWork = work.catch(() => {});
+    try {
+      return await work;
+    } finally {
+      this.#realWork = undefined;
+    }
+  }
+
   /** Runs the world until `main` is settled. */
   async drive<T>(main: () => Promise<T>, limit: number): Promise<T> {
     let outcome: { readonly value: T } | { readonly error: unknown } | undefined;
@@ -61,7 +72,8 @@ export class Scheduler {
     for (;;) {
       await everybodyWaits();
       if (outcome !== undefined) break;
-      this.#next(limit);
+      if (this.#realWork === undefined) this.#next(limit);
+      else await this.#realWork;
     }
     if ('error' in outcome) throw outcome.error;
     return outcome.value;
