@@ -73,7 +73,7 @@ async function rot(estate: Estate, names: readonly string[]): Promise<void> {
       name,
     );
   }
-  await writeOffLosses(estate);
+  await writeOffLosses(estate, { leavesTraces: true });
 }
 
 export const rotObject: Step = async (estate) => {

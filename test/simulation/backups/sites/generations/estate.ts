@@ -12,16 +12,19 @@ export class Generation {
   /** The entries that the cluster was restored with, and those that it has acknowledged since. */
   readonly record: ClientRecord;
   readonly trims: { readonly logId: LogId; readonly to: Position; readonly at: number }[] = [];
-  /** The clusters whose old moments a prune of this one may delete. */
+  /** The earlier clusters that its restore has named, by their configuration or as its source, and theirs. */
+  readonly predecessors: readonly Generation[];
+  /** Those of them whose old moments a prune of this cluster may delete. */
   readonly replaced: readonly Generation[];
   /** The time of the restore, or of the newest moment or restore point that a command has reported. */
   backedUpAt: number;
   /** `restore --append-first` was killed, so the history is still read from the repository. */
   isUncopied = false;
 
-  constructor(site: Site, entries: KnownEntry[] = [], replaced: readonly Generation[] = []) {
+  constructor(site: Site, entries: KnownEntry[] = [], { predecessors = [], replaced = [] } = {}) {
     this.site = site;
     this.record = { entries, trims: [], causes: new Map(), lastAppendAt: 0 };
+    this.predecessors = predecessors;
     this.replaced = replaced;
     this.backedUpAt = site.world.scheduler.now;
   }
@@ -34,6 +37,11 @@ export class Generation {
   listReadable(at = Infinity): KnownEntry[] {
     const trimmed = this.trims.filter((trim) => trim.at <= at).map((trim) => ({ ...trim, from: 0n }));
     return outside(acknowledgedBefore(this.record.entries, at), trimmed);
+  }
+
+  /** The entries that a restore to `latest` must return. */
+  listBackedUp(): KnownEntry[] {
+    return acknowledgedBefore(this.listReadable(), this.backedUpAt);
   }
 }
 

@@ -7,7 +7,8 @@ import { findDifference, rehearse, requestExactly, toSelector } from './restores
 
 const RESTORABLE = 'what a report calls restorable restores';
 const STATED_LOSS = 'a total loss costs no more than assess states';
-const NO_FALSE_DAMAGE = 'a report calls nothing damaged that restores';
+const NO_FALSE_DAMAGE = 'a report finds no damage in an unharmed bucket';
+const NO_FALSE_REJECTION = 'a report does not reject a point that restores';
 
 type Report = (estate: Estate, cluster: Generation, access: Access) => Promise<void>;
 
@@ -23,7 +24,9 @@ export async function checkReports(estate: Estate, cluster: Generation, isThorou
 }
 
 const checkAssess: Report = async (estate, cluster, access) => {
-  const { ifAllLost, archive, restorePoint } = await assess(cluster.site);
+  const { ifAllLost, archive, restorePoint, findings } = await assess(cluster.site);
+  const loss = access.store.wasHarmed ? undefined : findings.find(({ code }) => code === 'SEGMENT_LOST');
+  check(estate, NO_FALSE_DAMAGE, loss && `assess of ${cluster.label} says: ${loss.message}`);
   // A listing cannot show that an object has rotted.
   if (access.store.hasUnseenRot) return;
   if (ifAllLost !== undefined && ifAllLost.restorableAt !== null) {
@@ -49,7 +52,11 @@ const checkVerify: Report = async (estate, cluster, access) => {
     const parts = [result, ...(result?.sources ?? [])].flatMap((one) => [...(one?.logs ?? []), one?.archive]);
     const [first = error] = parts.flatMap((part) => part?.problems ?? []);
     const message = `${verb} of ${cluster.label} finds fault with an unharmed bucket`;
-    check(estate, NO_FALSE_DAMAGE, `${message}: ${first?.message ?? first?.problem}`);
+    check(
+      estate,
+      NO_FALSE_DAMAGE,
+      `${message}: ${first?.message ?? first?.problem ?? 'it sees no snapshot'}`,
+    );
   }
   if (result === undefined || (!data && access.store.hasUnseenRot)) return;
   const ofSources = (result.sources ?? []).flatMap(({ clusterId, archive }) => {
@@ -70,7 +77,7 @@ const checkPointVerify: Report = async (estate, cluster, access) => {
   if (findDifference(restored, point.cluster, point) === undefined)
     check(
       estate,
-      NO_FALSE_DAMAGE,
+      NO_FALSE_REJECTION,
       `restore-point verify rejects ${point.name}: ${result.points[0]?.problems}`,
     );
 };

@@ -43,9 +43,22 @@ export async function findLoss(estate: Estate, backup: Backup): Promise<string |
   return `for ${toSelector(backup)} of ${backup.cluster.label}, ${problem}`;
 }
 
-/** Nobody answers for the backups that an accident has destroyed. The others stay retained. */
-export async function writeOffLosses(estate: Estate): Promise<void> {
-  for (const backup of estate.backups) if (backup.state !== 'lost') await findLoss(estate, backup);
+/**
+ * The backups that an accident has destroyed are no longer retained. A restore of one must still not succeed with other
+ * entries, unless the accident may have left no trace of it.
+ */
+export async function writeOffLosses(estate: Estate, { leavesTraces = false } = {}): Promise<void> {
+  for (const backup of estate.backups) {
+    const { state } = backup;
+    if (state === 'lost' || (await findLoss(estate, backup)) === undefined || state === 'expired') continue;
+    await checkChoice(
+      estate,
+      estate.access,
+      BEST_HISTORY,
+      requestExactly(backup),
+      leavesTraces ? backup : undefined,
+    );
+  }
 }
 
 export async function checkReadable(estate: Estate, cluster: Generation): Promise<boolean> {
@@ -58,34 +71,31 @@ export async function checkReadable(estate: Estate, cluster: Generation): Promis
 
 /** The third rule. The operator has the configuration of production, and passes `--from` only if the command asks. */
 async function checkChoices(estate: Estate, isThorough: boolean): Promise<void> {
-  const { access, sampler, production, former, backups, staleKeys } = estate;
+  const { access, sampler, production, backups, staleKeys } = estate;
   const request = { config: production.site, history: production };
   const past = backups.filter(
-    ({ cluster, state }) => state !== 'lost' && [production, ...former].includes(cluster),
+    ({ cluster, state }) => state !== 'lost' && [production, ...production.predecessors].includes(cluster),
   );
   for (const backup of sampler.some(past, isThorough ? 3 : 1)) {
     const invariant = backup.state === 'expired' ? EXPIRED : BEST_HISTORY;
     await checkChoice(estate, access, invariant, { ...request, to: toSelector(backup) }, backup);
   }
   // An accident may have deleted every trace of the newest backup.
-  if (backups.findLast(({ cluster }) => cluster === production)?.state === 'lost') return;
-  const owed = production.listReadable(production.backedUpAt);
-  const newest = {
-    cluster: production,
-    at: Infinity,
-    owed: production.listReadable().filter((one) => owed.includes(one)),
-  };
+  const last = backups.findLast(({ cluster }) => cluster === production);
+  if (access.store.wasHarmed && last?.state !== 'retained') return;
+  const newest = { cluster: production, at: Infinity, owed: production.listBackedUp() };
   const latest = { ...request, to: 'latest' };
   if (isThorough) await checkChoice(estate, access, BEST_HISTORY, latest, newest);
   for (const keys of sampler.some(staleKeys, 1))
     await checkChoice(estate, access.copy(keys), STALE_KEYS, latest, newest);
 }
 
+/** Without `wanted`, it checks only that a consent helps. */
 async function checkChoice(estate: Estate, access: Access, invariant: string, request: Request, wanted) {
   const restored = await rehearse(estate, access, request);
-  const subject = `for ${request.to} of ${wanted.cluster.label}`;
+  const subject = `for ${request.to} of ${(wanted?.cluster ?? request.history).label}`;
   if (restored.exit === 0) {
-    const problem = findDifference(restored, wanted.cluster, wanted);
+    const problem = wanted && findDifference(restored, wanted.cluster, wanted);
     check(estate, invariant, problem && `${subject}, ${problem}`);
   } else if (restored.error?.context?.needs?.length > 0) {
     const { error } = await rehearse(estate, access, { ...request, acceptsLoss: true });

@@ -30,23 +30,34 @@ async function restoreProduction(
   estate: Estate,
   how: Pick<Request, 'config' | 'namesHistory' | 'asCopy'>,
   choice: Choice,
-  replaced: readonly Generation[],
 ): Promise<Generation | undefined> {
-  const { world, access, production } = estate;
+  const { world, access, production, former } = estate;
   const { order = world.rng.pick(ORDERS) } = choice;
   const backup = pickBackup(estate, choice);
   const history = backup?.cluster ?? production;
   const request = { ...how, order, history, to: backup ? toSelector(backup) : 'latest' };
-  let restored = await restore(estate, access, request);
-  if (restored.error && backup && !how.namesHistory)
+  const configured = how.asCopy ? undefined : [production, ...former].find(({ site }) => site === how.config);
+  const namesHistory = how.namesHistory || ![production, ...production.predecessors].includes(history);
+  let restored = await restore(estate, access, { ...request, namesHistory });
+  if (restored.error && backup && !namesHistory)
     restored = await restore(estate, access, { ...request, namesHistory: true });
-  const backedUp = production.listReadable(production.backedUpAt);
-  const latest = { at: Infinity, owed: production.listReadable().filter((one) => backedUp.includes(one)) };
-  const problem = findDifference(restored, history, backup ?? latest);
+  const problem = findDifference(
+    restored,
+    history,
+    backup ?? { at: Infinity, owed: production.listBackedUp() },
+  );
   const invariant = restored.exit === 0 ? BEST_HISTORY : 'a restore of a retained backup succeeds';
   if (!checkStep(estate, invariant, problem && `for ${request.to} of ${history.label}, ${problem}`)) return;
   await world.sleep(100);
-  const cluster = new Generation(restored.site, restored.found, replaced);
+  const predecessors = [history, ...(configured ? [configured] : [])].flatMap((one) => [
+    one,
+    ...one.predecessors,
+  ]);
+  // A second site begins as a copy, so it has no say in the backups of the first.
+  const replaced = predecessors.filter(
+    ({ site }) => configured && [NAME, site.name].includes(how.config.name),
+  );
+  const cluster = new Generation(restored.site, restored.found, { predecessors, replaced });
   cluster.isUncopied = order === 'unfinished';
   world.note(`restored: ${order}`, cluster.label);
   return cluster;
@@ -59,9 +70,7 @@ async function replaceProduction(
 ) {
   const { world, production, former } = estate;
   production.site.killAll();
-  // A cluster with a new name is a copy, so it has no say in the backups of the others.
-  const replaced = how.config.clusterId === undefined ? [] : [...former, production];
-  const restored = await restoreProduction(estate, how, choice, replaced);
+  const restored = await restoreProduction(estate, how, choice);
   if (restored === undefined) return;
   former.push(production);
   estate.production = restored;
@@ -89,7 +98,7 @@ export async function makeCopy(estate: Estate, choice: Choice = {}): Promise<voi
   const { world, production } = estate;
   estate.copy?.site.killAll();
   const config = world.rng.pick([{ name: 'staging' }, production.site]);
-  estate.copy = await restoreProduction(estate, { config, namesHistory: true, asCopy: true }, choice, []);
+  estate.copy = await restoreProduction(estate, { config, namesHistory: true, asCopy: true }, choice);
   if (estate.copy !== undefined && choice.to === undefined && world.rng.chance(0.7))
     await work(estate, estate.copy);
 }
@@ -100,7 +109,10 @@ export const finishCopies: Step = async (estate) => {
   for (const cluster of [production, copy]) {
     if (!cluster?.isUncopied) continue;
     const invariant = 'a repair finishes the copy of the history';
-    check(estate, invariant, describeFailure('repair', await run(cluster.site, 'repair', { apply: true })));
+    const repair = () => run(cluster.site, 'repair', { apply: true });
+    // A repair may end by asking for another one.
+    const first = await repair();
+    check(estate, invariant, describeFailure('repair', first.exit === 0 ? first : await repair()));
     cluster.site.bucket = new Access(new ObjectStore(world.scheduler, false), undefined) as never;
     const found = await readAll(cluster.site);
     cluster.site.bucket = access as never;
