@@ -82,7 +82,7 @@ const checkPointVerify: Report = async (estate, cluster, access) => {
     );
 };
 
-/** The clients can tell the entries only at a moment, and both ends of a range are moments. */
+/** The clients know the entries of a time only if it is a moment, and both ends of a range are moments. */
 function listEnds(cluster: Generation, archive: { readonly restorable } | undefined) {
   return (archive?.restorable ?? []).flatMap(({ from, until }) =>
     [from, until].map((at) => ({ cluster, at })),

@@ -48,10 +48,20 @@ export async function archive(
   const isHealthy = follower.isHealthy();
   const at = world.scheduler.now;
   const { error } = await follower.stop();
+  if (!isHealthy && (await replaceLostPoint(estate, cluster))) return await archive(estate, cluster);
   const problem = isHealthy
     ? undefined
     : `the follower of ${cluster.label} is unhealthy. ${error?.message ?? ''}`;
   if (checkStep(estate, CAN_BACK_UP, problem)) await addBackup(estate, { cluster, at, state: 'retained' });
+}
+
+/** A follower rightly raises an alarm while the newest restore point is lost, so the operator creates another. */
+async function replaceLostPoint(estate: Estate, cluster: Generation): Promise<boolean> {
+  const point = estate.backups.findLast((backup) => backup.cluster === cluster && backup.name !== undefined);
+  if (!estate.access.store.wasHarmed || point === undefined) return false;
+  if ((await findLoss(estate, point)) === undefined) return false;
+  await namePoint(estate, cluster);
+  return !estate.isOver && estate.backups.at(-1).state === 'retained';
 }
 
 async function addBackup(estate: Estate, backup: Backup): Promise<void> {

@@ -93,7 +93,7 @@ export async function changeSite(estate: Estate, choice: Choice = {}): Promise<v
   world.note(isAway ? 'failback' : 'failover');
 }
 
-/** An earlier copy is shut down, but nobody deletes its backups. */
+/** The operator shuts an earlier copy down, and leaves its backups in the repository. */
 export async function makeCopy(estate: Estate, choice: Choice = {}): Promise<void> {
   const { world, production } = estate;
   estate.copy?.site.killAll();
