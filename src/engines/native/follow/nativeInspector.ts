@@ -113,10 +113,14 @@ export class NativeInspector implements Inspector {
         ...config,
         ...snapshots.problems,
         ...points.newest.problems,
-        ...listProblems(newest),
+        ...listHoles(newest),
         ...moments.problems,
       ],
-      older: [...points.older.problems, ...listProblems(broken)],
+      older: [
+        ...points.older.problems,
+        ...listHoles(broken),
+        ...broken.flatMap((one) => one.manifestProblem ?? []),
+      ],
       keys: [...snapshots.keys, ...points.keys, ...moments.keys, ...index.keys],
       unlisted: [...moments.unlisted, ...index.unlisted],
       isReplaced: (key) => index.hasTwin(key),
@@ -219,7 +223,8 @@ export class NativeInspector implements Inspector {
   async #isBroken(broken: readonly BrokenNeed[]): Promise<boolean> {
     if (broken.length === 0) return false;
     const needs = broken.map(({ need }) => need);
-    return listProblems(await checkNeeds(await this.#resolver.renew(), needs)).length > 0;
+    const left = await checkNeeds(await this.#resolver.renew(), needs);
+    return left.some(({ holes, manifestProblem }) => holes.length > 0 || manifestProblem !== undefined);
   }
 
   /**
@@ -235,8 +240,6 @@ function nameOf({ manifest, from, to }: Need): string {
   return `${manifest?.key} ${from} ${to}`;
 }
 
-function listProblems(broken: readonly BrokenNeed[]): ObjectProblem[] {
-  return broken.flatMap(
-    ({ holes, manifestProblem }) => manifestProblem ?? holes.flatMap(({ problem }) => problem ?? []),
-  );
+function listHoles(broken: readonly BrokenNeed[]): ObjectProblem[] {
+  return broken.flatMap(({ holes }) => holes.flatMap(({ problem }) => problem ?? []));
 }

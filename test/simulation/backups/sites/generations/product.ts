@@ -5,6 +5,7 @@ import { Options } from '../../../../../src/cli/options.ts';
 import { parseConfigText } from '../../../../../src/config/parse.ts';
 import { isFailure } from '../../../../../src/core/errors.ts';
 import type { ClusterId } from '../../../../../src/core/ids.ts';
+import { watchDamage } from '../../../../../src/repository/checks/reportDamage.ts';
 import { ensureRepositoryIdentity } from '../../../../../src/repository/identity.ts';
 import { withInheritance } from '../../../../../src/repository/native/inheritance/view.ts';
 import type { Repository } from '../../../../../src/repository/repository.ts';
@@ -104,8 +105,9 @@ export async function run(
     line: (_: unknown, text: string) => tell(() => text),
     table: (head: string[], rows: string[][]) => [head, ...rows].map((row) => row.join(' | ')).join('\n'),
   };
+  const { saveDamage, ...created } = createApp(site, process);
   try {
-    const deps = { ...createApp(site, process), out, ...app };
+    const deps = { ...created, out, ...app };
     const exit = await COMMANDS[verb](deps as never, args, new Options(values));
     tell(() => `exit ${exit}`);
     return { exit, result };
@@ -113,6 +115,8 @@ export async function run(
     if (!isFailure(error)) throw error;
     tell(() => `failed: ${error.message}`);
     return { error };
+  } finally {
+    await saveDamage();
   }
 }
 
@@ -188,7 +192,10 @@ function readConfig({ name, clusterId, bucket }: Site) {
 
 /** The parts of `App` that these commands use. */
 function createApp(site: Site, process: SimProcess | undefined) {
-  const cluster = site.open(process);
+  const opened = site.open(process);
+  // A connection records the damage that its command has seen when it is closed.
+  const damage = watchDamage(opened.archive.repository);
+  const cluster = { ...opened, archive: opened.archive.withRepository(damage.repository) };
   const { clock, random, reporter } = cluster;
   const config = readConfig(site);
   const prompter = { interactive: false };
@@ -202,6 +209,7 @@ function createApp(site: Site, process: SimProcess | undefined) {
     random,
     reporter,
     prompter,
+    saveDamage: () => damage.save(cluster),
     version: 'simulated',
     flags: { json: false, yes: true },
     signal: new AbortController().signal,
