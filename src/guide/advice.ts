@@ -2,6 +2,7 @@ import type { Assessment } from '../core/findings/assessment.ts';
 import { groupByCause } from '../core/findings/causes.ts';
 import { isDivergence } from '../core/findings/divergence.ts';
 import { findRemedy, isDiagnostic } from '../core/findings/remedies.ts';
+import { listOf } from '../core/text.ts';
 import { nextAfterAssess } from '../verbs/assess/text.ts';
 import { fitting, reasonsFor } from './choose.ts';
 import type { Playbook } from './format.ts';
@@ -9,11 +10,14 @@ import type { Playbook } from './format.ts';
 /** Shows the problems and their remedy, for a cluster that no playbook fits. */
 export function adviseWithoutPlaybook(assessment: Assessment): string {
   const problems = groupByCause(assessment.findings.filter(({ severity }) => severity !== 'info'));
-  return [
+  const { next } = assessment;
+  // The guide has ruled out the playbook that `assess` names as an alternative to its command.
+  const advice = nextAfterAssess({ ...assessment, next: next && { ...next, playbook: null } });
+  return listOf(
     ...problems.map(({ code, message }) => `  - ${code}: ${message}`),
-    'No playbook fits.',
-    `Next: ${nextAfterAssess(assessment)}`,
-  ].join('\n');
+    next?.command.verb !== 'playbook run' && 'No playbook fits.',
+    `Next: ${advice}`,
+  ).join('\n');
 }
 
 /** Other plans are refused while etcd's members differ, and `verify` is refused while a native restore lacks logs. */

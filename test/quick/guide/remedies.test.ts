@@ -74,3 +74,16 @@ it.each([
   await walked({ playbook: playbookOf('logservers-lost'), runner: cluster.runner(), events: [] });
   expect(cluster.planned[0]?.text).toBe(first);
 });
+
+it('names no playbook after it has said that none fits', () => {
+  const assessment = seen(['RESTORE_UNFINISHED', 'METASTORE_LOST']);
+  const advise = (command) =>
+    adviseWithoutPlaybook({
+      ...assessment,
+      next: { command, playbook: 'metastore-lost', because: 'METASTORE_LOST' },
+    });
+  expect(advise(nextCommand('rebuild-metastore', '--from-loglets'))).toMatch(
+    /No playbook fits\.\nNext: `vlog-dr rebuild-metastore --from-loglets`$/,
+  );
+  expect(advise(nextCommand('playbook run', 'metastore-lost'))).not.toContain('No playbook fits');
+});

@@ -58,7 +58,9 @@ export class Operator {
     for (let round = 0; round < MOST_ROUNDS; round += 1) {
       const screen = await this.guide(knowledge);
       if (/^✓ What now\? Nothing/m.test(screen)) return;
-      const advised = /No playbook fits\.\s+Next:[^`]*`([^`]+)`/.exec(screen)?.[1];
+      const advised = /(?:No playbook fits\.\s+Next:[^`]*|^Next:\s+(?=`vlog-dr playbook run))`([^`]+)`/m.exec(
+        screen,
+      )?.[1];
       // The site's follower is a service, which needs a moment to catch up after a long outage.
       if (/- ARCHIVE_(BEHIND|DAMAGED):/.test(screen) && screen.includes('No playbook fits')) {
         await this.#desk.untilFollowerIsHealthy();
