@@ -51,10 +51,6 @@ export const restoreStateSchema = z.object({
 });
 export type RestoreState = Frozen<z.infer<typeof restoreStateSchema>>;
 
-export function isUnfinished(state: RestoreState | undefined): boolean {
-  return state !== undefined && state.stage !== 'finished';
-}
-
 export function describeRestoring({ point, startedAt }: RestoreState): string {
   return `The cluster is being restored to ${formatTime(point.at)}, by a run that began at ${momentText(startedAt)}.`;
 }

@@ -1,9 +1,11 @@
 import { decodeJson } from '../core/codec/chain.ts';
 import { toJson } from '../core/codec/common.ts';
-import { attempt, ignorePortError, isPortError, PortError, refusal } from '../core/errors.ts';
+import { attempt, ignorePortError, isPortError, PortError } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
 import type { RestoreState } from '../core/restoreState.ts';
-import { describeRestoring, isUnfinished, restoreStateSchema } from '../core/restoreState.ts';
+import { restoreStateSchema } from '../core/restoreState.ts';
+import type { RestoreStatus } from '../core/restoreStatus.ts';
+import { judgeRestore } from '../core/restoreStatus.ts';
 import type { MetaStore } from './metaStore.ts';
 
 export interface ClusterMetaStore {
@@ -67,12 +69,8 @@ export async function storesRestoreState(metaStore: MetaStore): Promise<boolean>
   return !isPortError(await attempt(() => metaStore.getRestore(), 'notFound'));
 }
 
-/** Throws `E_RESTORING` until a restore of this cluster has finished. */
-export async function assertNotRestoring(cluster: ClusterMetaStore): Promise<void> {
-  const state = await readRestoreState(cluster);
-  if (state === undefined || !isUnfinished(state)) return;
-  throw refusal('E_RESTORING', {
-    message: describeRestoring(state),
-    context: { point: state.point.id, at: state.point.at },
-  });
+/** Clients have only the MetaStore's record. It costs one request. */
+export async function readRestoreStatus(cluster: ClusterMetaStore): Promise<RestoreStatus> {
+  const record = (await readRestoreState(cluster)) ?? 'none';
+  return judgeRestore({ record, origin: 'unknown', logs: 'unknown' });
 }

@@ -1,4 +1,5 @@
 import { expect } from 'vitest';
+import { PortError } from '../../src/core/errors.ts';
 import { NO_EVIDENCE } from '../../src/core/evidence.ts';
 import type { ClusterId } from '../../src/core/ids.ts';
 import { formatTime } from '../../src/core/moment.ts';
@@ -148,6 +149,24 @@ export class RestoredSite {
     for (const id of servers) wipe(this.world, id);
   }
 
+  /** Copies the MetaStore. The result puts that copy back in its place. */
+  async snapshotMetaStore(): Promise<() => void> {
+    const copy = new MemoryMetaStore();
+    for (const id of await this.#metaStore.list())
+      await copy.compareAndSet(id, undefined, await this.#metaStore.get(id));
+    await copy.compareAndSetRestore(undefined, await this.#metaStore.getRestore());
+    return () => {
+      this.killFollower();
+      this.#metaStore = copy;
+    };
+  }
+
+  /** Wraps the ports of an account that may only read the repository. */
+  readonly readOnly = (port) => {
+    const deny = () => Promise.reject(new PortError('denied', { subject: 'put', message: 'AccessDenied' }));
+    return port === this.world.repository ? withMethods(port, { put: deny, putIfAbsent: deny }) : port;
+  };
+
   async plan(typed = 'latest', options = {}) {
     const { cluster, points } = this.open();
     const wanted = await resolveRelativeTime(cluster, typed);
@@ -182,7 +201,11 @@ export class RestoredSite {
   }
 
   /** Runs a restore until it calls this method of a server or the MetaStore. Nothing works for it afterwards. */
-  async killRestore(typed: string, method: string, { after = 0, ...options } = {}): Promise<void> {
+  async killRestore(
+    typed: string,
+    method: string,
+    { after = 0, isReadOnly = false, ...options } = {},
+  ): Promise<void> {
     let calls = 0;
     const wrap = (port) =>
       method in port
@@ -193,7 +216,8 @@ export class RestoredSite {
             },
           })
         : port;
-    await expect(this.apply(await this.plan(typed, options), wrap)).rejects.toThrow(Killed);
+    const wrapAll = isReadOnly ? (port) => wrap(this.readOnly(port)) : wrap;
+    await expect(this.apply(await this.plan(typed, options), wrapAll)).rejects.toThrow(Killed);
     await this.world.clock.sleep(1_000);
   }
 

@@ -10,38 +10,34 @@ import {
   adviseRestore,
   dropLogFindings,
   dropLostLogs,
-  withUnfinishedRestores,
 } from '../../core/findings/native/checks/clusterLost.ts';
 import {
-  lacksLogs,
   reportRecreation,
   reportUnexported,
-  withForgottenRestore,
   withReturnedServers,
-  withRunningRestore,
   withUnopenedLogs,
 } from '../../core/findings/native/checks/restores.ts';
 import { isLost } from '../../core/findings/native/checks/segments.ts';
+import { withRestoreStatus } from '../../core/findings/native/checks/unfinishedRestore.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import { buildReport } from '../../core/findings/native/report.ts';
 import type { LogId } from '../../core/ids.ts';
-import { isUnfinished } from '../../core/restoreState.ts';
-import { readRestoreState } from '../../log/restoreState.ts';
+import { judgeRestore } from '../../core/restoreStatus.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { withCatalogue } from '../../repository/native/catalogue/store.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { viewWithBatches } from '../../repository/native/moments/batchedEntries.ts';
 import { sumEnds } from '../../repository/native/succession.ts';
 import type { Cluster } from '../native/cluster.ts';
-import { findForgottenRestore } from '../native/load/forgottenRestore.ts';
 import { describeLostNamesakes } from '../native/load/namesakes.ts';
+import { observeOrigin, observeRecord, summarizeLogs } from '../native/load/observeRestore.ts';
 import { judge } from '../native/observe/clusterState.ts';
 import { observeReturnedServers } from '../native/observe/returnedServers.ts';
 import { lastTestRestore, newestPoint } from './backups.ts';
 import { WatchedReads } from './failedReads.ts';
 import { observeArchive } from './nativeArchive.ts';
 import { assessData } from './nativeData.ts';
-import { assessReplacement, assessRestore, findRestoredCut, readRestoredLogs } from './totalLoss.ts';
+import { assessReplacement, assessRestore, findRestoredCut } from './totalLoss.ts';
 
 interface AssessOptions {
   readonly chooseNext?: (state: ClusterState, findings: readonly Finding[]) => Assessment['next'];
@@ -62,8 +58,9 @@ export async function assessNative(
     given.archive && new WatchedReads(withCatalogue(given.archive.repository, given.clock), given.clusterId);
   const cluster =
     reads && given.archive ? { ...given, archive: given.archive.withRepository(reads.view) } : given;
-  const readRestore = () => ignorePortError(() => readRestoreState(cluster));
-  const [restoreBefore, first] = await Promise.all([readRestore(), judge(cluster)]);
+  const [recordBefore, first] = await Promise.all([observeRecord(cluster), judge(cluster)]);
+  // If the repository records the end of a restore, the second observation finds every register of it.
+  const origin = await observeOrigin(cluster, recordBefore, first);
   const isDoubtful = first.findings.some((finding) => PASSING.has(finding.code));
   const second = isDoubtful ? await judge(cluster) : first;
   const nameOf = ({ code, logId, logletId }: Finding) => [code, logId, logletId].join(' ');
@@ -72,24 +69,25 @@ export async function assessNative(
   const { repository } = cluster.archive ?? {};
   const restorable = await listRestorableLogs(cluster, second.state);
   // A restore may have begun or finished during the observation.
-  const restoreAfter = second.state.observation.registerReadable ? await readRestore() : undefined;
-  const running = [restoreAfter, restoreBefore].find(isUnfinished);
+  const recordAfter = second.state.observation.registerReadable ? await observeRecord(cluster) : 'unknown';
+  const wasRunning = typeof recordBefore === 'object' && recordBefore.stage !== 'finished';
+  const record = wasRunning ? recordBefore : recordAfter;
+  const status = judgeRestore({ record, origin, logs: summarizeLogs(first, second) });
+  const running = status.kind === 'copying' || status.kind === 'opening';
+  const stored = typeof record === 'object' ? record : undefined;
   const opened = withUnopenedLogs(second.state, adviseRestore(confirmed, restorable));
-  const { state, findings: found } = running
-    ? withRunningRestore(second.state, confirmed, running)
-    : withUnfinishedRestores(opened.state, opened.findings, await readRestoredLogs(cluster, opened.state));
+  const { state, findings: found } = withRestoreStatus(opened, status);
   const takenAt = cluster.clock.now();
   const point = await newestPoint(repository, cluster.clusterId, takenAt);
   const archived = await observeArchive(cluster, point.restorePoint, { isRoutine });
   const isInUse = !running && state.observation.registers.length > 0;
-  const [data, tested, restore = [], replaced = [], namesakes = [], forgotten] = await Promise.all([
+  const [data, tested, restore = [], replaced = [], namesakes = []] = await Promise.all([
     assessData(cluster, state, archived?.batched ?? []),
     lastTestRestore(repository, cluster.clusterId, takenAt),
     // An unreachable repository is reported as a separate finding.
     running ? [] : ignorePortError(() => assessRestore(cluster, state)),
     ignorePortError(() => assessReplacement(cluster, state, !isRoutine)),
     isInUse && !isRoutine ? ignorePortError(() => describeLostNamesakes(cluster)) : [],
-    isInUse && restoreAfter === undefined ? ignorePortError(() => findForgottenRestore(cluster)) : undefined,
   ]);
   const hasForeign = isInUse && found.some(({ code }) => code === 'WRONG_CLUSTER');
   const returned = hasForeign ? await observeReturnedServers(cluster) : undefined;
@@ -97,8 +95,8 @@ export async function assessNative(
   const findings = [
     ...(restore.some(({ code }) => code === 'CLUSTER_LOST') ? [] : replaced),
     ...restore.filter(({ code }) => code !== 'RESTORE_AVAILABLE' || !isBegun),
-    ...withReturnedServers(state, dropLogFindings(withForgottenRestore(found, forgotten), restore), returned),
-    ...reportUnexported(restoreAfter, takenAt),
+    ...withReturnedServers(state, dropLogFindings(found, restore), returned),
+    ...reportUnexported(stored, takenAt),
     ...reportRecreation(namesakes),
     ...findUnrestorable({ ...point, ...tested }),
   ];
@@ -117,7 +115,7 @@ export async function assessNative(
     next: chooseNext(state, findings),
   });
   const hasOwnCuts = archived?.newest !== undefined || archived?.report !== undefined;
-  const cut = hasOwnCuts ? undefined : await findRestoredCut(cluster, restoreAfter);
+  const cut = hasOwnCuts ? undefined : await findRestoredCut(cluster, stored);
   // Inherited entries end where the cut does. With more or fewer, the cut no longer describes the backups.
   const isAtCut = (state.observation.backedUp ?? []).every(({ logId }) => {
     const end = cut?.logs.find((log) => log.logId === logId)?.end;
@@ -128,8 +126,9 @@ export async function assessNative(
   // Without its register, a log's backups were not compared with its chain.
   const isUnexamined =
     state.logs.some(({ register }) => register === undefined) && archived?.newest === undefined;
+  const lacksLogs = ['forgotten', 'blocked', 'needs rebuild'].includes(status.kind);
   const ifAllLost =
-    isUnread || isUnexamined || lacksLogs(forgotten) || (stale.length > 0 && cluster.archive !== undefined)
+    isUnread || isUnexamined || lacksLogs || (stale.length > 0 && cluster.archive !== undefined)
       ? undefined
       : estimateTotalLoss(newest ? { newest } : archived, report.logs);
   return { ...report, ...point, ...tested, ...omitUndefined({ archive: archived?.report, ifAllLost }) };

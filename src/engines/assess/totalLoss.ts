@@ -2,7 +2,6 @@ import { ignoreDrError, ignorePortError } from '../../core/errors.ts';
 import type { Finding } from '../../core/findings/finding.ts';
 import {
   findLossWithNewLogs,
-  listRestoredPoints,
   listUnheardIfLost,
   reportLossWithNewLogs,
   reportLostNamesakes,
@@ -11,13 +10,12 @@ import {
 } from '../../core/findings/native/checks/clusterLost.ts';
 import { reportReplacement } from '../../core/findings/native/checks/restores.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
-import type { ClusterId, LogId } from '../../core/ids.ts';
+import type { ClusterId } from '../../core/ids.ts';
 import type { Restore } from '../../core/lineage.ts';
 import type { RestoreState } from '../../core/restoreState.ts';
 import { logsText, momentText } from '../../core/text.ts';
 import type { ArchiveLocation } from '../../repository/native/moments/periods.ts';
 import type { Origin } from '../../repository/native/origins.ts';
-import { readOrigin } from '../../repository/native/origins.ts';
 import { findReplacement, readOrigins } from '../../repository/native/succession.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
 import type { Cluster } from '../native/cluster.ts';
@@ -143,32 +141,4 @@ function describeCut({ id, name, at, moment }: StoredCut): string {
   if (moment?.incomplete)
     return `an archived moment of ${momentText(at)} that is incomplete in ${logsText(moment.incomplete)}`;
   return `${moment ? 'an archived moment' : `restore point ${name ?? id}`} of ${momentText(at)}`;
-}
-
-/**
- * Returns the logs of each cut from which a loglet was restored. A cut is left out if the repository fails or
- * has lost it, which is reported as a separate finding.
- */
-export async function readRestoredLogs(
-  { archive, clusterId }: Cluster,
-  state: ClusterState,
-): Promise<Map<string, LogId[]>> {
-  const logs = new Map<string, LogId[]>();
-  if (archive === undefined) return logs;
-  const points = new RestorePoints(archive.repository);
-  for (const id of listRestoredPoints(state)) {
-    const found = await ignorePortError(async () => {
-      const ref = (await points.list()).find((one) => one.id === id);
-      const item = ref && (await points.read(ref));
-      if (item !== undefined) return 'point' in item ? item.point : undefined;
-      const origin = await readOrigin(archive.repository, clusterId);
-      return origin?.point.id === id ? origin : undefined;
-    });
-    if (found !== undefined)
-      logs.set(
-        id,
-        found.logs.map(({ logId }) => logId),
-      );
-  }
-  return logs;
 }

@@ -4,6 +4,7 @@ import type { Location } from '../../core/durability.ts';
 import type { EnsembleMember } from '../../core/ensemble.ts';
 import { attempt, DrError, isPortError, NoChange, refusal } from '../../core/errors.ts';
 import type { ClusterId, LogId, ServerId } from '../../core/ids.ts';
+import { refuseIfRestoring } from '../../core/restoreStatus.ts';
 import { askAll } from '../../log/askAll.ts';
 import { ChainView, metaStoreFailed } from '../../log/client/chainView.ts';
 import { DEFAULT_PATIENCE, type LogContext, type LogletPolicy } from '../../log/client/context.ts';
@@ -11,7 +12,7 @@ import { assertOurs, type CreateLogRequest } from '../../log/client/createLog.ts
 import type { ExportRecords } from '../../log/exportRecords.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import type { ChainCache, MetaStore } from '../../log/metaStore.ts';
-import { assertNotRestoring } from '../../log/restoreState.ts';
+import { readRestoreStatus } from '../../log/restoreState.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import { TaskPool } from '../../system/concurrency.ts';
@@ -121,7 +122,7 @@ export async function requireRegister(cluster: Cluster, logId: LogId): Promise<C
   const chain = await attempt(() => cluster.metaStore.get(logId), 'unavailable', 'outcomeUnknown');
   if (isPortError(chain)) throw metaStoreFailed(chain, NOT_INTERRUPTED);
   if (chain !== undefined) return chain;
-  await assertNotRestoring(cluster);
+  refuseIfRestoring(await readRestoreStatus(cluster));
   const holders = await findHolders(cluster, logId);
   if (holders.length === 0)
     throw refusal('E_UNKNOWN_LOG', {

@@ -16,6 +16,7 @@ import {
 import type { LogletState, ServerStatus } from '../../core/logletState.ts';
 import { isSealQuorum, quorumSystem } from '../../core/quorum.ts';
 import { isRestoredAs } from '../../core/restorePoint.ts';
+import { refuseIfRestoring } from '../../core/restoreStatus.ts';
 import { NoAccess } from '../../repository/optionalAccess.ts';
 import { agreed, describeReplies } from '../askAll.ts';
 import { openLoglet } from '../loglets/kinds.ts';
@@ -24,7 +25,7 @@ import { chooseNodeset, rotationOffset } from '../loglets/nodeset.ts';
 import { provision } from '../loglets/stores.ts';
 import type { LogServer } from '../logServer.ts';
 import type { ClusterMetaStore } from '../restoreState.ts';
-import { assertNotRestoring } from '../restoreState.ts';
+import { readRestoreStatus } from '../restoreState.ts';
 import { metaStoreFailed } from './chainView.ts';
 import type { LogContext } from './context.ts';
 import { completeLast } from './reconfigure/activate.ts';
@@ -63,7 +64,7 @@ export async function createLog(ctx: LogContext, request: CreateLogRequest): Pro
   const snapshots = noAccess && (await adoptSnapshotPolicy(ctx, noAccess));
   const live = await probeServers(ctx, request.clusterId);
   // A restore records its state before it admits the servers. It may have done both since the first check.
-  await assertNotRestoring(cluster);
+  refuseIfRestoring(await readRestoreStatus(cluster));
   await sealLeftOvers(ctx, live.generation ?? FIRST_GENERATION, leftOvers);
   const descriptor = { ...firstDescriptor(ctx, live, request), ...(snapshots && { snapshots }) };
   await provisionFirst(ctx, descriptor);
@@ -85,7 +86,7 @@ async function assertUnknown(ctx: LogContext, cluster: ClusterMetaStore): Promis
   const observed = await ctx.view.observe();
   if (observed.kind === 'unavailable') throw metaStoreFailed(observed.error, NOTHING_CHANGED);
   if (observed.kind !== 'empty') throw exists(ctx);
-  await assertNotRestoring(cluster);
+  refuseIfRestoring(await readRestoreStatus(cluster));
   if (ctx.view.known !== undefined) throw metaStoreLost(ctx.logId, 'this client has read its chain before');
 }
 

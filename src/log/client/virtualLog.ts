@@ -1,8 +1,9 @@
 import type { Chain, Entry } from '../../core/chain.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../core/ids.ts';
+import { refuseIfRestoring } from '../../core/restoreStatus.ts';
 import { type Reporter, silentReporter } from '../../system/ports.ts';
 import type { ChainCache } from '../metaStore.ts';
-import { assertNotRestoring } from '../restoreState.ts';
+import { readRestoreStatus } from '../restoreState.ts';
 import { type AppendOptions, type FinalEnd, finalEnd } from './append.ts';
 import { AppendQueue, type AppendResult } from './appendQueue.ts';
 import { ChainView, followed } from './chainView.ts';
@@ -64,7 +65,7 @@ export class VirtualLog {
         reporter,
         follow: (chain) => followed(logServers, chain),
         assertUnknown: async () => {
-          if (clusterId !== undefined) await assertNotRestoring({ metaStore, clusterId });
+          if (clusterId !== undefined) refuseIfRestoring(await readRestoreStatus({ metaStore, clusterId }));
           await assertOnNoServer(logServers.values(), { logId, ...(clusterId && { clusterId }) });
         },
       }),

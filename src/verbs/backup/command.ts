@@ -6,6 +6,7 @@ import { usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import { describeGaps } from '../../core/restate/restore/archiveReport.ts';
 import { describeLogGaps } from '../../core/restorePoint.ts';
+import { refuseIfRestoring } from '../../core/restoreStatus.ts';
 import { inflect, listOf, momentText, plural, ranges, truncateLines } from '../../core/text.ts';
 import { extendLocks } from '../../engines/clusters/locks.ts';
 import { recordMembers } from '../../engines/metastore/memberList/recorded.ts';
@@ -14,7 +15,7 @@ import { backupData, type LogDataBackup } from '../../engines/native/backup/back
 import { prepareDataBackup } from '../../engines/native/backup/repairData.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
-import { assertNoForgottenRestore } from '../../engines/native/load/forgottenRestore.ts';
+import { observeRestore } from '../../engines/native/load/observeRestore.ts';
 import type { Declaration } from '../../engines/native/load/recordRestore.ts';
 import { declareProduction, prepareRestoredBackup } from '../../engines/native/load/recordRestore.ts';
 import { assertCurrent } from '../../engines/native/registers/currentRegister.ts';
@@ -67,7 +68,7 @@ export const backupCommand: Command<App, 'backup'> = async (app, _, options) => 
   if (isFollow) return await follow(app, connection, options);
   if (connection.engine === 'restate') return await backupRegisters(app, connection, options);
   await prepareRestoredBackup(requireRepository(connection));
-  if (!options.flag('asProduction')) await assertNoForgottenRestore(connection.cluster);
+  if (!options.flag('asProduction')) refuseIfRestoring(await observeRestore(connection.cluster));
   const chains = await orInterrupted(app, backupChains(app, connection, options));
   const production = options.flag('asProduction') ? await declareProduction(connection.cluster) : undefined;
   // Entries are copied after the chains, because a restore finds them only through a chain that names their

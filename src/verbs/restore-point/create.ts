@@ -2,6 +2,7 @@ import type { Cli } from '../../cli/app.ts';
 import { clusterIdIn } from '../../config/config.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
+import { refuseIfRestoring } from '../../core/restoreStatus.ts';
 import { plural } from '../../core/text.ts';
 import type { AnyConnection } from '../../engines/clusters/connection.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
@@ -10,7 +11,7 @@ import { createNativePoint } from '../../engines/native/backup/createPoint.ts';
 import { type PointOccasion, preparePointBackup } from '../../engines/native/backup/repairData.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
-import { assertNoForgottenRestore } from '../../engines/native/load/forgottenRestore.ts';
+import { observeRestore } from '../../engines/native/load/observeRestore.ts';
 import { createRestatePoint } from '../../engines/restate/backup/createPoint.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
@@ -63,7 +64,7 @@ async function createOfNative(
   occasion: PointOccasion,
   name?: string,
 ): Promise<CreatedPoint> {
-  await orInterrupted(app, assertNoForgottenRestore(connection.cluster));
+  refuseIfRestoring(await orInterrupted(app, observeRestore(connection.cluster)));
   const data = await orInterrupted(app, preparePointBackup(requireRepository(connection), occasion));
   const deps = { ...data, points: openPoints(connection), writtenBy: `vlog-dr ${app.version}` };
   return await orInterrupted(app, createNativePoint(deps, name));

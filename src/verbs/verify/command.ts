@@ -3,16 +3,17 @@ import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { ignorePortError, usageError } from '../../core/errors.ts';
+import { usageError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { logId } from '../../core/ids.ts';
 import { type ClusterNode, EPOCH_PREFIX } from '../../core/restate/values.ts';
+import { refuseIfRestoring } from '../../core/restoreStatus.ts';
 import { inflect, listed, plural } from '../../core/text.ts';
 import type { Verification, VerifyProblem } from '../../core/verification.ts';
 import { heaviestFirst, problemsIn, weighProblems } from '../../core/verification.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
 import { openLog } from '../../engines/native/connection.ts';
-import { assertNoForgottenRestore } from '../../engines/native/load/forgottenRestore.ts';
+import { observeRestore } from '../../engines/native/load/observeRestore.ts';
 import { verify } from '../../engines/native/verify/verify.ts';
 import type { AckedVerdict, LostEntry } from '../../engines/native/verify/verifyAcked.ts';
 import { parseAcked, verifyAcked } from '../../engines/native/verify/verifyAcked.ts';
@@ -20,7 +21,6 @@ import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';
 import { decodeSet } from '../../engines/restate/format/decode.ts';
 import { type LocatedNode, verifyLog } from '../../engines/restate/observe/verifyLog.ts';
-import { assertNotRestoring } from '../../log/restoreState.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { App } from '../app.ts';
 import { nextAfterVerify, verifyText } from './text.ts';
@@ -45,10 +45,7 @@ async function verifyAll(app: App, options: Options<'verify'>): Promise<ExitCode
   if (connection.engine === 'restate')
     options.refuse(['apply'], 'does not apply to Restate, because recoveries do not freeze its logs');
   // The logs of an unfinished restore have no registers yet, so they would be overlooked or reported as lost.
-  if (connection.engine === 'native') {
-    await ignorePortError(() => assertNotRestoring(connection.cluster));
-    await assertNoForgottenRestore(connection.cluster);
-  }
+  if (connection.engine === 'native') refuseIfRestoring(await observeRestore(connection.cluster));
   const probe = options.flag('probe');
   const result =
     connection.engine === 'restate'

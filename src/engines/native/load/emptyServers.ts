@@ -4,10 +4,9 @@ import { FIRST_GENERATION } from '../../../core/generation.ts';
 import type { ClusterId, ServerId, StoreId } from '../../../core/ids.ts';
 import { isEnsemble } from '../../../core/logletKinds.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
-import { isUnfinished } from '../../../core/restoreState.ts';
+import type { RestoreStatus } from '../../../core/restoreStatus.ts';
 import { askAll, askStatus, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import type { LogServer } from '../../../log/logServer.ts';
-import { readRestoreState } from '../../../log/restoreState.ts';
 import { listPeriods } from '../../../repository/native/moments/periods.ts';
 import { readOrigin } from '../../../repository/native/origins.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
@@ -30,7 +29,11 @@ export interface EmptyServers {
 const IN_USE: EmptyServers = { isLost: false, joining: [], unreachable: [] };
 
 /** Finds no stores unless the MetaStore and every reachable server are unused. Changes nothing. */
-export async function observeEmptyServers(cluster: Cluster, repository: Repository): Promise<EmptyServers> {
+export async function observeEmptyServers(
+  cluster: Cluster,
+  repository: Repository,
+  { kind }: RestoreStatus,
+): Promise<EmptyServers> {
   const { clusterId, logServers, metaStore } = cluster;
   if ((await metaStore.list()).length > 0) return IN_USE;
   const stores: ServerStatus[] = [];
@@ -39,7 +42,7 @@ export async function observeEmptyServers(cluster: Cluster, repository: Reposito
     if (reply.value.clusterId === clusterId || (await hasFormerId(cluster, reply.value)))
       stores.push(reply.value);
   }
-  const isRestoring = isUnfinished(await readRestoreState(cluster));
+  const isRestoring = kind === 'copying' || kind === 'opening';
   if (!isRestoring && stores.some(({ pledged }) => pledged > 0)) return IN_USE;
   for (const { serverId, clusterId: id, generation } of stores) {
     const server = generation && logServers.get(serverId);

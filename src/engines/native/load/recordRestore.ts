@@ -8,11 +8,12 @@ import { formatTime } from '../../../core/moment.ts';
 import { selectSourceLoglets } from '../../../core/restoredLoglets.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import type { RestoreState } from '../../../core/restoreState.ts';
-import { isUnfinished, restoreStateSchema } from '../../../core/restoreState.ts';
-import { assertNotRestoring, readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
+import { restoreStateSchema } from '../../../core/restoreState.ts';
+import { judgeRestore, refuseIfRestoring } from '../../../core/restoreStatus.ts';
+import { readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { recordNewStart } from '../../../repository/native/newStart.ts';
-import { listRecords, readOrigin, toOriginLog, writeOrigin } from '../../../repository/native/origins.ts';
+import { readOrigin, toOriginLog, writeOrigin } from '../../../repository/native/origins.ts';
 import type { NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { measureBackups } from '../../../repository/native/succession.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
@@ -22,7 +23,8 @@ import { readAllRegisters } from '../observe/observePoint.ts';
 import type { ClassifiedOrigin } from './clusterHistories.ts';
 import { ClusterHistories } from './clusterHistories.ts';
 import { findExactCut } from './cuts.ts';
-import { dropLeftovers } from './earlierRestore.ts';
+import { dropLeftovers } from './leftovers.ts';
+import { readRecordedOrigin } from './observeRestore.ts';
 import { openCut } from './openCut.ts';
 
 /**
@@ -46,7 +48,7 @@ export async function beginRestore(restoring: Restoring, abandons: string | unde
   const begin = (current: RestoreState | undefined): RestoreState => {
     const servers = [...new Set([...(current?.servers ?? []), ...planned.servers])];
     if (current?.point.id === planned.point.id)
-      return isUnfinished(current)
+      return current.stage !== 'finished'
         ? {
             ...current,
             servers,
@@ -55,7 +57,7 @@ export async function beginRestore(restoring: Restoring, abandons: string | unde
           }
         : current;
     const isAbandoned = current?.stage === 'copying' && current.point.id === abandons;
-    if (current !== undefined && isUnfinished(current) && !isAbandoned) throw superseded(current);
+    if (current !== undefined && current.stage !== 'finished' && !isAbandoned) throw superseded(current);
     return {
       ...omitUndefined({ formerId: current?.formerId }),
       ...planned,
@@ -169,7 +171,7 @@ async function writeState(
         };
   await writeOrigin(repository, {
     ...origin,
-    intent: { name: cluster.name, replaces, isFinished: !isUnfinished(state) },
+    intent: { name: cluster.name, replaces, isFinished: state.stage === 'finished' },
   });
 }
 
@@ -178,15 +180,15 @@ async function writeState(
  * read-only access, it adds the record that the restore could not write.
  */
 export async function prepareRestoredBackup(cluster: Cluster): Promise<void> {
-  await assertNotRestoring(cluster);
-  const state = await readRestoreState(cluster);
-  if (state === undefined || isUnfinished(state)) return;
+  const record = await readRestoreState(cluster);
+  if (record === undefined) return;
+  refuseIfRestoring(judgeRestore({ record, origin: 'unknown', logs: 'unknown' }));
   const { repository } = requireArchive(cluster);
   const publish = async (): Promise<void> => {
-    const [newest] = await listRecords(repository, cluster.clusterId);
-    if (newest !== undefined && newest.kind !== 'begun') return;
-    const cut = await findExactCut(new RestorePoints(repository), state.source, state.point);
-    await writeState(cluster, state, cut ? (await openCut(repository, cut)).point.logs : []);
+    const origin = await readRecordedOrigin(repository, cluster.clusterId);
+    if (judgeRestore({ record, origin, logs: 'unknown' }).kind !== 'unpublished') return;
+    const cut = await findExactCut(new RestorePoints(repository), record.source, record.point);
+    await writeState(cluster, record, cut ? (await openCut(repository, cut)).point.logs : []);
   };
   // The backup itself matters more, and reports an account that cannot write at all.
   await ignorePortError(publish, 'denied');

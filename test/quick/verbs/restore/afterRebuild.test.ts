@@ -78,6 +78,58 @@ test.each([0, 1, 2, 3])(
   },
 );
 
+/** The MetaStore is put back from a snapshot that was taken during the restore. The log has `abc` by then. */
+async function putBackSnapshot(method, { isReadOnly = false, ...options }) {
+  const site = await interruptRestore(method, { isReadOnly, ...options });
+  const putBack = await site.snapshotMetaStore();
+  await site.apply(await site.plan(), isReadOnly ? site.readOnly : undefined);
+  // A backup would tell the repository of a restore with read-only access.
+  if (isReadOnly) await site.log().append(payloads('c'));
+  else await site.archive('c');
+  putBack();
+  return site;
+}
+
+test.each([
+  ['repair', { after: 3 }],
+  ['repair', { after: 3, isReadOnly: true }],
+  ['compareAndSet', { after: 0 }],
+  ['compareAndSet', { after: 1 }],
+  ['compareAndSet', { after: 2 }],
+  ['compareAndSet', { after: 2, isReadOnly: true }],
+  ['compareAndSet', { after: 0, appendFirst: true }],
+])('the advice repairs a MetaStore that is a snapshot from %s %o of the restore', async (method, options) => {
+  const site = await putBackSnapshot(method, options);
+  const { next } = await assess(site.open().cluster);
+  // The playbooks for the MetaStore end with commands that are refused until the restore is repeated.
+  expect([next.command.verb, next.playbook]).toEqual(['rebuild-metastore', null]);
+  expect((await site.plan()).problems).toEqual([expect.stringContaining('rebuild')]);
+  await rebuild(site);
+  const [, verb, , wanted] = (await site.advice()).split(' ');
+  expect(verb).toBe('restore');
+  expect(await site.restore(wanted)).toBe('abc');
+  expect(await texts(site.log(SECOND))).toEqual(['x']);
+  await site.archive('d');
+  expect(await site.codes()).toEqual([]);
+});
+
+test('a finished restore cannot be abandoned because an old MetaStore says that it is copying', async () => {
+  const site = await putBackSnapshot('repair', { after: 3 });
+  await rebuild(site);
+  expect((await assess(site.open().cluster)).findings[0].message).not.toContain('--abandon');
+  const plan = await site.plan('latest', { abandon: true });
+  expect([plan.decision, plan.abandons]).toEqual(['refuse', undefined]);
+});
+
+test('an old MetaStore does not return a cluster that has lost its disks to the moment of its last restore', async () => {
+  const site = await putBackSnapshot('repair', { after: 3 });
+  const putBack = await site.snapshotMetaStore();
+  site.lose();
+  putBack();
+  expect(await site.advice()).toBe('vlog-dr restore --to latest');
+  expect(await site.restore()).toBe('abc');
+});
+
 test.each([
   ['etcd', 'vlog-dr force-new-cluster'],
   ['file', 'vlog-dr doctor'],

@@ -1,12 +1,10 @@
 import { nextCommand } from '../../../commandLine.ts';
 import type { DrError } from '../../../errors.ts';
-import { isRunningUnseen, listLoglets } from '../../../evidence.ts';
+import { isRunningUnseen } from '../../../evidence.ts';
 import type { LogId, ServerId } from '../../../ids.ts';
 import { type IncompleteMoment, offerIncomplete } from '../../../incompleteMoment.ts';
-import { metaStoreTraits } from '../../../metaStoreKinds.ts';
-import { isRestoredFrom } from '../../../restorePoint.ts';
 import { inflect, listed, listOf, logsText } from '../../../text.ts';
-import type { Finding, FindingCode } from '../../finding.ts';
+import type { Finding } from '../../finding.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 
 interface TotalLoss {
@@ -221,77 +219,4 @@ export function adviseRestore(findings: readonly Finding[], restorable: Readonly
     const isHeld = code === 'SEGMENT_LOST' && logId !== undefined && restorable.has(logId);
     return isHeld ? { ...finding, next: nextCommand('restore', logId) } : finding;
   });
-}
-
-/**
- * Lists the points whose restore may be unfinished. There are none while a server is unreachable, because
- * that server may hold the missing logs.
- */
-export function listRestoredPoints({ observation, servers }: ClusterState): Set<string> {
-  if ([...servers.values()].some(({ state }) => state === 'unreachable')) return new Set();
-  const points = listLoglets(observation).map(({ descriptor: { restored, logId, logletId } }) =>
-    restored && isRestoredFrom(restored.point, logId, logletId) ? restored.point : undefined,
-  );
-  return new Set(points.filter((point) => point !== undefined));
-}
-
-/** Findings on a log that the restore has begun. Resuming the restore clears them. */
-const HALF_DONE: ReadonlySet<FindingCode> = new Set(['LOG_STUCK_SEALED', 'LOG_NOT_ACTIVATED']);
-
-/**
- * Detects an interrupted restore. It leaves a cluster with a few healthy logs, and only the restore point
- * shows that others are missing. Findings that the restore will fix are suppressed.
- */
-export function withUnfinishedRestores(
-  state: ClusterState,
-  findings: readonly Finding[],
-  logsOfPoints: ReadonlyMap<string, readonly LogId[]>,
-): { readonly state: ClusterState; readonly findings: readonly Finding[] } {
-  const open: Finding[] = [];
-  const missing = new Set<LogId>();
-  const mended = new Set<LogId>();
-  const { registerReadable } = state.observation;
-  const lostRegisters = new Set(state.logs.filter(({ register }) => !register).map(({ logId }) => logId));
-  for (const [point, all] of logsOfPoints) {
-    const logs = all.filter((logId) => !isThere(state, point, logId));
-    if (logs.length === 0) continue;
-    for (const logId of logs) missing.add(logId);
-    for (const logId of all) mended.add(logId);
-    const needsRebuild =
-      registerReadable && all.some((logId) => !logs.includes(logId) && lostRegisters.has(logId));
-    open.push({
-      code: 'RESTORE_UNFINISHED',
-      message: listOf(
-        `The restore of point ${point} is not finished: ${logsText(logs)} ${inflect(logs.length, 'is', 'are')} still missing.`,
-        logs.length < all.length && 'The logs that exist are complete.',
-        needsRebuild && 'Rebuild their chains first, and then repeat the restore.',
-        !registerReadable && 'The restore can continue once the MetaStore answers.',
-      ).join(' '),
-      next: needsRebuild || !registerReadable ? null : nextCommand('restore', '--to', point),
-    });
-  }
-  if (open.length === 0) return { state, findings };
-  const others = findings.filter(
-    ({ logId, code }) =>
-      logId === undefined || !(missing.has(logId) || (mended.has(logId) && HALF_DONE.has(code))),
-  );
-  const logs = state.logs.filter(({ logId }) => !missing.has(logId));
-  const advised = others.map((finding) => withoutPlaybook(finding, state));
-  return { state: { ...state, logs }, findings: [...open, ...advised] };
-}
-
-/** The playbooks for an unreachable MetaStore end with `verify`, which is refused until the restore has finished. */
-function withoutPlaybook(finding: Finding, { metaStore }: ClusterState): Finding {
-  if (finding.code !== 'METASTORE_UNREACHABLE') return finding;
-  const { isReplicated } = metaStoreTraits(metaStore.kind);
-  return { ...finding, playbook: null, ...(isReplicated && { next: nextCommand('force-new-cluster') }) };
-}
-
-/**
- * A log that has continued since the restore is not missing, even without a register: the register was lost.
- */
-function isThere({ logs }: ClusterState, point: string, logId: LogId): boolean {
-  const log = logs.find((one) => one.logId === logId);
-  if (log?.register !== undefined) return true;
-  return log?.rebuilt.segments.some(({ logletId }) => !isRestoredFrom(point, logId, logletId)) ?? false;
 }

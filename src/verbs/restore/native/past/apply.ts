@@ -2,7 +2,7 @@ import { findSegment } from '../../../../core/chain.ts';
 import { refusal } from '../../../../core/errors.ts';
 import type { BackedUpCluster } from '../../../../engines/native/cluster.ts';
 import { requireRegister } from '../../../../engines/native/cluster.ts';
-import { dropLeftovers } from '../../../../engines/native/load/earlierRestore.ts';
+import { dropLeftovers } from '../../../../engines/native/load/leftovers.ts';
 import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import { proveMayRestore } from '../../../../engines/native/load/placeRestored.ts';
 import { refillLogs } from '../../../../engines/native/load/refillLog.ts';

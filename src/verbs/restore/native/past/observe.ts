@@ -5,6 +5,7 @@ import { asFailure, refusal } from '../../../../core/errors.ts';
 import type { LogId } from '../../../../core/ids.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { isRestoredFrom, nameRenamed } from '../../../../core/restorePoint.ts';
+import { refuseIfRestoring } from '../../../../core/restoreStatus.ts';
 import { logsText } from '../../../../core/text.ts';
 import type { BackedUpCluster } from '../../../../engines/native/cluster.ts';
 import { findPointToRestore } from '../../../../engines/native/load/choosePoint.ts';
@@ -17,7 +18,7 @@ import { showsActive } from '../../../../log/client/finality.ts';
 import { probeServers } from '../../../../log/client/reconfigure/provision.ts';
 import { storesOf } from '../../../../log/loglets/kinds.ts';
 import type { InventoryItem } from '../../../../log/logServer.ts';
-import { assertNotRestoring } from '../../../../log/restoreState.ts';
+import { readRestoreStatus } from '../../../../log/restoreState.ts';
 import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { toArray } from '../../../../system/concurrency.ts';
@@ -34,7 +35,7 @@ export interface PastRequest extends Pick<PointRequest, 'wanted' | 'from'> {
 export async function observePast(cluster: BackedUpCluster, request: PastRequest): Promise<PastObservation> {
   const { source, logId, wanted } = request;
   const { clusterId, name } = cluster;
-  await assertNotRestoring(cluster);
+  refuseIfRestoring(await readRestoreStatus(cluster));
   const points = new RestorePoints(withSharedBatches(cluster.archive.repository));
   // The running cluster's own past is meant, whichever cluster may have replaced it.
   // A cut that cannot be read counts too.

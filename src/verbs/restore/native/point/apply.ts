@@ -10,9 +10,10 @@ import { isRestoredFrom } from '../../../../core/restorePoint.ts';
 import { listed, listOf, logsText } from '../../../../core/text.ts';
 import { type Cluster, requireArchive } from '../../../../engines/native/cluster.ts';
 import { findExactCut } from '../../../../engines/native/load/cuts.ts';
-import { dropLeftovers } from '../../../../engines/native/load/earlierRestore.ts';
 import { admitStores, observeEmptyServers } from '../../../../engines/native/load/emptyServers.ts';
 import { inheritAll } from '../../../../engines/native/load/inherit.ts';
+import { dropLeftovers } from '../../../../engines/native/load/leftovers.ts';
+import { observeRestore } from '../../../../engines/native/load/observeRestore.ts';
 import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import { openCut } from '../../../../engines/native/load/openCut.ts';
 import { proveMayRestore } from '../../../../engines/native/load/placeRestored.ts';
@@ -147,7 +148,8 @@ async function assertStillFree(input: PointApply): Promise<void> {
   const { cluster, plan } = input;
   const { newClusterId, admit = [], point } = plan;
   if (newClusterId !== undefined && cluster.clusterId !== newClusterId) {
-    const { joining } = await observeEmptyServers(cluster, requireArchive(cluster).repository);
+    const status = await observeRestore(cluster);
+    const { joining } = await observeEmptyServers(cluster, requireArchive(cluster).repository, status);
     if (!admit.every((planned) => joining.some(({ storeId }) => storeId === planned.storeId)))
       throw refusal('E_PLAN_OUT_OF_DATE', {
         message: 'Since the plan was made, the cluster has gained data, or one of its empty stores has gone.',

@@ -30,8 +30,9 @@ import {
   isRestoredFrom,
   isUncopied,
 } from '../../../../core/restorePoint.ts';
-import { listed, listOf, ranges } from '../../../../core/text.ts';
-import type { EarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
+import type { RestoreStatus, UnfinishedRestore } from '../../../../core/restoreStatus.ts';
+import { hasStepsLeft } from '../../../../core/restoreStatus.ts';
+import { listed, listOf, logsText, ranges } from '../../../../core/text.ts';
 import type { EmptyServers } from '../../../../engines/native/load/emptyServers.ts';
 import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import type { HeldLog, PointState } from '../../../../engines/native/observe/observePoint.ts';
@@ -141,7 +142,8 @@ interface PointInput
   readonly bypassed?: readonly string[];
   readonly isEarlier?: boolean;
   readonly empty?: EmptyServers;
-  readonly unfinished?: EarlierRestore | undefined;
+  /** The state of the restore that an earlier run has begun. */
+  readonly status?: RestoreStatus;
   readonly mayAbandon?: boolean | undefined;
   /** The reasons why the logs cannot be placed on the servers. */
   readonly misplaced?: readonly string[];
@@ -159,14 +161,13 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
   const clusterId = newClusterId ?? cluster.clusterId;
   const servers = [...new Set([...observed.servers, ...joining.map(({ serverId }) => serverId)])].sort();
   const logs = observed.logs.map((held) => plannedLog(observed, held));
-  const { unfinished, requested, requestedAt, nextAt, replaces, notes = [] } = observed;
-  const isResumed = unfinished?.point.id === point.id;
-  const other = isResumed ? undefined : unfinished;
-  const unabandoned = other ? findAbandonObstacles(other, { ...observed, servers }) : [];
+  const { status = { kind: 'none' }, requested, requestedAt, nextAt, replaces, notes = [] } = observed;
+  const unfinished = hasStepsLeft(status) ? status : undefined;
+  const isResumed = unfinished?.restore.point.id === point.id;
+  const other = isResumed ? undefined : unfinished?.restore;
+  const ofEarlier = unfinished ? findEarlierObstacles(unfinished, { ...observed, servers }) : [];
   const obstacles =
-    unabandoned.length > 0
-      ? unabandoned
-      : findPointObstacles({ ...observed, cluster: { clusterId }, servers });
+    ofEarlier.length > 0 ? ofEarlier : findPointObstacles({ ...observed, cluster: { clusterId }, servers });
   const needsServers = obstacles.length === 0 && logs.some(({ state }) => state === 'to restore');
   const problems = [
     ...obstacles,
@@ -174,7 +175,7 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
     ...findOutdatedServers(joining, clusterId),
   ];
   const hasUncopied = [...observed.registers.values()].some((chain) => isUncopied(point.id, chain));
-  const hasBegunToOpen = isResumed && unfinished.stage === 'opening' && unfinished.appendFirst;
+  const hasBegunToOpen = isResumed && unfinished.kind === 'opening' && unfinished.restore.appendFirst;
   const appendFirst = observed.appendFirst || hasUncopied || hasBegunToOpen;
   const hasWork = isResumed || hasUncopied || logs.some(({ state }) => state !== 'there');
   const damaged = [...(observed.unreadable ?? [])];
@@ -235,7 +236,7 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
     ...(appendFirst && { appendFirst }),
     ...(bypassed.length > 0 && { bypassed }),
     ...(isResumed && { isResumed }),
-    ...(other && unabandoned.length === 0 && { abandons: other.point }),
+    ...(other && ofEarlier.length === 0 && { abandons: other.point }),
     ...(newClusterId && { newClusterId }),
     ...(joining.length > 0 && {
       admit: joining.map(({ serverId, storeId }) => ({ server: serverId, storeId })),
@@ -252,16 +253,24 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
 }
 
 /** A restore never finishes that of another moment. The operator must say which of the two is meant. */
-function findAbandonObstacles(
-  { point, stage, servers: holders }: EarlierRestore,
-  { mayAbandon, servers }: Pick<PointInput, 'mayAbandon' | 'servers'>,
+function findEarlierObstacles(
+  status: UnfinishedRestore,
+  { point: wanted, mayAbandon, servers }: Pick<PointInput, 'point' | 'mayAbandon' | 'servers'>,
 ): string[] {
+  const { point, servers: holders } = status.restore;
+  if (status.kind === 'needs rebuild')
+    return [
+      `The MetaStore has no current chain of ${logsText(status.outdated)}. Do not empty the servers, because they ` +
+        'may have newer entries. The chains need a rebuild first, and `vlog-dr assess` shows its command.',
+    ];
+  if (point.id === wanted.id) return [];
   const unfinished =
     `The restore of another moment, ${formatTime(point.at)}, is unfinished. ` +
     `To finish that one, run \`${nextCommand('restore', '--to', point.id, '--apply')}\`.`;
   const startOver =
     'stop the MetaStore and the LogServers, start them on empty directories, and run this command again';
-  if (stage === 'opening')
+  const isCopying = status.kind === 'copying' || (status.kind === 'forgotten' && !status.hasBegunToOpen);
+  if (!isCopying)
     return [
       `${unfinished} It has begun to open its logs, and clients may have appended to them. To give it up all the same, ${startOver}.`,
     ];

@@ -3,7 +3,9 @@ import type { AcceptedLoss } from '../../../../core/consent.ts';
 import { refusal } from '../../../../core/errors.ts';
 import type { ClusterProgress } from '../../../../core/lineage.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { describeRestoring, isUnfinished } from '../../../../core/restoreState.ts';
+import { describeRestoring } from '../../../../core/restoreState.ts';
+import type { KnownRestore, RestoreStatus } from '../../../../core/restoreStatus.ts';
+import { hasStepsLeft } from '../../../../core/restoreStatus.ts';
 import { listOf } from '../../../../core/text.ts';
 import type { Cluster } from '../../../../engines/native/cluster.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
@@ -12,10 +14,9 @@ import type { ChosenPoint } from '../../../../engines/native/load/choosePoint.ts
 import { findPointToRestore } from '../../../../engines/native/load/choosePoint.ts';
 import { ClusterHistories } from '../../../../engines/native/load/clusterHistories.ts';
 import { findExactCut, observeTiming } from '../../../../engines/native/load/cuts.ts';
-import type { EarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
-import { observeEarlierRestore } from '../../../../engines/native/load/earlierRestore.ts';
 import { observeEmptyServers } from '../../../../engines/native/load/emptyServers.ts';
 import { countLaterEntries } from '../../../../engines/native/load/laterEntries.ts';
+import { observeRestore } from '../../../../engines/native/load/observeRestore.ts';
 import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import { openCut } from '../../../../engines/native/load/openCut.ts';
 import { findPlacementProblems } from '../../../../engines/native/load/placeRestored.ts';
@@ -51,16 +52,18 @@ export async function observeAndPlanPoint(
   request: PointRequest,
 ): Promise<RestorePointPlan> {
   const { wanted, typed = wanted, acceptLoss } = request;
-  const empty = await observeEmptyServers(cluster, points.repository);
+  const found = await observeRestore(cluster, { isForPlan: true });
+  const empty = await observeEmptyServers(cluster, points.repository, found);
   if (empty.joining.length === 0) await assertCurrentId(cluster);
-  const earlier = empty.isLost ? undefined : await observeEarlierRestore(cluster, points.repository);
-  const unfinished = earlier?.stage === 'finished' ? undefined : earlier;
+  // The restore of a cluster that has been lost since does not concern its replacement.
+  const status: RestoreStatus = empty.isLost ? { kind: 'none' } : found;
+  const unfinished = hasStepsLeft(status) ? status.restore : undefined;
   const listed = request.appendFirst ? withCatalogue(points.repository, cluster.clock) : points.repository;
   const shared = new RestorePoints(withSharedBatches(listed));
   const { name, clusterId } = cluster;
   const { asCopy, from } = request;
   const destination = { name, isLost: empty.isLost, formerId: unfinished?.formerId, asCopy, from };
-  const repeated = earlier && isRepeated(earlier, request) ? await reopen(shared, earlier) : undefined;
+  const repeated = await reopenIfRepeated(shared, status, request);
   // Only a log's name selects an incomplete moment, because scripts pass `all` to accept damage to a complete one.
   const takesIncomplete = (logIds: readonly string[]): boolean =>
     logIds.some((logId) => acceptLoss.names?.includes(logId) ?? acceptLoss.has(logId));
@@ -68,11 +71,12 @@ export async function observeAndPlanPoint(
     repeated ?? (await findPointToRestore(shared, wanted, clusterId, destination, takesIncomplete));
 
   request.opened?.set(chosen.point.id, { ...chosen, repository });
-  const isEarlier = earlier?.point.id === chosen.point.id;
+  const isEarlier = status.restore?.point.id === chosen.point.id;
   const state = await observePoint(cluster, chosen, {
     isRestoring: unfinished !== undefined,
   });
   const candidates = [...state.candidates, ...empty.joining];
+  const isFinalReplacement = !mayChangeRole(status) && status.restore?.replaces?.length !== 0;
   const firstLog = chosen.point.logs[0]?.logId;
   const observed = {
     ...state,
@@ -83,15 +87,15 @@ export async function observeAndPlanPoint(
     empty,
     isEarlier,
     keepsReplacedId: chosen.isOfSuccessor === true && !empty.isLost,
-    unfinished,
+    status,
     mayAbandon: request.abandon || unfinished?.damaged !== undefined,
     appendFirst: request.appendFirst,
-    requested: (isEarlier && earlier.requested) || typed,
-    replaces: isEarlier && !request.abandon ? await findReplaced(cluster, earlier, asCopy) : chosen.replaces,
+    requested: (isEarlier && status.restore?.requested) || typed,
+    replaces: isEarlier && !request.abandon ? await findReplaced(cluster, status, asCopy) : chosen.replaces,
     misplaced: firstLog ? findPlacementProblems(cluster, firstLog, { ...state, candidates }) : [],
     notes: listOf(
       ...chosen.notes,
-      isEarlier && asCopy && unfinished === undefined && earlier.replaces?.length !== 0 && TOO_LATE_FOR_COPY,
+      isEarlier && asCopy && isFinalReplacement && TOO_LATE_FOR_COPY,
       !(await storesRestoreState(cluster.metaStore)) && OLD_METASTORE,
       points.repository.signed?.lacksKey && NO_KEY,
     ),
@@ -137,7 +141,7 @@ function readsEverything(
 
 async function assertCurrentId(cluster: Cluster): Promise<void> {
   const restore = await readRestoreOfFormerId(cluster);
-  if (restore === undefined || !isUnfinished(restore)) return;
+  if (restore === undefined || restore.stage === 'finished') return;
   throw refusal('E_WRONG_CLUSTER', {
     message: `${describeRestoring(restore)} That run has given the cluster a new id, which this configuration lacks.`,
     hint: `Set \`cluster.id\` to ${restore.clusterId}, and run the command again.`,
@@ -157,41 +161,51 @@ const TOO_LATE_FOR_COPY =
 
 /** A command that is run again must select the same cut, even if its time is relative or the source has later cuts. */
 function isRepeated(
-  earlier: EarlierRestore,
+  { point, requested, source, replaces }: KnownRestore,
+  isFinished: boolean,
   { wanted, typed = wanted, from, abandon }: PointRequest,
 ): boolean {
-  const { point, requested, stage, source, replaces } = earlier;
   const isFromSame = [source, replaces?.[0]?.clusterId].some((id) =>
     id?.startsWith(from?.toLowerCase() ?? ''),
   );
   if (wanted === point.id) return true;
   if (abandon || (from !== undefined && !isFromSame)) return false;
-  if (stage !== 'finished') return typed === requested;
+  if (!isFinished) return typed === requested;
   return wanted === (requested ?? 'latest');
 }
 
-async function reopen(
+async function reopenIfRepeated(
   points: RestorePoints,
-  { source, point, stage }: EarlierRestore,
+  status: RestoreStatus,
+  request: PointRequest,
 ): Promise<ChosenPoint | undefined> {
+  const isFinished = !hasStepsLeft(status);
+  if (status.restore === undefined || !isRepeated(status.restore, isFinished, request)) return undefined;
+  const { source, point } = status.restore;
   const cut = await findExactCut(points, source, point);
   if (cut !== undefined)
     return { ...(await openCut(points.repository, cut)), leftBehind: [], replaces: [], notes: [] };
-  if (stage === 'finished') return undefined;
+  if (isFinished) return undefined;
   throw refusal('E_UNKNOWN_POINT', {
     message: `The restore of the moment ${formatTime(point.at)} is unfinished, but ${points.repository.url} no longer has an intact record of that moment.`,
     hint: 'Give it up, and restore another moment: `vlog-dr restore --to latest --abandon`.',
   });
 }
 
+/** The role is final once the repository has recorded the end of the restore. */
+function mayChangeRole(status: RestoreStatus): boolean {
+  return hasStepsLeft(status) && status.kind !== 'outdated record';
+}
+
 /** A restore keeps the role with which it began, except that the operator can still make it a copy. */
 async function findReplaced(
   cluster: Cluster,
-  earlier: EarlierRestore,
+  status: RestoreStatus,
   asCopy = false,
 ): Promise<readonly ClusterProgress[]> {
-  if (earlier.stage !== 'finished' && asCopy) return [];
-  if (earlier.stage !== 'finished' && earlier.replaces !== undefined) return earlier.replaces;
+  const replaces = status.restore?.replaces;
+  if (mayChangeRole(status) && asCopy) return [];
+  if (mayChangeRole(status) && replaces !== undefined) return replaces;
   const { lineage } = await ClusterHistories.read(requireArchive(cluster).repository, cluster);
-  return lineage.findRestore(cluster.clusterId)?.replaces ?? earlier.replaces ?? [];
+  return lineage.findRestore(cluster.clusterId)?.replaces ?? replaces ?? [];
 }
