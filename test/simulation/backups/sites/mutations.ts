@@ -25,8 +25,8 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   mutation('two attempts of a restore count as a fork', 'if (firstLoglets.some(isRival)) continue;', ''),
   mutation(
     'a restore counts as finished once a rebuild has opened its logs',
-    "return [...findings, { code, severity: 'warning', message, next }];",
-    'return findings;',
+    "return { state, findings: [...findings, { code, severity: 'warning', message, next }] };",
+    'return judged;',
   ),
   mutation('--as-copy is ignored', 'if (destination.asCopy) return [];', ''),
   mutation(
@@ -66,7 +66,7 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'clients do not see a running restore',
-    'if (state === undefined || !isUnfinished(state)) return;',
+    "if (!hasStepsLeft(status) || status.kind === 'open') return;",
     'return;',
   ),
   mutation('an abandoned run keeps its loglets', 'await withdrawIfAbandoned(toRestoring(input));', ''),
@@ -74,7 +74,7 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   mutation(
     'any request finishes the unfinished restore',
     'if (wanted === point.id) return true;',
-    "if (stage !== 'finished') return true;",
+    'if (!isFinished) return true;',
   ),
   mutation(
     'a repeated relative time selects a later moment',
