@@ -2,6 +2,8 @@ import { omitUndefined } from '../../core/compare.ts';
 import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
 import { clusterId } from '../../core/ids.ts';
 import { DAY_MS, HOUR_MS } from '../../core/quantities.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
+import { readRestoreState } from '../../log/restoreState.ts';
 import { listOrigins } from '../../repository/native/origins.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { listAncestry } from '../../repository/restate/bases/branches.ts';
@@ -39,6 +41,8 @@ interface FollowerRetentionOptions {
   readonly backups?: SetBackups | undefined;
   /** Restate's snapshot destination, where a restore with read-only keys leaves the origin of its cluster. */
   readonly partitionSnapshots?: Repository | undefined;
+  /** A native cluster's MetaStore, where a restore with read-only access leaves its only record. */
+  readonly metaStore?: MetaStore | undefined;
   readonly clock: Pick<Clock, 'now'>;
   readonly reporter: Pick<Reporter, 'note' | 'warn'>;
   /** The days of `repository.retention`. */
@@ -86,8 +90,9 @@ export class FollowerRetention {
   async #settle(cluster: string, clusters: readonly string[]): Promise<FollowerPolicy> {
     const { repository, reporter } = this.#deps;
     const owners = await listRetentionOwners(repository, cluster);
-    const stored = await readRetention(repository, owners);
     const known = this.#known.get(cluster);
+    const found = await readRetention(repository, owners);
+    const stored = known === undefined ? await this.#withInherited(cluster, found) : found;
     const asked = known === undefined ? this.#options : {};
     // Only the first call chooses defaults. Later calls store the policy again if its object was lost or
     // damaged.
@@ -96,7 +101,12 @@ export class FollowerRetention {
       (stored.damage === undefined
         ? await this.#findSafeDefaults(clusters, { ...stored.policy, ...asked })
         : {});
-    const policy = await updateRetention(repository, owners, (own) => ({ ...fallback, ...own, ...asked }));
+    const policy = await updateRetention(repository, owners, (own) => ({
+      ...fallback,
+      ...stored.policy,
+      ...own,
+      ...asked,
+    }));
     const { keepPoints, keepPointsForMs } = policy;
     this.#known.set(cluster, omitUndefined({ keepPoints, keepPointsForMs }));
     if (known !== undefined) return policy;
@@ -104,6 +114,21 @@ export class FollowerRetention {
       reporter.warn(`Cannot read the stored retention ${stored.damage.key}. ${stored.damage.problem}`);
     this.#announce(stored.policy, policy);
     return policy;
+  }
+
+  /**
+   * The repository may not know the origin of a restored cluster yet, so the MetaStore is asked before a default is
+   * chosen. If it fails, nothing is stored. A prune may already have stored its own options.
+   */
+  async #withInherited(cluster: string, own: StoredRetention): Promise<StoredRetention> {
+    const { repository, metaStore } = this.#deps;
+    const isSet = own.policy.keepPoints !== undefined || own.policy.keepPointsForMs !== undefined;
+    if (metaStore === undefined || isSet || own.damage !== undefined) return own;
+    const restore = await readRestoreState({ metaStore, clusterId: clusterId(cluster) });
+    if (restore === undefined) return own;
+    // The account may be limited to this cluster's objects.
+    const inherited = await ignorePortError(() => readStoredRetention(repository, restore.source), 'denied');
+    return { ...inherited, policy: { ...inherited?.policy, ...own.policy } };
   }
 
   /**

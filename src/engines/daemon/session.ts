@@ -1,5 +1,5 @@
 import { clusterIdIn } from '../../config/config.ts';
-import { messageOf } from '../../core/errors.ts';
+import { asFailure, messageOf } from '../../core/errors.ts';
 import { openTestRestores } from '../../repository/checks/documents.ts';
 import type { RestorePoints } from '../../repository/restorePoints.ts';
 import type { AnyConnection } from '../clusters/connection.ts';
@@ -50,8 +50,9 @@ export async function openSession(
   const { pointsEveryMs } = request;
   const lockedDays = connection.config.repository?.retention?.days;
   const restate = connection.engine === 'restate' ? requireBackups(connection) : undefined;
+  const metaStore = connection.engine === 'native' ? connection.cluster.metaStore : undefined;
   const retention = new FollowerRetention(
-    { ...restate, repository, clock, reporter, lockedDays, pointsEveryMs },
+    { ...restate, metaStore, repository, clock, reporter, lockedDays, pointsEveryMs },
     request.retention,
   );
   const started =
@@ -87,6 +88,10 @@ export async function openSession(
     // Node keeps a combined signal alive while it has a listener, and this listener holds the whole session.
     signal.addEventListener('abort', stopUnlessSuperseded, { once: true });
     const others = Promise.all([
+      // The archive's first prune comes too late for a follower that is stopped early. That prune reports a failure.
+      connection.engine === 'native' &&
+        request.hasData &&
+        retention.read(connection.cluster.clusterId).catch(asFailure),
       keeper?.run(signal),
       checker.run(inspector, signal),
       restorer?.run(signal),

@@ -36,6 +36,16 @@ async function follow(points: number, ...flags: string[]): Promise<string[]> {
 const prune = (code: number, ...flags: string[]) =>
   sandbox.json<BackupsPruneResult>(code, 'backups', 'prune', ...flags);
 
+test('a follower that is stopped at once has stored its retention', async () => {
+  const follower = new DataFollowerProcess(sandbox.file('vlog-dr.yaml'), '--retention', '20d');
+  onTestFinished(async () => void (await follower.stop('SIGKILL')));
+  await follower.until('started');
+  await follower.stop();
+  expect(await sandbox.json(0, 'backups', 'list')).toMatchObject({
+    retention: { keepPointsForMs: 20 * DAY },
+  });
+});
+
 test('a restarted follower uses the stored retention, and an option shortens it', async () => {
   expect(await follow(2, '--keep-points', '1', '--retention', '30d')).toEqual([]);
   expect(await follow(1)).toEqual([]);
