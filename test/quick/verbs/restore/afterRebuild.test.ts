@@ -83,7 +83,7 @@ async function putBackSnapshot(method, { isReadOnly = false, ...options }) {
   const site = await interruptRestore(method, { isReadOnly, ...options });
   const putBack = await site.snapshotMetaStore();
   await site.apply(await site.plan(), isReadOnly ? site.readOnly : undefined);
-  // A backup would tell the repository of a restore with read-only access.
+  // A backup would write the origin that a restore with read-only access leaves out.
   if (isReadOnly) await site.log().append(payloads('c'));
   else await site.archive('c');
   putBack();
