@@ -1,3 +1,4 @@
+import type { Span } from '../../core/archive.ts';
 import { without } from '../../core/archive.ts';
 import type { Chain } from '../../core/chain.ts';
 import { grouped, largest } from '../../core/compare.ts';
@@ -6,16 +7,8 @@ import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { DataStanding } from '../../core/findings/native/report.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../core/ids.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
-import { listData } from '../../repository/native/catalogue/listData.ts';
-import { allDataPrefix, type SegmentRef, segmentOfKey } from '../../repository/native/data/format.ts';
-import { groupStored, listHeldSpans, type StoredLoglet } from '../../repository/native/moments/stored.ts';
+import { DataIndex } from '../../repository/native/resolve/dataIndex.ts';
 import type { Cluster } from '../native/cluster.ts';
-
-interface Backups {
-  readonly stored: ReadonlyMap<LogletId, StoredLoglet>;
-  readonly manifests: ReadonlyMap<LogletId, readonly SegmentRef[]>;
-  readonly batched: ReadonlyMap<LogletId, ArchiveState['batched']>;
-}
 
 /** Finds how far each log is backed up, by the names of its intact objects. It leaves out the logs without a backup. */
 export async function assessData(
@@ -28,31 +21,32 @@ export async function assessData(
   if (archive === undefined || chains.length === 0) return standings;
   const { clusterId } = archive;
   // Every repository failure is reported as a separate finding.
-  const listing = await withoutKnownDamage(archive.repository, clusterId)
-    .then((repository) => listData({ repository, clusterId }, allDataPrefix(clusterId)))
+  const index = await withoutKnownDamage(archive.repository, clusterId)
+    .then((repository) => DataIndex.outline({ repository, clusterId }))
     .catch(() => undefined);
-  if (listing === undefined) return standings;
-  const refs = listing.keys.flatMap((key) => segmentOfKey(key) ?? []);
-  const backups = {
-    stored: groupStored(listing),
-    manifests: grouped(refs, ({ logletId }) => logletId),
-    batched: grouped(batched, ({ logletId }) => logletId),
-  };
+  if (index === undefined) return standings;
+  const byLoglet = grouped(batched, ({ logletId }) => logletId);
   for (const chain of chains) {
-    const standing = assessLog(chain, backups);
+    const standing = assessLog(chain, index, byLoglet);
     if (standing.whole > 0 || standing.upTo > chain.trimPoint) standings.set(chain.logId, standing);
   }
   return standings;
 }
 
 /** The repository has every entry from the trim point to `upTo`, and a manifest of `whole` complete segments. */
-function assessLog({ trimPoint, segments }: Chain, { stored, manifests, batched }: Backups): DataStanding {
+function assessLog(
+  chain: Chain,
+  index: DataIndex,
+  batched: ReadonlyMap<LogletId, readonly Span[]>,
+): DataStanding {
+  const { trimPoint, segments } = chain;
+  const declared = grouped(index.listWholeSegments(chain), ({ logletId }) => logletId);
   let upTo: Position | undefined;
   let whole = 0;
   for (const { logletId, start, end } of segments) {
     const span = { from: largest(start, trimPoint), to: end ?? MAX_POSITION };
-    const held = listHeldSpans(stored.get(logletId));
-    const hasManifest = manifests.get(logletId)?.some((ref) => ref.from <= span.from && ref.end === end);
+    const held = index.listHeld(logletId);
+    const hasManifest = declared.get(logletId)?.some(({ from, to }) => from <= span.from && to === end);
     if (span.to <= span.from || (hasManifest && without(span, held).length === 0)) whole += 1;
     else upTo ??= without(span, [...held, ...(batched.get(logletId) ?? [])])[0]?.from;
   }

@@ -110,7 +110,10 @@ async function listDataKeys(archive: LogArchive, chain: Chain): Promise<string[]
       keys.push(named.key);
       for (const object of manifest?.objects ?? []) if (object.to > trimPoint) needed.add(object);
     }
+    // A needed object may be damaged, and have a twin with the same positions.
+    const spans = new Set([...needed].map(({ from, to }) => `${from} ${to}`));
+    for (const object of objects) if (spans.has(`${object.from} ${object.to}`)) needed.add(object);
     for (const object of needed) keys.push(objectKey(archive.clusterId, logId, logletId, object));
   }
-  return keys;
+  return [...new Set(keys)];
 }
