@@ -43,6 +43,24 @@ export class ClusterLineage<R extends Restore = Restore> {
     return this.#restores.get(clusterId);
   }
 
+  listRestores(): R[] {
+    return [...this.#restores.values()];
+  }
+
+  /**
+   * Lists the clusters in which the past of a restored cluster is searched: the one whose history it continues, and
+   * its source if that is not among the earlier clusters of the first, as after a failback from another site.
+   */
+  listLines(clusterId: ClusterId): ClusterId[] {
+    const listEarlier = (id: ClusterId): ClusterId[] => {
+      const restore = this.findRestore(id);
+      return listOf(restore?.replaces[0]?.clusterId, restore?.source);
+    };
+    const [first, source] = listEarlier(clusterId);
+    if (first === undefined || source === undefined) return listOf(first);
+    return listReachable(first, listEarlier).includes(source) ? [first] : [first, source];
+  }
+
   /** Lists the finished restores that have replaced this cluster directly. */
   listReplacements(clusterId: ClusterId): R[] {
     return this.#listIntended(clusterId).filter(({ isFinished }) => isFinished);
@@ -102,7 +120,7 @@ export class ClusterLineage<R extends Restore = Restore> {
   }
 
   #listIntended(clusterId: ClusterId): R[] {
-    return [...this.#restores.values()].filter((restore) => isReplacing(restore, clusterId));
+    return this.listRestores().filter((restore) => isReplacing(restore, clusterId));
   }
 
   #listChildren(clusterId: ClusterId): ClusterId[] {

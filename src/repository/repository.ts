@@ -128,6 +128,8 @@ export interface Signatures {
    * name, so it can cast doubt on a backup, but never prove anything.
    */
   listUntrusted(prefix: string, range?: KeyRange): AsyncIterable<string>;
+  /** Reads an object without checking who signed it. Throws `corrupt` if it cannot be decrypted or is malformed. */
+  getUntrusted(key: string): Promise<Uint8Array | undefined>;
 }
 
 export interface Inheritances {

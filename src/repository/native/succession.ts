@@ -84,6 +84,13 @@ export async function measureBackups(repository: Repository, clusterId: ClusterI
   return { clusterId, lastAt, entries, logs };
 }
 
+/** Returns the time of a cluster's newest moment or restore point, or 0 if it has none. Reads only keys. */
+export async function findLastCutTime(location: ArchiveLocation): Promise<number> {
+  const points = await new RestorePoints(location.repository).list(location.clusterId);
+  const periods = await listRecentPeriods(location);
+  return periods.reduce((newest, period) => Math.max(newest, period.lastAt), points.at(-1)?.at ?? 0);
+}
+
 export function sumEnds(logs: LogEnds): bigint {
   return logs.reduce((sum, { end }) => sum + end, 0n);
 }

@@ -35,6 +35,11 @@ export class EncryptedRepository implements Repository {
     this.#notify = tell;
   }
 
+  /** Returns a reader for the objects of others. Its failures to decrypt cause no warning, and prevent no write. */
+  forStrangers(): Repository {
+    return new EncryptedRepository(this.#inner, this.#age);
+  }
+
   async putIfAbsent(key: string, bytes: Uint8Array, digest?: string): Promise<'created' | 'exists'> {
     const stored = await this.#encrypted(key, [bytes]);
     return await this.#inner.putIfAbsent(key, stored, stored === bytes ? digest : undefined);

@@ -80,6 +80,7 @@ export class SignedRepository implements Repository {
       passedOver: [],
       lacksKey: this.#own === undefined,
       listUntrusted: (prefix, range) => this.#listUntrusted(prefix, range),
+      getUntrusted: (key) => this.#getUntrusted(key),
     };
     this.#notify = tell;
     this.#hasOthers = this.#trusted.some((one) => one !== own);
@@ -189,6 +190,15 @@ export class SignedRepository implements Repository {
       isTrusted.set(key, isTrusted.get(key) === true || this.#keyOf(name, retained) !== undefined);
     }
     for (const [key, trusted] of isTrusted) if (!trusted && isInRange(key, range)) yield key;
+  }
+
+  async #getUntrusted(key: string): Promise<Uint8Array | undefined> {
+    const inner = this.#inner instanceof EncryptedRepository ? this.#inner.forStrangers() : this.#inner;
+    for await (const name of inner.list(`${key}.`)) {
+      const bytes = await inner.get(name);
+      if (bytes !== undefined) return opened(key, { name }, bytes);
+    }
+    return undefined;
   }
 
   /** Returns the first result of `ask` at the possible locations of an object. */

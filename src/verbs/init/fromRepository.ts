@@ -9,9 +9,11 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
+import { clusterId } from '../../core/ids.ts';
 import { listOf, momentText } from '../../core/text.ts';
 import { type Driver, listClusters, type StoredCluster } from '../../engines/clusters/storedClusters.ts';
 import { readPrivateKey } from '../../engines/common/signing.ts';
+import { warnOfStaleKey } from '../../engines/native/load/doubts.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { SetBackups } from '../../repository/restate/registerSets.ts';
 import { findSuccession } from '../../repository/restate/succession.ts';
@@ -164,6 +166,11 @@ async function findStoredCluster(
       app.reporter.warn(
         `Cluster ${current} has replaced cluster ${cluster.id}, so a restore uses its backups. ` +
           `To recover its configuration instead, pass --cluster-id ${current}.`,
+      );
+    if (cluster.driver === 'native')
+      await warnOfStaleKey(
+        { repository, clusterId: clusterId(current === undefined ? cluster.id : String(current)) },
+        app.reporter,
       );
     return { repository, access, cluster };
   }

@@ -179,10 +179,19 @@ export class AmbiguousHistory extends DrError {
   }
 }
 
-export async function askForHistory(
+async function askForHistory(
   histories: ClusterHistories,
   problem: string,
   clusters: readonly ClusterId[],
 ): Promise<AmbiguousHistory> {
   return new AmbiguousHistory(problem, await TaskPool.each(clusters, 1, (id) => histories.describe(id)));
+}
+
+export function ambiguous(
+  histories: ClusterHistories,
+  wanted: string,
+  clusters: readonly ClusterId[],
+): Promise<DrError> {
+  const problem = `Several clusters in ${histories.points.repository.url} may hold the history that you mean, so ${wanted} is ambiguous.`;
+  return askForHistory(histories, problem, clusters);
 }

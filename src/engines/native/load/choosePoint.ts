@@ -5,19 +5,22 @@ import { type IncompleteMoment, offerIncomplete } from '../../../core/incomplete
 import type { ClusterProgress } from '../../../core/lineage.ts';
 import { formatTime, LATEST, parseSelector, type Selector } from '../../../core/moment.ts';
 import { logsText, plural } from '../../../core/text.ts';
+import { withSavedListings } from '../../../repository/native/savedListings.ts';
 import type { LaterEntries } from '../../../repository/native/succession.ts';
 import { listGrowth, listLaterEntries } from '../../../repository/native/succession.ts';
 import type { NativePoint, RestorePoint } from '../../../repository/restorePoint.ts';
-import { pickPoint, type RestorePoints, unknownPoint } from '../../../repository/restorePoints.ts';
+import { type RestorePoints, unknownPoint } from '../../../repository/restorePoints.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Choices, Destination } from './chooseHistory.ts';
-import { askForHistory, findNamedHistory, listChoices, listReplaced } from './chooseHistory.ts';
+import { ambiguous, findNamedHistory, listChoices, listReplaced } from './chooseHistory.ts';
 import { ClusterHistories } from './clusterHistories.ts';
-import type { IncompleteCut, StoredCut } from './cuts.ts';
-import { findExactCut, findIncompleteCut, findNewestCut, toSelector } from './cuts.ts';
+import type { StoredCut } from './cuts.ts';
+import { assertUndamaged } from './cuts.ts';
+import { findDoubts, toSelector } from './doubts.ts';
 import { filterNamesakes } from './namesakes.ts';
 import type { OpenCut } from './openCut.ts';
 import { openCut } from './openCut.ts';
+import { type HistorySearch, searchHistory } from './searchHistory.ts';
 
 export interface ChosenPoint extends OpenCut {
   /** Backed-up entries of related clusters that the point lacks. */
@@ -33,11 +36,8 @@ export interface ChosenPoint extends OpenCut {
 }
 
 /** A cut, and the cluster in whose history it was found. That cluster may descend from the cut's own. */
-interface Found {
-  readonly history: ClusterId;
-  /** It is incomplete only if the history has no complete cut, or was restored from this one. */
+interface Found extends HistorySearch {
   readonly cut: StoredCut;
-  readonly newer?: IncompleteCut | undefined;
 }
 
 /**
@@ -53,19 +53,22 @@ export async function findPointToRestore(
   takesIncomplete: (logIds: readonly LogId[]) => boolean = () => false,
 ): Promise<ChosenPoint> {
   const destination = { ...details, clusterId: target };
-  const histories = await ClusterHistories.read(points.repository, destination);
+  const histories = await ClusterHistories.read(withSavedListings(points.repository), destination);
   const choices = await listChoices(histories, destination);
   const selector = parseSelector(wanted);
   const complete = await chooseCut(histories, destination, choices, selector);
-  const { history, newer } = complete;
+  const { newer } = complete;
   const namesNewer = selector.kind === 'time' && selector.at === newer?.at;
   const isNewerWanted = newer && (namesNewer || takesIncomplete(newer.incomplete));
-  const found: Found = isNewerWanted ? { history, cut: newer } : complete;
+  const found: Found = isNewerWanted ? { ...complete, cut: newer, newer: undefined } : complete;
   const leftBehind = await listLeftBehind(histories, found.cut);
   const objection = selector.kind === 'latest' ? findLaterEntries(found, leftBehind) : undefined;
   if (objection !== undefined) throw objection;
+  const doubts = await listDoubts(histories, destination, selector, found);
+  // A consent names a log, so nothing could accept the doubts about a cut without logs.
+  if (doubts.length > 0 && found.cut.logs.length === 0) throw noCut(points, selector, doubts);
   return {
-    ...(await openCut(points.repository, found.cut)),
+    ...(await openCut(points.repository, { ...found.cut, doubts })),
     leftBehind,
     newer: found.newer && { at: found.newer.at, incomplete: found.newer.incomplete },
     isOfSuccessor: histories.lineage.listSuccessors(target).includes(found.cut.cluster.id),
@@ -82,6 +85,8 @@ export interface Preview {
   readonly newer: IncompleteMoment | undefined;
   /** The error with which `latest` would be refused. */
   readonly objection: DrError | undefined;
+  /** Why the repository may have, or may have had, a later cut. With any, `latest` needs `--accept-loss`. */
+  readonly doubts: readonly string[];
   /** The clusters whose history may be meant. */
   readonly offered: readonly ClusterId[];
 }
@@ -91,16 +96,17 @@ export async function previewLatest(
   points: RestorePoints,
   destination: Destination,
 ): Promise<Preview | undefined> {
-  const histories = await ClusterHistories.read(points.repository, destination);
+  const histories = await ClusterHistories.read(withSavedListings(points.repository), destination);
   const { offered } = await listChoices(histories, destination);
-  const all = await findInEach(histories, offered, LATEST);
-  const [found] = all.toSorted((a, b) => b.cut.at - a.cut.at);
+  const all = await TaskPool.each(offered, 1, (id) => searchHistory(histories, id, LATEST));
+  const [found] = all.filter(hasCut).sort((a, b) => b.cut.at - a.cut.at);
   if (found === undefined) return undefined;
   const objection =
     offered.length > 1
       ? await ambiguous(histories, 'latest', offered)
       : findLaterEntries(found, await listLeftBehind(histories, found.cut));
-  return { cut: found.cut, newer: found.newer, objection, offered };
+  const doubts = await listDoubts(histories, destination, LATEST, found);
+  return { cut: found.cut, newer: found.newer, objection, doubts, offered };
 }
 
 async function chooseCut(
@@ -112,74 +118,50 @@ async function chooseCut(
   const { from, isLost } = destination;
   const { points } = histories;
   const offered = from === undefined ? choices.offered : [await findNamedHistory(histories, choices, from)];
-  const all = await findInEach(histories, offered, selector);
   // Even a time before the histories diverged needs a choice, because the restore records which one it continues.
-  const possible = selector.kind === 'point' ? all.map(({ history }) => history) : offered;
-  if (possible.length > 1) throw await ambiguous(histories, selector.text, possible);
+  if (selector.kind !== 'point' && offered.length > 1)
+    throw await ambiguous(histories, selector.text, offered);
+  const searches = await TaskPool.each(offered, 1, (id) => searchHistory(histories, id, selector));
+  const all = searches.filter(hasCut);
+  if (all.length > 1)
+    throw await ambiguous(
+      histories,
+      selector.text,
+      all.map(({ history }) => history),
+    );
   if (all[0] !== undefined) return all[0];
-  if (selector.kind === 'time')
-    throw tooEarly(points, selector.at, await describeNamesakes(histories, destination, choices));
-  if (selector.kind === 'latest' && (isLost || offered.length > 0))
-    throw unknownPoint(points.repository, selector.text);
+  if (selector.kind !== 'point') {
+    const search = searches[0] ?? (await searchHistory(histories, destination.clusterId, selector));
+    assertUndamaged([...search.searched.values()].flat());
+    const doubts = await listDoubts(histories, destination, selector, { ...search, cut: undefined });
+    const namesakes =
+      selector.kind === 'time' ? await describeNamesakes(histories, destination, choices) : [];
+    if (selector.kind === 'time' || doubts.length > 0)
+      throw noCut(points, selector, [...doubts, ...namesakes]);
+    if (isLost || offered.length > 0) throw unknownPoint(points.repository, selector.text);
+  }
   const cut = requireNative(await points.find(selector.text, from && offered[0]));
-  return { history: cut.cluster.id, cut };
+  return { history: cut.cluster.id, cut, searched: new Map() };
 }
 
-async function findInEach(
-  histories: ClusterHistories,
-  clusters: readonly ClusterId[],
-  selector: Selector,
-): Promise<Found[]> {
-  const found: Found[] = [];
-  for (const history of clusters) {
-    const { cut, newer } = await findInHistory(histories, history, selector);
-    if (cut !== undefined) found.push({ history, cut, newer });
-    else if (newer !== undefined) found.push({ history, cut: newer });
-  }
-  return found;
+function hasCut(search: HistorySearch): search is Found {
+  return search.cut !== undefined;
 }
 
-/** Goes back through the restores until it reaches the cluster that has the point, or was in use at the time. */
-async function findInHistory(
+/** The operator has chosen a named point, so only `latest` and a time leave room for doubt. */
+async function listDoubts(
   { points, lineage }: ClusterHistories,
-  newest: ClusterId,
+  { from }: Destination,
   selector: Selector,
-): Promise<{ readonly cut: StoredCut | undefined; readonly newer: IncompleteCut | undefined }> {
-  let newer: IncompleteCut | undefined;
-  const doubts: string[] = [];
-  const withDoubts = (cut: StoredCut | undefined): StoredCut | undefined =>
-    cut && { ...cut, doubts: [...(cut.doubts ?? []), ...doubts] };
-  const at = selector.kind === 'point' ? undefined : selector.at;
-  const clusters = new Set([newest]);
-  for (const cluster of clusters) {
-    const cut =
-      at === undefined
-        ? await findNamed(points, cluster, selector.text)
-        : await findNewestCut(points, cluster, at);
-    if (at !== undefined && newer === undefined) {
-      const found = await findIncompleteCut(points, cluster, cut, at);
-      newer = found.cut;
-      doubts.push(...found.doubts);
-    }
-    const restore = lineage.findRestore(cluster);
-    if (cut !== undefined || restore === undefined) return { cut: withDoubts(cut), newer };
-    // Until its first moment, a cluster is known to hold only what it was restored with.
-    const wasInUse =
-      at !== undefined && restore.isFinished && at >= Math.max(restore.restoredAt, restore.point.at);
-    if (wasInUse || selector.text === restore.point.id)
-      return { cut: withDoubts(await findExactCut(points, restore.source, restore.point)), newer };
-    clusters.add(restore.replaces[0]?.clusterId ?? restore.source);
-  }
-  return { cut: undefined, newer };
-}
-
-async function findNamed(
-  points: RestorePoints,
-  cluster: ClusterId,
-  wanted: string,
-): Promise<StoredCut | undefined> {
-  const ref = pickPoint(await points.list(cluster), wanted);
-  return ref && requireNative(await points.find(ref.id, cluster));
+  { history, cut, searched }: HistorySearch,
+): Promise<string[]> {
+  if (selector.kind === 'point') return [];
+  const current = from === undefined ? history : undefined;
+  return await findDoubts(
+    points.repository,
+    { at: selector.at, searched, restores: lineage.listRestores(), current },
+    cut,
+  );
 }
 
 async function listLeftBehind(
@@ -276,19 +258,13 @@ export function requireNative(point: RestorePoint): NativePoint {
   });
 }
 
-function ambiguous(
-  histories: ClusterHistories,
-  wanted: string,
-  clusters: readonly ClusterId[],
-): Promise<DrError> {
-  const problem = `Several clusters in ${histories.points.repository.url} may hold the history that you mean, so ${wanted} is ambiguous.`;
-  return askForHistory(histories, problem, clusters);
-}
-
-function tooEarly({ repository }: RestorePoints, at: number, namesakes: readonly string[]): DrError {
-  const whose = namesakes.length === 0 ? '' : ' of this cluster';
+function noCut({ repository }: RestorePoints, selector: Selector, remarks: readonly string[]): DrError {
+  const when = selector.kind === 'time' ? ` at or before ${formatTime(selector.at)}` : '';
+  const whose = remarks.length === 0 ? '' : ' of this cluster that can be restored';
   return refusal('E_UNKNOWN_POINT', {
-    message: `${repository.url} has no archived moment or restore point${whose} at or before ${formatTime(at)}.${namesakes.map((one) => ` ${one}`).join('')}`,
+    message: [`${repository.url} has no archived moment or restore point${whose}${when}.`, ...remarks].join(
+      ' ',
+    ),
     hint: 'Run `vlog-dr restore-point list` to see which times can be restored.',
   });
 }

@@ -14,17 +14,21 @@ import { joinRanges } from '../../../repository/native/moments/check.ts';
 import { findIncompleteMoment, viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
 import {
   type ArchivedMoment,
+  type FoundMoment,
   findArchivedMoment,
   listArchivedClusters,
   newestFirst,
 } from '../../../repository/native/moments/moments.ts';
 import { listPeriods, outlinePeriods, readPeriod } from '../../../repository/native/moments/periods.ts';
 import type { NativeCut } from '../../../repository/native/resolve/needs.ts';
+import { withSavedListings } from '../../../repository/native/savedListings.ts';
 import { asSnapshot, findDocument } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
-import { type PointItem, RestorePoints } from '../../../repository/restorePoints.ts';
+import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { Cluster } from '../cluster.ts';
+import { type CutOutline, findDoubts } from './doubts.ts';
+import { fromMoments, fromPoint, type UnusableCuts } from './unusableCuts.ts';
 
 /** A restore point, or a moment of the continuous archive. It is consistent unless that moment is incomplete. */
 export type StoredCut = ((NativePoint & { readonly moment?: never }) | MomentCut) & {
@@ -32,71 +36,79 @@ export type StoredCut = ((NativePoint & { readonly moment?: never }) | MomentCut
   readonly doubts?: readonly string[];
 };
 
-interface MomentCut extends Pick<NativePoint, 'id' | 'name' | 'at' | 'cluster'> {
+interface MomentCut extends CutOutline {
   readonly moment: ArchivedMoment;
-  readonly logs: readonly Pick<NativePoint['logs'][number], 'logId' | 'end' | 'chain'>[];
 }
 
-/** The value of `--to` that selects this cut. */
-export function toSelector({ id, at, moment }: StoredCut): string {
-  return moment === undefined ? id : formatTime(at);
+/** The result of a search in one cluster, and the damage that may hide a better one. */
+interface Searched<Cut> {
+  readonly cut: Cut | undefined;
+  readonly damaged: readonly UnusableCuts[];
 }
 
-/** Finds the newest complete cut of a cluster up to `at`. Throws if damage leaves none, or affects that point. */
+/** Finds the newest complete cut of a cluster up to `at`, with the doubts about it. Throws if damage leaves none. */
 export async function findNewestCut(
   points: RestorePoints,
   clusterId: ClusterId,
   at = Infinity,
 ): Promise<StoredCut | undefined> {
-  const found = await findArchivedMoment({ repository: points.repository, clusterId }, { at });
-  const damage = found.damage.map(({ key }) => key);
-  const doubts = damage.map(describeLaterDamage);
-  const archived = found.moment && { ...toCut(clusterId, found.moment), doubts };
-  const item = await readNewestPoint(points, clusterId, at);
-  if (item === undefined && archived === undefined && damage.length > 0)
-    throw refusal('E_BAD_SNAPSHOT', {
-      message: `The archived moments of cluster ${clusterId} cannot be read, because ${damage[0]} is damaged or follows a missing object.`,
-      hint: '`vlog-dr playbook run restore-in-place` restores each log without a moment.',
-    });
-  if (item === undefined) return archived;
-  const { ref } = item;
-  if ('problem' in item && archived !== undefined && archived.at >= ref.at) return archived;
-  const point = 'point' in item ? item.point : await points.find(ref.id, clusterId);
-  if (point.engine !== 'native') return undefined;
-  const isMomentLater = archived !== undefined && (await compareCuts(points.repository, archived, point)) > 0;
-  return isMomentLater ? archived : { ...point, doubts };
+  const repository = withSavedListings(points.repository);
+  const { cut, damaged } = await searchCuts(new RestorePoints(repository), clusterId, at);
+  if (cut === undefined) return assertUndamaged(damaged);
+  const searched = new Map([[clusterId, damaged]]);
+  return { ...cut, doubts: await findDoubts(repository, { at, searched, restores: [] }, cut) };
 }
 
-function describeLaterDamage(key: string): string {
-  return `A later moment may have been recorded, but the archive is damaged at ${key}.`;
+/** Call this if a search has found no cut. */
+export function assertUndamaged([first]: readonly UnusableCuts[]): undefined {
+  if (first === undefined) return undefined;
+  throw refusal('E_BAD_SNAPSHOT', {
+    message: `The moments and restore points of cluster ${first.clusterId} cannot be read, because ${first.key} is damaged or follows a missing object.`,
+    hint: '`vlog-dr playbook run restore-in-place` restores each log without a moment.',
+  });
+}
+
+/** Finds the newest readable, complete cut of a cluster up to `at`. */
+export async function searchCuts(
+  points: RestorePoints,
+  clusterId: ClusterId,
+  at: number,
+): Promise<Searched<StoredCut>> {
+  const found = await findArchivedMoment({ repository: points.repository, clusterId }, { at });
+  const archived = found.moment && toCut(clusterId, found.moment);
+  const { cut: point, damaged } = await readNewestPoint(points, clusterId, at);
+  const isMomentLater = archived && (!point || (await compareCuts(points.repository, archived, point)) > 0);
+  return { cut: isMomentLater ? archived : point, damaged: [...listDamaged(clusterId, found), ...damaged] };
+}
+
+function listDamaged(clusterId: ClusterId, { damagedPeriods }: FoundMoment): UnusableCuts[] {
+  return damagedPeriods.flatMap(({ key, sources }) =>
+    fromMoments({ cause: 'damaged', clusterId }, sources).map((one) => ({ ...one, key })),
+  );
 }
 
 export interface IncompleteCut extends MomentCut {
   readonly incomplete: readonly LogId[];
-  readonly doubts: readonly string[];
 }
 
 /** Finds the newest incomplete moment up to `at`, if it has anything that the cluster's `complete` cut lacks. */
-export async function findIncompleteCut(
+export async function searchIncompleteCuts(
   { repository }: RestorePoints,
   clusterId: ClusterId,
   complete: StoredCut | undefined,
-  at = Infinity,
-): Promise<{ readonly cut?: IncompleteCut; readonly doubts: readonly string[] }> {
-  const { moment, ...found } = await findIncompleteMoment(
-    { repository, clusterId },
-    complete?.moment?.at ?? 0,
-    at,
-  );
-  const doubts = found.damage.map(({ key }) => describeLaterDamage(key));
-  if (moment?.incomplete === undefined) return { doubts };
-  const cut = toCut(clusterId, moment);
+  at: number,
+): Promise<Searched<IncompleteCut>> {
+  const found = await findIncompleteMoment({ repository, clusterId }, complete?.moment?.at ?? 0, at);
+  const { moment } = found;
+  const damaged = listDamaged(clusterId, found);
+  if (moment?.incomplete === undefined) return { cut: undefined, damaged };
+  const cut = { ...toCut(clusterId, moment), incomplete: moment.incomplete };
   const others = new Map(complete?.logs.map((log) => [log.logId, log]));
   const isAhead = cut.logs.some((log) => {
     const other = others.get(log.logId);
     return other === undefined || compareLogs(log, other) > 0;
   });
-  return { doubts, ...(isAhead && { cut: { ...cut, incomplete: moment.incomplete, doubts } }) };
+  return { cut: isAhead ? cut : undefined, damaged };
 }
 
 /** Prefers a point with logs, because followers of earlier releases kept creating empty ones after a total loss. */
@@ -104,14 +116,17 @@ async function readNewestPoint(
   points: RestorePoints,
   clusterId: ClusterId,
   at: number,
-): Promise<PointItem | undefined> {
-  let empty: PointItem | undefined;
+): Promise<Searched<NativePoint>> {
+  let empty: NativePoint | undefined;
+  const damaged: UnusableCuts[] = [];
   for (const ref of (await points.list(clusterId)).filter((one) => one.at <= at).reverse()) {
     const item = await points.read(ref);
-    if ('problem' in item || item.point.logs.length > 0) return item;
-    empty ??= item;
+    if ('problem' in item || item.point.engine !== 'native')
+      damaged.push(fromPoint({ cause: 'damaged', clusterId }, ref));
+    else if (item.point.logs.length > 0) return { cut: item.point, damaged };
+    else empty ??= item.point;
   }
-  return empty;
+  return { cut: empty, damaged };
 }
 
 /** Finds the cut that a plan or an origin names. Returns `undefined` if it was pruned or is damaged. */

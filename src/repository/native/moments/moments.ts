@@ -41,6 +41,8 @@ export interface FoundMoment {
   readonly moment: ArchivedMoment | undefined;
   /** The unreadable objects that may hold a better match. */
   readonly damage: PeriodContent['damage'];
+  /** The first of those objects in each period, and the period's batches or its index. */
+  readonly damagedPeriods: readonly { readonly key: string; readonly sources: readonly string[] }[];
 }
 
 /** Finds the newest moment, the newest one that is not after `at`, or the one with this time and `id`. */
@@ -50,18 +52,23 @@ export async function findArchivedMoment(
 ): Promise<FoundMoment> {
   let best: ArchivedMoment | undefined;
   const damage: PeriodContent['damage'][number][] = [];
+  const damagedPeriods: FoundMoment['damagedPeriods'][number][] = [];
   const list = at === Number.POSITIVE_INFINITY ? listRecentPeriods : listPeriods;
   for (const period of newestFirst(await list(location))) {
     if (period.firstAt > at || (id !== undefined && period.lastAt < at)) continue;
     if (best && (compareRanks(period.rank, rankMoment(best)) || period.lastAt - best.at) <= 0) break;
     const content = await readPeriod(location, period);
     const index = content.changes.findLastIndex((one) => (id === undefined ? one.at <= at : one.id === id));
-    if (index === content.changes.length - 1) damage.push(...content.damage);
+    const [first] = content.damage;
+    if (first !== undefined && index === content.changes.length - 1) {
+      damage.push(...content.damage);
+      damagedPeriods.push({ key: first.key, sources: period.sources });
+    }
     const moment = momentAt(content, index);
     if (moment && (!best || (compareRanks(rankMoment(moment), rankMoment(best)) || moment.at - best.at) > 0))
       best = moment;
   }
-  return { moment: best, damage };
+  return { moment: best, damage, damagedPeriods };
 }
 
 function momentAt({ batches: [batch], changes }: PeriodContent, index: number): ArchivedMoment | undefined {

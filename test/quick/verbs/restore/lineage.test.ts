@@ -168,6 +168,53 @@ test('a copy stays a copy if the record of its end is damaged', async () => {
   }
 });
 
+describe('after a failback from a second site', () => {
+  /** Production has `ab`, the second site adds `s`, and production is then restored from it. */
+  async function failBack(meanwhile) {
+    const { site, time } = await production();
+    const original = site.configured;
+    const second = await site.beside(STAGING);
+    await second.restore();
+    const away = await second.archive('s');
+    await meanwhile(site);
+    await second.archive('t');
+    second.lose();
+    site.lose();
+    await site.restore('latest', { from: STAGING.id });
+    await site.archive('n');
+    site.lose();
+    return { site, time, away, original };
+  }
+
+  test('a time selects the cluster that was in use', async () => {
+    const { site, time, away } = await failBack(async () => {});
+    expect((await site.plan(time)).logs).toMatchObject([{ end: 1n }]);
+    expect(await site.restore(away)).toBe('abs');
+  });
+
+  test('asks for the history if both sites were in use at the time', async () => {
+    const { site, away, original } = await failBack((first) => first.archive('o'));
+    const { histories } = await site.plan(away).catch((error) => error);
+    expect(histories.map((one) => one.clusterId)).toEqual([original, STAGING.id]);
+    expect((await site.plan(away, { from: original })).logs).toMatchObject([{ end: 2n }]);
+    expect(await site.restore(away, { from: STAGING.id })).toBe('abs');
+  });
+
+  test('does not ask if both sites had the same entries at the time', async () => {
+    const { site } = await production();
+    const second = await site.beside(STAGING);
+    await second.restore();
+    await site.archive();
+    const idle = await second.archive();
+    await site.archive();
+    await second.archive('s');
+    site.lose();
+    await site.restore('latest', { from: STAGING.id });
+    site.lose();
+    expect(await site.restore(idle)).toBe('ab');
+  });
+});
+
 describe('a cluster that automation has set up with the name of a lost one', () => {
   async function provisionAgain() {
     const { site, time } = await production();

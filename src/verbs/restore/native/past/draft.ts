@@ -27,6 +27,8 @@ export const restoreAsPlanSchema = z.strictObject({
   command: z.literal('restore'),
   repository: z.string(),
   point: plannedPointSchema,
+  /** Why the repository may have, or may have had, a better moment for the request. */
+  doubts: z.array(z.string()).exactOptional(),
   ...timingShape,
   /** The log as it was at the point. */
   source: plannedLogSchema,
@@ -39,7 +41,7 @@ export const restoreAsResultSchema = plannedResult(restoreAsPlanSchema.shape, {
   restored: z.object({ logId: logIdSchema, from: positionSchema, end: positionSchema }),
 });
 
-export interface PastObservation extends Pick<OpenCut, 'point' | 'isArchived' | 'incomplete'> {
+export interface PastObservation extends Pick<OpenCut, 'point' | 'isArchived' | 'incomplete' | 'doubts'> {
   readonly cluster: RestoreAsPlan['cluster'];
   readonly repository: { readonly url: string; readonly isSigned: boolean };
   readonly timing: Timing;
@@ -53,10 +55,10 @@ export interface PastObservation extends Pick<OpenCut, 'point' | 'isArchived' | 
 export function draftRestoreAs(observed: PastObservation, acceptLoss: AcceptedLoss): Draft<RestoreAsPlan> {
   const { cluster, repository, point, source, logId, obstacles, incomplete } = observed;
   const { unreadable } = source;
+  const { doubts } = observed;
+  const mayLackEntries = unreadable !== undefined || incomplete !== undefined || doubts.length > 0;
   const { needs, given } = planConsents(
-    unreadable === undefined && incomplete === undefined
-      ? []
-      : [{ kind: 'accept-loss', subject: source.logId } as const],
+    mayLackEntries ? [{ kind: 'accept-loss', subject: source.logId } as const] : [],
     ({ subject }) => acceptLoss.has(subject),
   );
   const isRefused = obstacles.length > 0 || given.length < needs.length;
@@ -70,6 +72,7 @@ export function draftRestoreAs(observed: PastObservation, acceptLoss: AcceptedLo
       ...obstacles,
       incomplete && describeIncomplete({ at: point.at, incomplete }),
       unreadable && describeDamage(source.logId, unreadable),
+      ...doubts,
       source.from > 0n &&
         `Log ${source.logId} was already trimmed to ${source.from} at that moment. An earlier moment may have more entries.`,
     ),
@@ -82,6 +85,7 @@ export function draftRestoreAs(observed: PastObservation, acceptLoss: AcceptedLo
     ),
     repository: repository.url,
     point: toPlannedPoint(point, observed.isArchived),
+    ...(doubts.length > 0 && { doubts }),
     ...observed.timing,
     source,
     logId,

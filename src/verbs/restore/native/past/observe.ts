@@ -1,7 +1,7 @@
 import type { Chain } from '../../../../core/chain.ts';
 import { lastSegment } from '../../../../core/chain.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
-import { asFailure, refusal } from '../../../../core/errors.ts';
+import { refusal } from '../../../../core/errors.ts';
 import type { LogId } from '../../../../core/ids.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { isRestoredFrom, nameRenamed } from '../../../../core/restorePoint.ts';
@@ -9,7 +9,7 @@ import { refuseIfRestoring } from '../../../../core/restoreStatus.ts';
 import { logsText } from '../../../../core/text.ts';
 import type { BackedUpCluster } from '../../../../engines/native/cluster.ts';
 import { findPointToRestore } from '../../../../engines/native/load/choosePoint.ts';
-import { findNewestCut, observeTiming } from '../../../../engines/native/load/cuts.ts';
+import { observeTiming } from '../../../../engines/native/load/cuts.ts';
 import { findPlacementProblems } from '../../../../engines/native/load/placeRestored.ts';
 import { findPointDamage } from '../../../../engines/native/load/pointDamage.ts';
 import { heldLog } from '../../../../engines/native/observe/observePoint.ts';
@@ -20,6 +20,7 @@ import { storesOf } from '../../../../log/loglets/kinds.ts';
 import type { InventoryItem } from '../../../../log/logServer.ts';
 import { readRestoreStatus } from '../../../../log/restoreState.ts';
 import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
+import { findLastCutTime } from '../../../../repository/native/succession.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { toArray } from '../../../../system/concurrency.ts';
 import type { PointRequest } from '../point/observe.ts';
@@ -39,16 +40,19 @@ export async function observePast(cluster: BackedUpCluster, request: PastRequest
   const points = new RestorePoints(withSharedBatches(cluster.archive.repository));
   // The running cluster's own past is meant, whichever cluster may have replaced it.
   // A cut that cannot be read counts too.
-  const hasCuts = (await findNewestCut(points, clusterId).catch(asFailure)) !== undefined;
+  const hasCuts = (await findLastCutTime(cluster.archive)) > 0;
   const from = request.from ?? (hasCuts ? clusterId : undefined);
   // The trouble of another log does not matter to this one.
   const hasWholeSource = (logIds: readonly LogId[]): boolean => !logIds.includes(source);
   const chosen = await findPointToRestore(points, wanted, clusterId, { name, from }, hasWholeSource);
-  const { point, repository, isArchived, incomplete = [] } = chosen;
+  const { point, repository, isArchived, doubts, incomplete = [] } = chosen;
   const log = point.logs.find((one) => one.logId === source);
   if (log === undefined)
     throw refusal('E_UNKNOWN_LOG', {
-      message: `Cluster ${point.cluster.name} had no log ${source} at ${formatTime(point.at)}.`,
+      message: [
+        `Cluster ${point.cluster.name} had no log ${source} at ${formatTime(point.at)}.`,
+        ...doubts,
+      ].join(' '),
       hint: `It had ${logsText(point.logs.map((one) => one.logId))}. Choose one of them, or a later time.`,
     });
 
@@ -79,6 +83,7 @@ export async function observePast(cluster: BackedUpCluster, request: PastRequest
     point,
     isArchived,
     incomplete: hasWholeSource(incomplete) ? undefined : [source],
+    doubts,
     timing: await observeTiming(points, point, wanted),
     source: {
       logId: source,

@@ -9,7 +9,7 @@ import { endingText, titleOf } from '../../../../plans/text.ts';
 import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
 import type { NativePlanKind } from '../../../planTarget.ts';
 import { openPlannedCut } from '../point/apply.ts';
-import { cutTitle, lossText } from '../point/text.ts';
+import { cutTitle, doubtText, lossText } from '../point/text.ts';
 import { timingText } from '../timing.ts';
 import { restoreAsSteps } from './apply.ts';
 import type { RestoreAsPlan } from './draft.ts';
@@ -29,7 +29,7 @@ function restoreAsText(plan: RestoreAsPlan): string {
 }
 
 export const restoreAsKind: NativePlanKind<RestoreAsPlan> = {
-  recap: (plan) => listOf(timingText(plan), ...lossText({ logs: [plan.source] })),
+  recap: (plan) => listOf(timingText(plan), doubtText(plan), ...lossText({ logs: [plan.source] })),
   steps: restoreAsSteps,
   text: restoreAsText,
   exitCode: ({ decision, needs }) => (decision === 'refuse' || needs.length > 0 ? EXIT.attention : EXIT.done),
@@ -46,7 +46,7 @@ export const restoreAsKind: NativePlanKind<RestoreAsPlan> = {
       plan,
       journal,
     });
-    const losses = lossText({ logs: [source] });
+    const losses = listOf(doubtText(plan), ...lossText({ logs: [source] }));
     const { from, end } = source;
     return {
       results: { restored: { logId, from, end } },

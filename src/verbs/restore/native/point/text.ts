@@ -108,20 +108,18 @@ function newerText({ newer, decision }: RestorePointPlan): string | undefined {
   return `NEWER: ${describeIncomplete(newer)} To restore that moment instead, add \`--accept-loss ${newer.incomplete.join(',')}\`.`;
 }
 
-export function incompleteText({ logs, incomplete = [], doubts }: RestorePointPlan): readonly string[] {
-  const later = listOf(
-    doubts && 'Loss: the repository may have had a later moment, whose entries are not restored.',
-  );
-  return truncateLines(
-    later.concat(
-      incomplete.map((logId) => {
-        const end = logs.find((log) => log.logId === logId)?.end;
-        return end === undefined
-          ? `Loss: log ${logId} is not restored, because the moment holds nothing of it.`
-          : `Loss: log ${logId} is incomplete. It lacks any entries from position ${end} on, although other logs may depend on them.`;
-      }),
-    ),
-  );
+export function doubtText({ doubts }: Pick<RestorePointPlan, 'doubts'>): string | undefined {
+  return doubts && 'Loss: the repository may have had a later moment, whose entries are not restored.';
+}
+
+export function incompleteText(plan: RestorePointPlan): readonly string[] {
+  const lines = (plan.incomplete ?? []).map((logId) => {
+    const end = plan.logs.find((log) => log.logId === logId)?.end;
+    return end === undefined
+      ? `Loss: log ${logId} is not restored, because the moment holds nothing of it.`
+      : `Loss: log ${logId} is incomplete. It lacks any entries from position ${end} on, although other logs may depend on them.`;
+  });
+  return listOf(doubtText(plan), ...truncateLines(lines));
 }
 
 export function lossText({ logs }: Pick<RestorePointPlan, 'logs'>): readonly string[] {
