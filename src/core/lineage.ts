@@ -29,6 +29,8 @@ export interface Restore {
   readonly isFinished: boolean;
   /** Empty for a copy. The first one is the cluster whose history the restore continues. */
   readonly replaces: readonly ClusterProgress[];
+  /** Present if the cluster counts as a copy, but the release that restored it did not record whether it is one. */
+  readonly undeclared?: { readonly hasOwnEntries: boolean; readonly hasSourceContinued: boolean };
 }
 
 export class ClusterLineage<R extends Restore = Restore> {
@@ -71,6 +73,14 @@ export class ClusterLineage<R extends Restore = Restore> {
     return listReachable(clusterId, (id) => this.#listChildren(id)).slice(1);
   }
 
+  withSuccessors(clusters: readonly ClusterId[]): ClusterId[] {
+    return [...new Set(clusters.flatMap((id) => [id, ...this.listSuccessors(id)]))];
+  }
+
+  listUndeclared(source: ClusterId): R[] {
+    return this.listRestores().filter((restore) => restore.source === source && restore.undeclared);
+  }
+
   /** Lists the clusters that this one replaces, directly or in turn. */
   listPredecessors(clusterId: ClusterId): ClusterId[] {
     return listReachable(clusterId, (id) => this.#listParents(id)).slice(1);
@@ -95,12 +105,25 @@ export class ClusterLineage<R extends Restore = Restore> {
     return listReachable(clusterId, listEarlier).find((id) => !this.isCopy(id));
   }
 
+  /** Lists the family of the cluster from which a copy was made. Empty unless the cluster is a copy. */
+  listOriginals(clusterId: ClusterId): ClusterId[] {
+    const original = this.isCopy(clusterId) ? this.findOriginal(clusterId) : undefined;
+    return original === undefined ? [] : this.listFamily(original);
+  }
+
+  filterContenders(
+    clusters: readonly ClusterId[],
+    progress: ReadonlyMap<ClusterId, ClusterProgress>,
+  ): ClusterId[] {
+    return [...new Set(clusters)].filter((id) => this.#isContender(id, progress));
+  }
+
   /**
    * Whether a cluster's backups may be the current history. That is so until a restore replaces it, and again if
    * the cluster continues afterwards: either it is the old cluster of a move, or the restore was a rehearsal.
    * `progress` must cover the cluster and its successors.
    */
-  isContender(clusterId: ClusterId, progress: ReadonlyMap<ClusterId, ClusterProgress>): boolean {
+  #isContender(clusterId: ClusterId, progress: ReadonlyMap<ClusterId, ClusterProgress>): boolean {
     const { lastAt = 0, entries = 0n } = progress.get(clusterId) ?? {};
     // Only a follower of 0.6.0 records moments of a cluster whose restore is unfinished.
     if (this.findRestore(clusterId)?.isFinished === false && lastAt === 0) return false;

@@ -2,6 +2,7 @@ import { extractCluster } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { ignoreDrError } from '../../core/errors.ts';
+import { listUndecided } from '../../core/history.ts';
 import type { ClusterId } from '../../core/ids.ts';
 import { clusterId } from '../../core/ids.ts';
 import type { NodesConfiguration } from '../../core/restate/values.ts';
@@ -10,7 +11,7 @@ import type { Repository } from '../../repository/repository.ts';
 import type { SetBackups } from '../../repository/restate/registerSets.ts';
 import { describeCluster } from '../../repository/restate/succession.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { ClusterHistories } from '../native/load/clusterHistories.ts';
+import { observeHistories } from '../native/load/chooseHistory.ts';
 import { loadRestateConfig } from '../restate/backup/savedConfig.ts';
 import { listCurrentClusters, readNewestRegisters } from '../restate/observe/backedUp.ts';
 
@@ -71,14 +72,14 @@ async function followSuccession(
   wanted: Readonly<Record<'id' | 'name', string | undefined>>,
 ): Promise<StoredCluster[]> {
   if (clusters.length < 2) return [...clusters];
-  const histories = await ClusterHistories.read(repository);
-  const { lineage } = histories;
   const byId = new Map(clusters.map((cluster) => [clusterId(cluster.id), cluster]));
+  const observed = await observeHistories(repository, {}, [...byId.keys()]);
+  const { lineage, reader } = observed;
   const isConfigured = (id: ClusterId): boolean => byId.get(id)?.saved !== undefined;
   const findConfigured = (id: ClusterId): ClusterId =>
     [id, ...lineage.listPredecessors(id)].find(isConfigured) ?? id;
-  const all = [...byId.keys()].flatMap((id) => [id, ...lineage.listSuccessors(id)]);
-  const current = [...new Set((await histories.filterContenders(all)).map(findConfigured))];
+  const contenders = lineage.filterContenders(lineage.withSuccessors([...byId.keys()]), observed.clusters);
+  const current = [...new Set(contenders.map(findConfigured))];
   const originals = current.filter((id) => !lineage.isCopy(id));
   const isNamed = (id: ClusterId): boolean => wanted.name !== undefined && byId.get(id)?.name === wanted.name;
   const copies = current.filter((id) => !originals.includes(id) && isConfigured(id));
@@ -87,7 +88,7 @@ async function followSuccession(
       ? copies
       : [
           ...originals,
-          ...(await histories.listPossibleReplacements(originals)).map(findConfigured),
+          ...listUndecided(observed, originals).map(findConfigured),
           ...(originals.some(isNamed) ? [] : copies.filter(isNamed)),
         ];
 
@@ -96,7 +97,7 @@ async function followSuccession(
     const successor = current.includes(id)
       ? undefined
       : lineage.listSuccessors(id).findLast((one) => current.includes(one));
-    const description = shown.length > 1 ? (await histories.describe(id)).description : undefined;
+    const description = shown.length > 1 ? (await reader.describe(id)).description : undefined;
     return { ...cluster, ...omitUndefined({ successor, description }) };
   });
 }

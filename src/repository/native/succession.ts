@@ -10,7 +10,7 @@ import type { Repository } from '../repository.ts';
 import { RestorePoints } from '../restorePoints.ts';
 import { unlessSigned } from '../signed/keyless.ts';
 import { LogArchive } from './data/logArchive.ts';
-import type { ArchiveLocation } from './moments/periods.ts';
+import type { ArchiveLocation, Period } from './moments/periods.ts';
 import { listRecentPeriods } from './moments/periods.ts';
 import type { RecordedOrigin } from './origins.ts';
 import { listRecords, type Origin, readOrigin } from './origins.ts';
@@ -58,36 +58,27 @@ export async function findReplacement(
   return undefined;
 }
 
-export async function listLaterEntries(
-  repository: Repository,
-  { clusterId, logs }: Origin,
-): Promise<LaterEntries[]> {
-  const now = await measureBackups(repository, clusterId);
-  return listGrowth(logs, now.logs).map((span) => ({ clusterId, ...span }));
-}
-
 export interface MeasuredBackups extends Required<ClusterProgress> {
   /** How far each log is backed up. */
   readonly logs: LogEnds;
 }
 
 export async function measureBackups(repository: Repository, clusterId: ClusterId): Promise<MeasuredBackups> {
-  const points = await new RestorePoints(repository).list(clusterId);
   const ends = new Map<LogId, Position>();
   for (const { logId, to } of await new LogArchive({ repository, clusterId }).loglets())
     ends.set(logId, largest(to, ends.get(logId) ?? 0n));
   const logs = [...ends].map(([logId, end]) => ({ logId, end }));
   const periods = await listRecentPeriods({ repository, clusterId });
-  const lastAt = periods.reduce((newest, period) => Math.max(newest, period.lastAt), points.at(-1)?.at ?? 0);
+  const lastAt = await findLastCutTime({ repository, clusterId }, periods);
   // A prune deletes all objects of a log that was trimmed to its end, but the moments still count its entries.
   const entries = periods.reduce((most, { rank }) => largest(most, rank[2]), sumEnds(logs));
   return { clusterId, lastAt, entries, logs };
 }
 
 /** Returns the time of a cluster's newest moment or restore point, or 0 if it has none. Reads only keys. */
-export async function findLastCutTime(location: ArchiveLocation): Promise<number> {
+export async function findLastCutTime(location: ArchiveLocation, known?: Period[]): Promise<number> {
   const points = await new RestorePoints(location.repository).list(location.clusterId);
-  const periods = await listRecentPeriods(location);
+  const periods = known ?? (await listRecentPeriods(location));
   return periods.reduce((newest, period) => Math.max(newest, period.lastAt), points.at(-1)?.at ?? 0);
 }
 

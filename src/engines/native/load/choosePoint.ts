@@ -1,23 +1,19 @@
 import { positionsIn } from '../../../core/archive.ts';
 import { type DrError, refusal } from '../../../core/errors.ts';
+import { chooseHistory, type Destination, listNamesakes, listReplaced } from '../../../core/history.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { type IncompleteMoment, offerIncomplete } from '../../../core/incompleteMoment.ts';
 import type { ClusterProgress } from '../../../core/lineage.ts';
 import { formatTime, LATEST, parseSelector, type Selector } from '../../../core/moment.ts';
 import { logsText, plural } from '../../../core/text.ts';
-import { withSavedListings } from '../../../repository/native/savedListings.ts';
 import type { LaterEntries } from '../../../repository/native/succession.ts';
-import { listGrowth, listLaterEntries } from '../../../repository/native/succession.ts';
+import { listGrowth } from '../../../repository/native/succession.ts';
 import type { NativePoint, RestorePoint } from '../../../repository/restorePoint.ts';
 import { type RestorePoints, unknownPoint } from '../../../repository/restorePoints.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import type { Choices, Destination } from './chooseHistory.ts';
-import { ambiguous, findNamedHistory, listChoices, listReplaced } from './chooseHistory.ts';
-import { ClusterHistories } from './clusterHistories.ts';
-import type { StoredCut } from './cuts.ts';
-import { assertUndamaged } from './cuts.ts';
+import { ambiguous, type Histories, listOffered, observeHistories } from './chooseHistory.ts';
+import { assertUndamaged, type StoredCut } from './cuts.ts';
 import { findDoubts, toSelector } from './doubts.ts';
-import { filterNamesakes } from './namesakes.ts';
 import type { OpenCut } from './openCut.ts';
 import { openCut } from './openCut.ts';
 import { type HistorySearch, searchHistory } from './searchHistory.ts';
@@ -52,11 +48,9 @@ export async function findPointToRestore(
   details: Omit<Destination, 'clusterId'> = {},
   takesIncomplete: (logIds: readonly LogId[]) => boolean = () => false,
 ): Promise<ChosenPoint> {
-  const destination = { ...details, clusterId: target };
-  const histories = await ClusterHistories.read(withSavedListings(points.repository), destination);
-  const choices = await listChoices(histories, destination);
+  const histories = await observeHistories(points.repository, { ...details, clusterId: target });
   const selector = parseSelector(wanted);
-  const complete = await chooseCut(histories, destination, choices, selector);
+  const complete = await chooseCut(histories, selector);
   const { newer } = complete;
   const namesNewer = selector.kind === 'time' && selector.at === newer?.at;
   const isNewerWanted = newer && (namesNewer || takesIncomplete(newer.incomplete));
@@ -64,7 +58,7 @@ export async function findPointToRestore(
   const leftBehind = await listLeftBehind(histories, found.cut);
   const objection = selector.kind === 'latest' ? findLaterEntries(found, leftBehind) : undefined;
   if (objection !== undefined) throw objection;
-  const doubts = await listDoubts(histories, destination, selector, found);
+  const doubts = await listDoubts(histories, selector, found);
   // A consent names a log, so nothing could accept the doubts about a cut without logs.
   if (doubts.length > 0 && found.cut.logs.length === 0) throw noCut(points, selector, doubts);
   return {
@@ -72,11 +66,8 @@ export async function findPointToRestore(
     leftBehind,
     newer: found.newer && { at: found.newer.at, incomplete: found.newer.incomplete },
     isOfSuccessor: histories.lineage.listSuccessors(target).includes(found.cut.cluster.id),
-    replaces: await listReplaced(histories, destination, choices, found.history),
-    notes: [
-      ...(await describeChoice(histories, destination, choices, found)),
-      ...(await describeNamesakes(histories, destination, choices)),
-    ],
+    replaces: await histories.reader.listProgress(listReplaced(histories, found.history)),
+    notes: [...(await describeChoice(histories, found)), ...(await describeNamesakes(histories))],
   };
 }
 
@@ -96,8 +87,8 @@ export async function previewLatest(
   points: RestorePoints,
   destination: Destination,
 ): Promise<Preview | undefined> {
-  const histories = await ClusterHistories.read(withSavedListings(points.repository), destination);
-  const { offered } = await listChoices(histories, destination);
+  const histories = await observeHistories(points.repository, destination);
+  const offered = chooseHistory(histories);
   const all = await TaskPool.each(offered, 1, (id) => searchHistory(histories, id, LATEST));
   const [found] = all.filter(hasCut).sort((a, b) => b.cut.at - a.cut.at);
   if (found === undefined) return undefined;
@@ -105,39 +96,29 @@ export async function previewLatest(
     offered.length > 1
       ? await ambiguous(histories, 'latest', offered)
       : findLaterEntries(found, await listLeftBehind(histories, found.cut));
-  const doubts = await listDoubts(histories, destination, LATEST, found);
+  const doubts = await listDoubts(histories, LATEST, found);
   return { cut: found.cut, newer: found.newer, objection, doubts, offered };
 }
 
-async function chooseCut(
-  histories: ClusterHistories,
-  destination: Destination,
-  choices: Choices,
-  selector: Selector,
-): Promise<Found> {
-  const { from, isLost } = destination;
-  const { points } = histories;
-  const offered = from === undefined ? choices.offered : [await findNamedHistory(histories, choices, from)];
+async function chooseCut(histories: Histories, selector: Selector): Promise<Found> {
+  const { clusterId, from, isLost } = histories.destination;
+  const { points } = histories.reader;
+  const offered = await listOffered(histories);
   // Even a time before the histories diverged needs a choice, because the restore records which one it continues.
   if (selector.kind !== 'point' && offered.length > 1)
     throw await ambiguous(histories, selector.text, offered);
   const searches = await TaskPool.each(offered, 1, (id) => searchHistory(histories, id, selector));
   const all = searches.filter(hasCut);
-  if (all.length > 1)
-    throw await ambiguous(
-      histories,
-      selector.text,
-      all.map(({ history }) => history),
-    );
+  const possible = all.map(({ history }) => history);
+  if (possible.length > 1) throw await ambiguous(histories, selector.text, possible);
   if (all[0] !== undefined) return all[0];
   if (selector.kind !== 'point') {
-    const search = searches[0] ?? (await searchHistory(histories, destination.clusterId, selector));
-    assertUndamaged([...search.searched.values()].flat());
-    const doubts = await listDoubts(histories, destination, selector, { ...search, cut: undefined });
-    const namesakes =
-      selector.kind === 'time' ? await describeNamesakes(histories, destination, choices) : [];
+    // If all cuts of the configured cluster are untrusted, it is not among the offered ones.
+    const search = searches[0] ?? (clusterId && (await searchHistory(histories, clusterId, selector)));
+    assertUndamaged([...(search?.searched.values() ?? [])].flat());
+    const doubts = search ? await listDoubts(histories, selector, { ...search, cut: undefined }) : [];
     if (selector.kind === 'time' || doubts.length > 0)
-      throw noCut(points, selector, [...doubts, ...namesakes]);
+      throw noCut(points, selector, [...doubts, ...(await describeNamesakes(histories))]);
     if (isLost || offered.length > 0) throw unknownPoint(points.repository, selector.text);
   }
   const cut = requireNative(await points.find(selector.text, from && offered[0]));
@@ -150,26 +131,23 @@ function hasCut(search: HistorySearch): search is Found {
 
 /** The operator has chosen a named point, so only `latest` and a time leave room for doubt. */
 async function listDoubts(
-  { points, lineage }: ClusterHistories,
-  { from }: Destination,
+  histories: Histories,
   selector: Selector,
-  { history, cut, searched }: HistorySearch,
+  search: HistorySearch,
 ): Promise<string[]> {
   if (selector.kind === 'point') return [];
-  const current = from === undefined ? history : undefined;
-  return await findDoubts(
-    points.repository,
-    { at: selector.at, searched, restores: lineage.listRestores(), current },
-    cut,
-  );
+  const { points, lineage } = histories.reader;
+  const current = histories.destination.from === undefined ? search.history : undefined;
+  const request = { at: selector.at, searched: search.searched, restores: lineage.listRestores(), current };
+  return await findDoubts(points.repository, request, search.cut);
 }
 
-async function listLeftBehind(
-  { points, lineage }: ClusterHistories,
-  { cluster, logs }: StoredCut,
-): Promise<LaterEntries[]> {
+async function listLeftBehind({ reader }: Histories, { cluster, logs }: StoredCut): Promise<LaterEntries[]> {
+  const { lineage } = reader;
   const successors = lineage.listSuccessors(cluster.id).flatMap((id) => lineage.findRestore(id) ?? []);
-  const later = await TaskPool.each(successors, 1, (origin) => listLaterEntries(points.repository, origin));
+  const later = await TaskPool.each(successors, 1, async ({ clusterId, logs: restored }) =>
+    listGrowth(restored, (await reader.measure(clusterId)).logs).map((span) => ({ clusterId, ...span })),
+  );
   // A follower of 0.6.0 may have recorded the cut during a restore, without the logs that it had not reached.
   const origin = lineage.findRestore(cluster.id);
   const unreached =
@@ -197,55 +175,40 @@ function findLaterEntries(
 }
 
 /** Describes a history that is not the configured cluster's own, and the copies that have run for longer. */
-async function describeChoice(
-  histories: ClusterHistories,
-  { clusterId, from, isLost }: Destination,
-  { stored }: Choices,
-  { history }: Found,
-): Promise<string[]> {
-  const { lineage } = histories;
+async function describeChoice(histories: Histories, { history }: Found): Promise<string[]> {
+  const { reader, lineage, clusters, destination } = histories;
+  const { clusterId, from, isLost } = destination;
   const notes: string[] = [];
   if (history !== clusterId && lineage.findRestore(history) !== undefined) {
+    const { description } = await reader.describe(history);
     const other =
-      isLost && from === undefined
-        ? ` For the configured cluster's own history, pass --from ${clusterId}.`
-        : '';
-    notes.push(
-      `The history is that of cluster ${history}: ${(await histories.describe(history)).description}${other}`,
-    );
+      isLost && !from ? ` For the configured cluster's own history, pass --from ${clusterId}.` : '';
+    notes.push(`The history is that of cluster ${history}: ${description}${other}`);
   }
-  const family = lineage.listFamily(history);
-  const copies = [...stored].filter(
-    (id) => !family.includes(id) && family.includes(lineage.findOriginal(id) ?? id),
-  );
-  if (copies.length === 0) return notes;
-  const { lastAt } = await histories.measure(history);
-  const later = (await histories.listProgress(copies)).filter((copy) => copy.lastAt > lastAt);
-  const [newest] = later.sort((a, b) => b.lastAt - a.lastAt);
+  const lastAt = clusters.get(history)?.lastAt ?? 0;
+  const [newest] = [...clusters.values()]
+    .filter(
+      (one) => one.hasCuts && one.lastAt > lastAt && lineage.listOriginals(one.clusterId).includes(history),
+    )
+    .sort((a, b) => b.lastAt - a.lastAt);
   if (newest === undefined) return notes;
-  const { description } = await histories.describe(newest.clusterId);
+  const { description } = await reader.describe(newest.clusterId);
   const note = `Cluster ${newest.clusterId} has later moments, which are not restored: ${description}`;
   return [...notes, `${note} If it is production, pass --from ${newest.clusterId}.`];
 }
 
 /** Describes the unrelated clusters with the configured name that are not among the choices. */
-async function describeNamesakes(
-  histories: ClusterHistories,
-  { name, from }: Destination,
-  { offered, stored }: Choices,
-): Promise<string[]> {
-  if (from !== undefined || name === undefined) return [];
-  const { lineage } = histories;
-  const related = offered.flatMap((id) => lineage.listFamily(lineage.findOriginal(id) ?? id));
-  const others = [...stored].filter((id) => !related.includes(id));
-  const notes: string[] = [];
-  for (const id of await filterNamesakes(histories, others, name)) {
-    const { description } = await histories.describe(id);
-    notes.push(
-      `Another cluster has the same name: ${description} To restore its history, pass --from ${id}.`,
-    );
-  }
-  return notes;
+async function describeNamesakes(histories: Histories): Promise<string[]> {
+  const { reader, lineage, destination } = histories;
+  if (destination.from !== undefined) return [];
+  const related = chooseHistory(histories).flatMap((id) =>
+    lineage.listFamily(lineage.findOriginal(id) ?? id),
+  );
+  const others = await reader.describeAll(listNamesakes(histories).filter((id) => !related.includes(id)));
+  return others.map(
+    ({ clusterId, description }) =>
+      `Another cluster has the same name: ${description} To restore its history, pass --from ${clusterId}.`,
+  );
 }
 
 /** A point of another engine is restored by that engine's own command. */
@@ -261,10 +224,9 @@ export function requireNative(point: RestorePoint): NativePoint {
 function noCut({ repository }: RestorePoints, selector: Selector, remarks: readonly string[]): DrError {
   const when = selector.kind === 'time' ? ` at or before ${formatTime(selector.at)}` : '';
   const whose = remarks.length === 0 ? '' : ' of this cluster that can be restored';
+  const missing = `${repository.url} has no archived moment or restore point${whose}${when}.`;
   return refusal('E_UNKNOWN_POINT', {
-    message: [`${repository.url} has no archived moment or restore point${whose}${when}.`, ...remarks].join(
-      ' ',
-    ),
+    message: [missing, ...remarks].join(' '),
     hint: 'Run `vlog-dr restore-point list` to see which times can be restored.',
   });
 }

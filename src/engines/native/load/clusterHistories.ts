@@ -1,7 +1,8 @@
 import { extractCluster } from '../../../config/edits.ts';
 import { parseConfigText } from '../../../config/parse.ts';
-import { largest, smallest } from '../../../core/compare.ts';
+import { largest } from '../../../core/compare.ts';
 import { ignoreDrError } from '../../../core/errors.ts';
+import type { Destination } from '../../../core/history.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import type { ClusterProgress, Restore } from '../../../core/lineage.ts';
 import { ClusterLineage } from '../../../core/lineage.ts';
@@ -12,17 +13,12 @@ import { listRecentPeriods, readBatch } from '../../../repository/native/moments
 import type { Origin } from '../../../repository/native/origins.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { MeasuredBackups } from '../../../repository/native/succession.ts';
-import {
-  listGrowth,
-  listLaterEntries,
-  measureBackups,
-  readOrigins,
-  sumEnds,
-} from '../../../repository/native/succession.ts';
+import { listGrowth, measureBackups, readOrigins, sumEnds } from '../../../repository/native/succession.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
-import { findNewestCut } from './cuts.ts';
+import { searchCuts } from './cuts.ts';
+import { inferRestore } from './earlierOrigins.ts';
 
 export type ClassifiedOrigin = Origin & Restore;
 
@@ -33,7 +29,7 @@ export interface DescribedCluster {
   readonly description: string;
 }
 
-/** The native clusters of a repository: how they descend from each other, and what each has backed up. */
+/** Reads how the native clusters of a repository descend from each other, and each name and measure only once. */
 export class ClusterHistories {
   readonly points: RestorePoints;
   #lineage = new ClusterLineage<ClassifiedOrigin>([]);
@@ -49,19 +45,15 @@ export class ClusterHistories {
   /** `configured` supplies the name of a cluster that may have no backups yet. */
   static async read(
     repository: Repository,
-    configured?: { readonly clusterId: ClusterId; readonly name?: string | undefined },
+    configured: Partial<Destination> = {},
   ): Promise<ClusterHistories> {
     const origins = await readOrigins(repository);
     const histories = new ClusterHistories(repository, origins);
-    for (const { clusterId, intent } of origins) if (intent) histories.#names.set(clusterId, intent.name);
-    if (
-      configured?.name &&
-      origins.some(({ clusterId, intent }) => clusterId === configured.clusterId && !intent)
-    )
-      histories.#names.set(
-        configured.clusterId,
-        (await histories.findName(configured.clusterId)) ?? configured.name,
-      );
+    for (const { clusterId, intent } of origins) {
+      if (intent !== undefined) histories.#names.set(clusterId, intent.name);
+      else if (clusterId === configured.clusterId)
+        histories.#names.set(clusterId, (await histories.findName(clusterId)) ?? configured.name);
+    }
     const classified = await TaskPool.each(origins, 1, (origin) => histories.#classify(origin));
     histories.#lineage = new ClusterLineage(classified);
     return histories;
@@ -98,46 +90,15 @@ export class ClusterHistories {
   /** Selects the clusters whose backups may be the current history. */
   async filterContenders(clusters: readonly ClusterId[]): Promise<ClusterId[]> {
     const { lineage } = this;
-    const contenders: ClusterId[] = [];
-    for (const id of new Set(clusters)) {
-      const isUndisputed =
-        lineage.listReplacements(id).length === 0 && lineage.findRestore(id)?.isFinished !== false;
-      const progress = isUndisputed ? [] : await this.listProgress([id, ...lineage.listSuccessors(id)]);
-      if (lineage.isContender(id, new Map(progress.map((one) => [one.clusterId, one])))) contenders.push(id);
-    }
-    return contenders;
+    const disputed = clusters.filter(
+      (id) => lineage.listReplacements(id).length > 0 || lineage.findRestore(id)?.isFinished === false,
+    );
+    const progress = await this.listProgress(lineage.withSuccessors(disputed));
+    return lineage.filterContenders(clusters, new Map(progress.map((one) => [one.clusterId, one])));
   }
 
-  /**
-   * Lists the clusters that may have replaced one of these, although they count as copies. Releases up to 0.6.0
-   * did not record the difference, so the operator must decide, unless the source has gained entries and has run for longer.
-   */
-  async listPossibleReplacements(clusters: readonly ClusterId[]): Promise<ClusterId[]> {
-    const found = new Set(clusters);
-    for (const source of found)
-      for (const origin of this.listUndeclared(source)) {
-        const heirs = [origin.clusterId, ...this.lineage.listSuccessors(origin.clusterId)];
-        const hasOwnEntries = (await this.measure(origin.clusterId)).entries > sumEnds(origin.logs);
-        if (!hasOwnEntries && heirs.length === 1) continue;
-        const { lastAt } = await this.measure(source);
-        const hasOutlived = (await this.listProgress(heirs)).some((heir) => heir.lastAt > lastAt);
-        if (!hasOutlived && (await this.#hasSourceContinued(origin))) continue;
-        for (const id of await this.filterContenders(heirs)) found.add(id);
-      }
-    return [...found].filter((id) => !clusters.includes(id));
-  }
-
-  /** Lists the clusters that an earlier release has restored from this one, and that count as copies. */
-  listUndeclared(source: ClusterId): ClassifiedOrigin[] {
-    return [...this.#origins.keys()]
-      .flatMap((id) => this.lineage.findRestore(id) ?? [])
-      .filter((one) => one.source === source && one.intent === undefined && one.replaces.length === 0);
-  }
-
-  async #hasSourceContinued(origin: Origin): Promise<boolean> {
-    const then = await this.#convertSourceHad(origin);
-    const now = await this.measure(origin.source);
-    return then.entries === undefined ? now.lastAt > then.lastAt : now.entries > then.entries;
+  async describeAll(clusters: readonly ClusterId[]): Promise<DescribedCluster[]> {
+    return await TaskPool.each(clusters, 1, (id) => this.describe(id));
   }
 
   async describe(clusterId: ClusterId): Promise<DescribedCluster> {
@@ -168,53 +129,18 @@ export class ClusterHistories {
     return { clusterId, name, description };
   }
 
-  /**
-   * Releases up to 0.6.0 did not record what a restore was meant to do, so the default rule is applied: it
-   * replaced the cluster whose id it took over, and a source with the same name.
-   */
   async #classify(origin: Origin): Promise<ClassifiedOrigin> {
-    const { clusterId, source, formerId, intent, restoredAt } = origin;
+    const { clusterId, formerId, intent } = origin;
     if (intent !== undefined) return { ...origin, ...intent };
     const name = (await this.findName(clusterId)) ?? (formerId && (await this.findName(formerId)));
-    const sourceName = await this.findName(source);
-    const hasEntries = (await listLaterEntries(this.points.repository, origin)).length > 0;
-    const isNamesake =
-      name === undefined || sourceName === undefined
-        ? formerId !== undefined || hasEntries
-        : name === sourceName;
-    const isFinished = await this.#hasAllLogs(origin);
-    // A cluster that was never backed up, while its source kept running, was a rehearsal whatever its name.
-    const isUnused = isFinished && !hasEntries && (await this.measure(clusterId)).lastAt === 0;
-    if (isUnused && (await this.measure(source)).lastAt > origin.sourceHad.pointAt)
-      return { ...origin, replaces: [], isFinished };
-    const replaces = listOf<ClusterProgress>(
-      (formerId === source || isNamesake) && (await this.#convertSourceHad(origin)),
-      formerId !== undefined && formerId !== source && { clusterId: formerId, lastAt: restoredAt },
-    );
-    const findStart = (one: ClusterProgress): number => this.#origins.get(one.clusterId)?.restoredAt ?? 0;
-    replaces.sort((a, b) => findStart(b) - findStart(a));
-    return { ...origin, replaces, isFinished };
-  }
-
-  async #convertSourceHad({
-    source,
-    sourceHad: { pointAt: lastAt, logs },
-  }: Origin): Promise<ClusterProgress> {
-    if (logs === undefined) return { clusterId: source, lastAt };
-    const now = await this.measure(source);
-    const restored = this.#origins.get(source)?.logs ?? [];
-    const grown = listGrowth(logs, now.logs).map(({ logId, to }) => ({ logId, end: to }));
-    const hasGrown = listGrowth(restored, grown).length > 0;
-    return {
-      clusterId: source,
-      lastAt,
-      entries: hasGrown ? smallest(sumEnds(logs), now.entries - 1n) : now.entries,
-    };
+    const own = { ...(await this.measure(clusterId)), name };
+    const source = { ...(await this.measure(origin.source)), name: await this.findName(origin.source) };
+    return inferRestore({ origin, own, source, isFinished: await this.#hasAllLogs(origin) }, this.#origins);
   }
 
   /** Whether the backups of a restored cluster show every log of its origin. */
   async #hasAllLogs({ clusterId, logs }: Origin): Promise<boolean> {
-    const cut = await ignoreDrError(() => findNewestCut(this.points, clusterId));
+    const cut = (await ignoreDrError(() => searchCuts(this.points, clusterId, Infinity)))?.cut;
     if (cut !== undefined) return listGrowth(cut.logs, logs).length === 0;
     const chains = new Set(await toArray(loggedIds({ repository: this.points.repository, clusterId })));
     return logs.every(({ logId }) => chains.has(logId));

@@ -3,8 +3,7 @@ import type { Selector } from '../../../core/moment.ts';
 import { findLastCutTime, listGrowth, sumEnds } from '../../../repository/native/succession.ts';
 import { pickPoint, type RestorePoints } from '../../../repository/restorePoints.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { ambiguous } from './chooseHistory.ts';
-import type { ClusterHistories } from './clusterHistories.ts';
+import { ambiguous, type Histories } from './chooseHistory.ts';
 import type { IncompleteCut, StoredCut } from './cuts.ts';
 import { findExactCut, searchCuts, searchIncompleteCuts } from './cuts.ts';
 import type { Search } from './doubts.ts';
@@ -29,11 +28,11 @@ interface Line extends Pick<HistorySearch, 'cut' | 'newer'> {
 
 /** Goes back through the restores until it reaches the cluster that has the point, or was in use at the time. */
 export async function searchHistory(
-  histories: ClusterHistories,
+  histories: Histories,
   history: ClusterId,
   selector: Selector,
 ): Promise<HistorySearch> {
-  const { points, lineage } = histories;
+  const { points, lineage } = histories.reader;
   const searched = new Map<ClusterId, readonly UnusableCuts[]>();
 
   const searchCluster = async (inUse: ClusterId): Promise<Line> => {
@@ -77,11 +76,11 @@ async function findNamed(
 
 /** Throws if two lines were in use at the time and differ, or if each has a point with the name. */
 async function chooseLine(
-  histories: ClusterHistories,
+  histories: Histories,
   lines: readonly Line[],
   selector: Selector,
 ): Promise<Line | undefined> {
-  const { points, lineage } = histories;
+  const { points, lineage } = histories.reader;
   const found = lines.flatMap((line) => {
     const cut = line.cut ?? line.newer;
     const restoredAt = lineage.findRestore(line.inUse)?.restoredAt ?? 0;
@@ -94,15 +93,12 @@ async function chooseLine(
     const hasEnded = Math.max(lastAt, a.activeAt) < b.activeAt;
     if (hasEnded || hasSameEntries(histories, a.cut, b.cut)) return b.line;
   }
-  throw await ambiguous(
-    histories,
-    selector.text,
-    lines.map(({ inUse }) => inUse),
-  );
+  const clusters = lines.map(({ inUse }) => inUse);
+  throw await ambiguous(histories, selector.text, clusters);
 }
 
 /** Equal ends show equal entries only if the same cluster has appended the last of them. */
-function hasSameEntries({ lineage }: ClusterHistories, a: StoredCut, b: StoredCut): boolean {
+function hasSameEntries({ reader: { lineage } }: Histories, a: StoredCut, b: StoredCut): boolean {
   const findWriter = ({ cluster, logs }: StoredCut): ClusterId | undefined => {
     const clusters = new Set([cluster.id]);
     for (const id of clusters) {

@@ -4,11 +4,12 @@ import { clusterId } from '../../../../src/core/ids.ts';
 import { DAY_MS } from '../../../../src/core/quantities.ts';
 import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts';
 import { AmbiguousHistory } from '../../../../src/engines/native/load/chooseHistory.ts';
+import { previewLatest } from '../../../../src/engines/native/load/choosePoint.ts';
 import { declareProduction } from '../../../../src/engines/native/load/recordRestore.ts';
 import { listRecords } from '../../../../src/repository/native/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
-import { TestCluster } from '../../../support/cluster.ts';
+import { CLUSTER_ID, TestCluster } from '../../../support/cluster.ts';
 import { admit } from '../../../support/repairs.ts';
 import { RestoredSite } from '../../../support/restoredSite.ts';
 
@@ -166,6 +167,46 @@ test('a copy stays a copy if the record of its end is damaged', async () => {
     await site.world.repository.put(key, Buffer.from('rotten'));
     expect((await site.plan()).point.cluster.id).toBe(site.configured);
   }
+});
+
+test('the choice lists no folder of cuts twice, and the data of neither earlier clusters nor copies', async () => {
+  const { site, time } = await production();
+  await (await site.beside(STAGING)).restore(time);
+  site.lose();
+  await site.restore();
+  await site.archive('c');
+  const listed = [];
+  const { points } = site.open((port) =>
+    withMethods(port, {
+      list: (prefix, range) => {
+        listed.push(prefix);
+        return port.list(prefix, range);
+      },
+    }),
+  );
+  await previewLatest(points, { clusterId: site.configured, name: site.name, isLost: true });
+  const ofCuts = listed.filter((prefix) => /^(moments|restore-points)\//.test(prefix));
+  expect(ofCuts).toEqual([...new Set(ofCuts)]);
+  expect(listed.filter((prefix) => prefix.includes('/data/'))).toEqual([]);
+});
+
+test.each([
+  ['an unrelated cluster', STAGING.id, 'ab'],
+  ['the configured cluster', CLUSTER_ID, undefined],
+])('a restore without access to the folder of %s', async (_, denied, entries) => {
+  const { site } = await production();
+  const other = await site.beside(STAGING);
+  await other.restore();
+  await other.archive('t');
+  site.lose();
+  const { repository } = site.world;
+  const list = repository.list.bind(repository);
+  repository.list = (prefix, range) => {
+    if (!prefix.startsWith(`clusters/${denied}/`)) return list(prefix, range);
+    throw new PortError('denied', { subject: 'list', message: 'not yours' });
+  };
+  if (entries === undefined) await expect(site.plan()).rejects.toThrow('not yours');
+  else expect(await site.restore()).toBe(entries);
 });
 
 describe('after a failback from a second site', () => {

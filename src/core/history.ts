@@ -1,0 +1,182 @@
+import type { ClusterId } from './ids.ts';
+import type { ClusterLineage, ClusterProgress } from './lineage.ts';
+import { DAY_MS } from './quantities.ts';
+import { listOf } from './text.ts';
+
+/** Decides which cluster's history a restore continues, and which clusters it replaces (protocol §10). */
+
+/** The cluster that the configuration describes, and what the operator has said about it. */
+export interface Destination {
+  readonly clusterId: ClusterId;
+  readonly name?: string | undefined;
+  /** The configuration is that of a lost cluster, so the backups of unrelated clusters are not considered. */
+  readonly isLost?: boolean | undefined;
+  /** The id that the configuration had before an unfinished restore, which the repository may not know of. */
+  readonly formerId?: ClusterId | undefined;
+  readonly asCopy?: boolean | undefined;
+  /** The id of the cluster whose history the operator has chosen, or its beginning. */
+  readonly from?: string | undefined;
+}
+
+/** `entries` counts only those in moments, unless `listToMeasure` names the cluster. */
+export interface ObservedCluster extends ClusterProgress {
+  readonly name: string | undefined;
+  /** It has a moment or a restore point. */
+  readonly hasCuts: boolean;
+}
+
+/** The native clusters of a repository, as they matter to a destination. */
+export interface HistoryObservation {
+  readonly destination: Partial<Destination>;
+  readonly lineage: ClusterLineage;
+  readonly clusters: ReadonlyMap<ClusterId, ObservedCluster>;
+  /** Present if the configured cluster has a namesake, and was neither restored nor declared a new start. */
+  readonly unlinked?: { readonly clusterId: ClusterId; readonly firstBackupAt: number | undefined };
+}
+
+/** Lists the clusters whose history may be meant. With more than one, the operator must choose. */
+export function chooseHistory(observed: HistoryObservation): ClusterId[] {
+  const recorded = chooseByRecords(observed);
+  const undecided = listUndecided(observed, recorded);
+  const configured = listOwn(observed).find((id) => id === observed.unlinked?.clusterId);
+  const lost = configured ? listLostNamesakes(observed, observed.clusters.get(configured)?.lastAt ?? 0) : [];
+  return [...new Set([...recorded, ...undecided, ...lost])];
+}
+
+function chooseByRecords(observed: HistoryObservation): ClusterId[] {
+  const { lineage, clusters, destination } = observed;
+  const isNamed = (id: ClusterId): boolean => clusters.get(id)?.name === destination.name;
+  const configured = findConfigured(observed);
+  if (configured === undefined) {
+    const all = filterRestorable(observed, listStored(observed));
+    const originals = all.filter((id) => !lineage.isCopy(id));
+    const named = destination.asCopy ? [] : all.filter(isNamed);
+    return [originals.filter(isNamed), named, originals].find(({ length }) => length > 0) ?? all;
+  }
+  const originals = filterRestorable(observed, lineage.listOriginals(configured));
+  // Repeating the command that made a copy refreshes it.
+  if (destination.asCopy && originals.length > 0) return originals;
+  // A rehearsal may have left its id in the configuration of production.
+  return [...originals.filter(isNamed), ...listOwn(observed)];
+}
+
+/** Finds the cluster that the configuration stands for. An unfinished restore has not changed that. */
+export function findConfigured({
+  lineage,
+  clusters,
+  destination,
+}: HistoryObservation): ClusterId | undefined {
+  const { clusterId, isLost, formerId } = destination;
+  const isKnown = (id: ClusterId) => isLost || clusters.get(id)?.hasCuts || lineage.findRestore(id);
+  const ids = new Set(formerId ? [formerId] : listOf(clusterId).filter(isKnown));
+  for (const id of ids) {
+    const restore = lineage.findRestore(id);
+    if (restore?.isFinished !== false) return id;
+    if (restore.formerId !== undefined) ids.add(restore.formerId);
+  }
+  return undefined;
+}
+
+/** Lists the contenders among the configured cluster and its successors. */
+function listOwn(observed: HistoryObservation): ClusterId[] {
+  return filterRestorable(observed, observed.lineage.withSuccessors(listOf(findConfigured(observed))));
+}
+
+/** Lists the clusters that have a cut, and their successors. */
+export function listStored({ lineage, clusters }: HistoryObservation): ClusterId[] {
+  return lineage.withSuccessors([...clusters.keys()].filter((id) => clusters.get(id)?.hasCuts));
+}
+
+/** Selects the contenders that have a cut, or stand for the one from which they were restored. */
+function filterRestorable({ lineage, clusters }: HistoryObservation, ids: readonly ClusterId[]): ClusterId[] {
+  const contenders = lineage.filterContenders(ids, clusters);
+  return contenders.filter((id) => clusters.get(id)?.hasCuts || lineage.findRestore(id));
+}
+
+/**
+ * Lists the copies that may have replaced one of these clusters. Releases up to 0.6.0 did not record the
+ * difference, so the operator must decide, unless the source has gained entries and has run for longer.
+ */
+export function listUndecided(observed: HistoryObservation, ids: readonly ClusterId[]): ClusterId[] {
+  const { lineage, clusters } = observed;
+  const findLastAt = (id: ClusterId): number => clusters.get(id)?.lastAt ?? 0;
+  const found = new Set(ids);
+  for (const source of found)
+    for (const { clusterId, undeclared } of lineage.listUndeclared(source)) {
+      const heirs = lineage.withSuccessors([clusterId]);
+      if (!undeclared?.hasOwnEntries && heirs.length === 1) continue;
+      const hasOutlived = heirs.some((id) => findLastAt(id) > findLastAt(source));
+      if (!hasOutlived && undeclared?.hasSourceContinued) continue;
+      for (const id of lineage.filterContenders(heirs, clusters)) found.add(id);
+    }
+  return [...found].filter((id) => !ids.includes(id));
+}
+
+/** Lists the contenders that have the destination's name, and are not copies. */
+export function listNamesakes(observed: HistoryObservation): ClusterId[] {
+  const { lineage, clusters, destination } = observed;
+  const named = listStored(observed).filter(
+    (id) => destination.name && clusters.get(id)?.name === destination.name,
+  );
+  return lineage.filterContenders(named, clusters).filter((id) => !lineage.isCopy(id));
+}
+
+/** An operator who has used a new cluster for a week knows that the earlier entries are missing. */
+export function isNewCluster(firstBackupAt: number | undefined, now: number): boolean {
+  return now - (firstBackupAt ?? now) < 7 * DAY_MS;
+}
+
+/**
+ * After a total loss, automation may set up a cluster with the same name and a new id, which no restore links to the
+ * lost one. If the configured cluster is new at `now`, this lists the namesakes whose backups ended before its own began.
+ */
+export function listLostNamesakes(observed: HistoryObservation, now: number): ClusterId[] {
+  const { lineage, clusters, unlinked } = observed;
+  if (unlinked === undefined || !isNewCluster(unlinked.firstBackupAt, now)) return [];
+  const own = lineage.withSuccessors([unlinked.clusterId]);
+  return listNamesakes(observed).filter((id) => {
+    // A restored cluster may have been lost before its first moment.
+    const activeUntil = Math.max(clusters.get(id)?.lastAt ?? 0, lineage.findRestore(id)?.restoredAt ?? 0);
+    return !own.includes(id) && activeUntil <= (unlinked.firstBackupAt ?? now);
+  });
+}
+
+/**
+ * Lists the clusters that a restore of `history` replaces. It replaces those that the configuration stands for,
+ * and those that have its name. Only the clusters that the operator could choose from are included, so that a
+ * restore never settles a competition that the operator has not seen.
+ */
+export function listReplaced(observed: HistoryObservation, history: ClusterId): ClusterId[] {
+  const { lineage, clusters, destination } = observed;
+  if (destination.asCopy) return [];
+  const own = listOwn(observed);
+  // A choice of an undecided copy says that it has replaced its original.
+  const isUndecided = listUndecided(observed, chooseByRecords(observed)).includes(history);
+  const chosen = listOf(history, isUndecided && lineage.findOriginal(history));
+  const related = chosen.flatMap((id) => lineage.listFamily(id));
+  const isOwn = own.some((id) => related.includes(id));
+  const names = chosen.map((id) => clusters.get(id)?.name);
+  const isNamesake = names.includes(destination.name);
+  const offered = chooseHistory(observed).filter((id) => related.includes(id));
+  const rivals = lineage.filterContenders([...lineage.listSuccessors(history), ...offered], clusters);
+  const replaced = new Set(isOwn || isNamesake ? [history, ...rivals, ...own] : own);
+  return [...replaced].filter((id) => destination.isLost || id !== destination.clusterId);
+}
+
+/**
+ * Lists the clusters whose entries must be counted exactly, which costs a listing of their data. The count matters
+ * only for a replaced cluster that the choice may consider, because new entries make it a contender again.
+ */
+export function listToMeasure(observed: HistoryObservation): ClusterId[] {
+  const { lineage, clusters, destination } = observed;
+  const configured = findConfigured(observed);
+  const isConsidered = (id: ClusterId): boolean => {
+    if (configured === undefined || id === configured) return true;
+    if (destination.from !== undefined && id.startsWith(destination.from.toLowerCase())) return true;
+    if (lineage.listFamily(configured).includes(id)) return false;
+    const mayCompete = clusters.get(id)?.name === destination.name || lineage.findRestore(id)?.undeclared;
+    return Boolean(mayCompete) || lineage.listOriginals(configured).includes(id);
+  };
+  const considered = lineage.withSuccessors([...clusters.keys()].filter(isConsidered));
+  return considered.filter((id) => lineage.listReplacements(id).length > 0);
+}
