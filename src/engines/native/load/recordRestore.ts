@@ -225,7 +225,8 @@ export async function declareProduction(cluster: Cluster): Promise<Declaration> 
     .listSuccessors(clusterId)
     .flatMap((id) => before.lineage.findRestore(id) ?? []);
   const copies = mistaken.filter((restore) => isReplacing(restore, clusterId));
-  for (const restore of [...copies, ...before.listUndeclared(clusterId)]) await rewrite(before, restore, []);
+  for (const restore of [...copies, ...before.lineage.listUndeclared(clusterId)])
+    await rewrite(before, restore, []);
 
   const after = await ClusterHistories.read(repository, cluster);
   const { lineage } = after;

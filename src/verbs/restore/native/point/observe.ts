@@ -1,6 +1,7 @@
 import { omitUndefined, sumBy } from '../../../../core/compare.ts';
 import type { AcceptedLoss } from '../../../../core/consent.ts';
 import { refusal } from '../../../../core/errors.ts';
+import type { Destination } from '../../../../core/history.ts';
 import type { ClusterProgress } from '../../../../core/lineage.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { describeRestoring } from '../../../../core/restoreState.ts';
@@ -9,7 +10,6 @@ import { hasStepsLeft } from '../../../../core/restoreStatus.ts';
 import { listOf } from '../../../../core/text.ts';
 import type { Cluster } from '../../../../engines/native/cluster.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
-import type { Destination } from '../../../../engines/native/load/chooseHistory.ts';
 import type { ChosenPoint } from '../../../../engines/native/load/choosePoint.ts';
 import { findPointToRestore } from '../../../../engines/native/load/choosePoint.ts';
 import { ClusterHistories } from '../../../../engines/native/load/clusterHistories.ts';

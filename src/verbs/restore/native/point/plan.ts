@@ -1,13 +1,13 @@
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
+import { listReplaced } from '../../../../core/history.ts';
 import { clusterId } from '../../../../core/ids.ts';
 import type { ClusterProgress } from '../../../../core/lineage.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { exportLaterCommand } from '../../../../core/restoreState.ts';
 import { listed, listOf, plural, truncateLines } from '../../../../core/text.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
-import { listChoices, listReplaced } from '../../../../engines/native/load/chooseHistory.ts';
-import { ClusterHistories } from '../../../../engines/native/load/clusterHistories.ts';
+import { observeHistories } from '../../../../engines/native/load/chooseHistory.ts';
 import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import { readRestoreState } from '../../../../log/restoreState.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
@@ -112,7 +112,6 @@ async function listReplacedByDefault(
     name: plan.cluster.name,
     isLost: plan.newClusterId !== undefined,
   };
-  const histories = await ClusterHistories.read(repository, destination);
-  const choices = await listChoices(histories, destination);
-  return await listReplaced(histories, destination, choices, clusterId(plan.point.cluster.id));
+  const histories = await observeHistories(repository, destination);
+  return await histories.reader.listProgress(listReplaced(histories, clusterId(plan.point.cluster.id)));
 }
