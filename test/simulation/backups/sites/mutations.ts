@@ -41,8 +41,8 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'the first of two competing histories is chosen silently',
-    'if (possible.length > 1) throw',
-    'if (false) throw',
+    "if (selector.kind !== 'point' && offered.length > 1)",
+    'offered.length = Math.min(offered.length, 1);\nif (false)',
   ),
   {
     name: 'sites: the upload of restored entries counts as new work',
