@@ -17,7 +17,7 @@ import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import type { UnusableCuts } from './unusableCuts.ts';
-import { listUntrusted, listUntrustedSuccessors, listUnusableCuts } from './unusableCuts.ts';
+import { listUnlinked, listUntrusted, listUntrustedSuccessors, listUnusableCuts } from './unusableCuts.ts';
 
 /** Decides whether the repository may have, or may have had, a better cut than the chosen one (protocol §10). */
 
@@ -63,7 +63,8 @@ export async function findDoubts(
     current && (await listUntrustedSuccessors({ repository, clusterId: current }, restores, cut));
   for (const { clusterId, ...successor } of successors ?? []) {
     restoredFrom.set(clusterId, successor.restoredFrom);
-    unusable = unusable.concat(await listUntrusted({ repository, clusterId }, [], interval));
+    const location = { repository, clusterId };
+    unusable = unusable.concat(await listUntrusted(location, [], interval), await listUnlinked(location));
   }
   const better = unusable.filter(
     (one) => one.from <= at && (cut === undefined || mayBeBetter(one, cut, restoredFrom.get(one.clusterId))),
@@ -102,6 +103,11 @@ function describeCause({ cause, clusterId, key, until }: UnusableCuts): string {
       return (
         `A later moment may be in ${key}, but no trusted key has signed that object. If the key was rotated, ` +
         'get the key that signed it, or add its public key to `repository.keys.trusted`.'
+      );
+    case 'unlinked':
+      return (
+        `Cluster ${clusterId} has later moments and may be the successor, but no trusted key has signed the record ` +
+        `of a restore that leads to it. If your applications were using it, pass --from ${clusterId}.`
       );
     case 'deleted':
       return `Cluster ${clusterId} had moments up to ${formatTime(until)}, which are no longer among its backups.`;

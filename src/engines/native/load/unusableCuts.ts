@@ -29,7 +29,7 @@ import { toArray } from '../../../system/concurrency.ts';
 
 /** Cuts that a cluster has or had at some times in `from` to `until`, as far as keys and records show them. */
 export interface UnusableCuts {
-  readonly cause: 'damaged' | 'untrusted' | 'unmarked' | 'deleted' | 'expired';
+  readonly cause: 'damaged' | 'untrusted' | 'unlinked' | 'unmarked' | 'deleted' | 'expired';
   readonly clusterId: ClusterId;
   /** The object that shows them, if there is one. */
   readonly key?: string;
@@ -157,6 +157,14 @@ export async function listUntrusted(
   const refs = await new RestorePoints(view).list(clusterId);
   const trusted = periods.flatMap(({ sources }) => sources);
   return [...fromMoments(cause, keys, trusted), ...refs.map((ref) => fromPoint(cause, ref))];
+}
+
+/** Lists the trusted cuts of a cluster that only an untrusted record links to the chosen one. */
+export async function listUnlinked(location: ArchiveLocation): Promise<UnusableCuts[]> {
+  const cause = { cause: 'unlinked', clusterId: location.clusterId } as const;
+  const keys = (await listPeriods(location)).flatMap(({ sources }) => sources);
+  const refs = await new RestorePoints(location.repository).list(location.clusterId);
+  return [...fromMoments(cause, keys), ...refs.map((ref) => fromPoint(cause, ref))];
 }
 
 /** A restore records how far its source and the replaced clusters were backed up. Only a measured record has entries. */

@@ -221,6 +221,26 @@ describe('with a key from before a rotation', () => {
     expect(await site.restore(between)).toBe('ab');
   });
 
+  test('needs a consent if only an untrusted restore links the configured cluster to a trusted one', async () => {
+    const { site, useKeys } = await startSigned();
+    const original = site.configured;
+    for (const keys of [
+      [NEW, OLD],
+      [OLD, NEW],
+    ]) {
+      useKeys(keys);
+      site.lose();
+      await site.restore();
+    }
+    await site.archive('c');
+    const from = site.configured;
+    site.lose();
+    site.configured = original;
+    useKeys([OLD]);
+    await expectDoubt(site, 'latest', `--from ${from}`);
+    expect(await site.restore('latest', { from })).toBe('ac');
+  });
+
   test('explains why there is no moment if all of them are untrusted', async () => {
     const { site, time, useKeys } = await startSigned();
     site.lose();
@@ -347,7 +367,7 @@ describe('moments that the repository once had', () => {
     await pruneMoments(location, { now: cluster.clock.now(), keepMs: DAY_MS });
   }
 
-  test('a time beyond the retention needs a consent, also after the retention was extended', async () => {
+  test('a time beyond the retention needs a consent, even if the retention was extended later', async () => {
     const site = await RestoredSite.start();
     await createPoint(site, 'a', 'release');
     const time = await site.archive('b');
