@@ -41,8 +41,13 @@ export async function observeHistories(
   const own = listOf(destination.clusterId, destination.formerId);
   const family = own.filter((id) => stored.includes(id)).flatMap((id) => lineage.listFamily(id));
   const clusters = new Map<ClusterId, ObservedCluster>();
-  for (const id of new Set([...stored, ...own])) {
-    const observe = async () => clusters.set(id, await observeCluster(reader, id, own.includes(id)));
+  const ids = new Set([...stored, ...own]);
+  for (const id of ids) {
+    const observe = async (): Promise<void> => {
+      // A name costs a read, and only serves to tell clusters apart.
+      const name = ids.size > 1 ? await ignoreDrError(() => reader.findName(id)) : destination.name;
+      clusters.set(id, { ...(await observeCuts(points, id, own.includes(id))), name });
+    };
     // Unrelated clusters may share the repository, with permissions of their own.
     await (family.length === 0 || family.includes(id) ? observe() : ignorePortError(observe, 'denied'));
   }
@@ -63,20 +68,19 @@ async function listWithCuts(points: RestorePoints): Promise<ClusterId[]> {
   return [...(withPoints as ClusterId[]), ...(await listArchivedClusters(points.repository))];
 }
 
-/** Lists no data, and reads only the object that has the cluster's name. */
-async function observeCluster(
-  reader: ClusterHistories,
-  id: ClusterId,
+/** Reads only keys, and lists no data. */
+async function observeCuts(
+  points: RestorePoints,
+  clusterId: ClusterId,
   isOwn: boolean,
-): Promise<ObservedCluster> {
-  const location = { repository: reader.points.repository, clusterId: id };
+): Promise<Omit<ObservedCluster, 'name'>> {
+  const location = { repository: points.repository, clusterId };
   const [generations = 0n, , entries = 0n] = newestFirst(await listRecentPeriods(location))[0]?.rank ?? [];
   // A moment without any log does not count.
-  let hasCuts = generations > 0n || (await reader.points.list(id)).length > 0;
+  let hasCuts = generations > 0n || (await points.list(clusterId)).length > 0;
   // A follower that began during the trouble of a log has recorded only incomplete moments.
   if (isOwn) hasCuts ||= newestFirst(await listPeriods(viewIncomplete(location))).length > 0;
-  const name = await ignoreDrError(() => reader.findName(id));
-  return { clusterId: id, name, hasCuts, entries, lastAt: await findLastCutTime(location) };
+  return { clusterId, hasCuts, entries, lastAt: await findLastCutTime(location) };
 }
 
 /** Lists the histories that may be meant. `--from` may name any cluster, including a copy and a replaced one. */
