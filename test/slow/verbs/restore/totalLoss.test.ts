@@ -132,7 +132,8 @@ test('the plan reports a damaged batch that hides a later moment', async () => {
   );
   await repository.put(key, Buffer.from('rotten'));
   expect((await site.plan()).problems).toEqual([expect.stringContaining(key)]);
-  expect(await site.restore()).toBe('a');
+  await expect(site.restore()).rejects.toMatchObject({ code: 'E_NOT_RESTORABLE' });
+  expect(await site.restore('latest', { acceptLoss: new Set([LOG]) })).toBe('a');
 });
 
 test('a killed restore is completed by the command that assess advises, or by its own plan', async () => {
