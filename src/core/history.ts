@@ -48,7 +48,7 @@ function chooseByRecords(observed: HistoryObservation): ClusterId[] {
   const isNamed = (id: ClusterId): boolean => clusters.get(id)?.name === destination.name;
   const configured = findConfigured(observed);
   if (configured === undefined) {
-    const all = filterRestorable(observed, listStored(observed));
+    const all = filterRestorable(observed, listWithBackups(observed));
     const originals = all.filter((id) => !lineage.isCopy(id));
     const named = destination.asCopy ? [] : all.filter(isNamed);
     return [originals.filter(isNamed), named, originals].find(({ length }) => length > 0) ?? all;
@@ -83,7 +83,7 @@ function listOwn(observed: HistoryObservation): ClusterId[] {
 }
 
 /** Lists the clusters that have a cut, and their successors. */
-export function listStored({ lineage, clusters }: HistoryObservation): ClusterId[] {
+export function listWithBackups({ lineage, clusters }: HistoryObservation): ClusterId[] {
   return lineage.withSuccessors([...clusters.keys()].filter((id) => clusters.get(id)?.hasCuts));
 }
 
@@ -115,7 +115,7 @@ export function listUndecided(observed: HistoryObservation, ids: readonly Cluste
 /** Lists the contenders that have the destination's name, and are not copies. */
 export function listNamesakes(observed: HistoryObservation): ClusterId[] {
   const { lineage, clusters, destination } = observed;
-  const named = listStored(observed).filter(
+  const named = listWithBackups(observed).filter(
     (id) => destination.name && clusters.get(id)?.name === destination.name,
   );
   return lineage.filterContenders(named, clusters).filter((id) => !lineage.isCopy(id));

@@ -60,6 +60,7 @@ export async function assessRestore(cluster: Cluster, state: ClusterState): Prom
     return reportTotalLoss({
       unheard,
       newer: latest?.newer,
+      doubts: latest?.doubts ?? [],
       choices: latest?.objection instanceof AmbiguousHistory ? latest.objection.histories : [],
       newest: cut
         ? describeCut(cut)

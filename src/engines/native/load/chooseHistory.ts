@@ -4,8 +4,8 @@ import {
   chooseHistory,
   findConfigured,
   listNamesakes,
-  listStored,
   listToMeasure,
+  listWithBackups,
 } from '../../../core/history.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import { listOf } from '../../../core/text.ts';
@@ -87,7 +87,9 @@ async function observeCuts(
 export async function listOffered(histories: Histories): Promise<ClusterId[]> {
   const { from } = histories.destination;
   if (from === undefined) return chooseHistory(histories);
-  const all = listStored(histories);
+  // Until its first moment, a copy stands for the one from which it was restored.
+  const restored = histories.lineage.listRestores().filter(({ isFinished }) => isFinished);
+  const all = [...new Set([...listWithBackups(histories), ...restored.map(({ clusterId }) => clusterId)])];
   const named = all.filter((id) => from !== '' && id.startsWith(from.toLowerCase()));
   if (named.length === 1) return named;
   const problem = `--from takes the id of one cluster in ${histories.reader.points.repository.url}, not ${JSON.stringify(from)}.`;

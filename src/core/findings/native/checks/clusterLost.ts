@@ -15,6 +15,8 @@ interface TotalLoss {
   /** Describes the newest restore point or archived moment. */
   readonly newest: string | undefined;
   readonly newer?: IncompleteMoment | undefined;
+  /** Why the repository may have had a later one. */
+  readonly doubts?: readonly string[];
   /** The logs with backed-up entries that the point lacks. */
   readonly later: readonly LogId[];
 }
@@ -24,7 +26,14 @@ interface TotalLoss {
  * consistent across logs, but entries that were backed up after it can be restored only log by log, so both
  * may be reported.
  */
-export function reportTotalLoss({ unheard, newest, newer, later, choices = [] }: TotalLoss): Finding[] {
+export function reportTotalLoss({
+  unheard,
+  newest,
+  newer,
+  later,
+  choices = [],
+  doubts = [],
+}: TotalLoss): Finding[] {
   const question =
     choices.length === 0
       ? ''
@@ -41,7 +50,7 @@ export function reportTotalLoss({ unheard, newest, newer, later, choices = [] }:
       code: 'CLUSTER_LOST',
       message:
         `${lost} The repository has ${newest}. If the old disks are gone, restore it onto these servers. ` +
-        `They need not be admitted or formatted again. Later entries are not restored.${newer ? ` ${offerIncomplete(newer)}` : ''}${question}`,
+        `They need not be admitted or formatted again. Later entries are not restored.${newer ? ` ${offerIncomplete(newer)}` : ''}${doubts.map((doubt) => ` ${doubt}`).join('')}${question}`,
       next: nextCommand('restore', '--to', 'latest'),
     },
     later.length > 0 && {

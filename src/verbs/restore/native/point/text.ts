@@ -53,7 +53,7 @@ export function restorePointText(plan: RestorePointPlan, { table }: Output): str
     plan.isResumed && 'An earlier run has begun this restore. This plan finishes it.',
     plan.decision !== 'refuse' && roleText(plan),
     table(['log', 'from', 'end', 'bytes', 'later entries in the repository'], rows),
-    'GONE: every entry at or after the end of its log. It is unknown how many never reached the repository.',
+    `GONE: every entry ${plan.isResumed ? 'that the lost cluster had ' : ''}at or after the end of its log. It is unknown how many never reached the repository.`,
     createdLater.length > 0 && `GONE: logs created after the point: ${createdLater.join(', ')}`,
     ...incompleteText(plan),
     ...orderText(plan),
