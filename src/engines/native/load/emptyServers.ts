@@ -12,6 +12,7 @@ import { readOrigin } from '../../../repository/native/origins.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
+import { viewUntrusted } from '../../../repository/signed/untrusted.ts';
 import type { Cluster } from '../cluster.ts';
 import { hasFormerId } from '../observe/formerStores.ts';
 import { readInventory } from '../observe/inventories.ts';
@@ -54,6 +55,7 @@ export async function observeEmptyServers(
   // A restored cluster may have been used and lost again before its first backup.
   const isLost =
     (await hasBackups(repository, clusterId)) ||
+    (await hasUntrustedBackups(repository, clusterId)) ||
     (unadmitted.length === stores.length && (await readOrigin(repository, clusterId)) !== undefined);
   if (isLost) return { isLost, joining: stores, unreachable };
   // An unreachable server of a cluster that keeps its id could know a later generation.
@@ -72,6 +74,12 @@ async function hasBackups(repository: Repository, clusterId: ClusterId): Promise
   for await (const _ of loggedIds({ repository, clusterId })) return true;
   if ((await new RestorePoints(repository).list(clusterId)).length > 0) return true;
   return (await listPeriods({ repository, clusterId })).some(({ rank: [generations] }) => generations > 0n);
+}
+
+/** With a key from before a rotation, a lost cluster would otherwise look like a new one. */
+async function hasUntrustedBackups(repository: Repository, clusterId: ClusterId): Promise<boolean> {
+  const untrusted = viewUntrusted(repository);
+  return untrusted !== undefined && (await hasBackups(untrusted, clusterId));
 }
 
 /** Admits the stores to the cluster, and gives them its id. Idempotent. */
