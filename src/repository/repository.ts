@@ -256,13 +256,11 @@ export async function listed<T>(
 }
 
 /**
- * Whether text is a key of a repository: components of `[A-Za-z0-9._-]`, none of them only dots, joined by
- * `/`.
+ * Whether text is a key of a repository: components of `[A-Za-z0-9._-]`, none of which begins with a dot, joined
+ * by `/`. A backend neither accepts nor lists any other name.
  */
 export function isRepositoryKey(key: string): boolean {
-  return (
-    key.length <= 512 && key.split('/').every((part) => /^[A-Za-z0-9._-]+$/.test(part) && !/^\.+$/.test(part))
-  );
+  return key.length <= 512 && /^[\w-][\w.-]*(?:\/[\w-][\w.-]*)*$/.test(key);
 }
 
 export function assertRepositoryKey(key: string): void {

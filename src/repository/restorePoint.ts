@@ -14,13 +14,15 @@ import {
   versionSchema,
 } from '../core/codec/common.ts';
 import { LIMITS } from '../core/limits.ts';
+import { SYNC_CONFLICT } from './layout.ts';
 import { decodeSigned } from './native/snapshots/format.ts';
 import { registerSchema } from './restate/registerSet.ts';
 
 export const pointNameSchema = z
   .string()
   .max(64)
-  .regex(/^[A-Za-z][A-Za-z0-9._-]*$/, 'a letter, then letters, digits, dot, dash and underscore');
+  .regex(/^[A-Za-z][A-Za-z0-9._-]*$/, 'a letter, then letters, digits, dot, dash and underscore')
+  .refine((name) => !SYNC_CONFLICT.test(name), 'a name that no sync tool gives to a conflicting copy');
 
 const head = {
   schemaVersion: z.literal(1),

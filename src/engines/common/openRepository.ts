@@ -1,6 +1,7 @@
 import type { Config, RepositoryConfig, RestateConfig } from '../../config/config.ts';
 import { DrError, isPortError, type PortError } from '../../core/errors.ts';
 import { type BackendOptions, openBackend } from '../../repository/backends/schemes.ts';
+import { withoutForeignNames } from '../../repository/layout.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
 import { from } from '../../system/origin.ts';
@@ -38,7 +39,7 @@ export async function openConfiguredRepository(
   if (keys === undefined || source === undefined)
     return keyless(await openRepositoryAt(request, create, reporter));
   const { openWithCurrentKeys } = await import('./keyWatch.ts');
-  const backend = await openUnsigned(request, create, reporter);
+  const backend = withoutForeignNames(await openStore(request, create, reporter));
   return await openWithCurrentKeys({ backend, url, keys, source, clock, reporter });
 }
 
@@ -50,13 +51,14 @@ export async function openRepositoryAt(
   create: boolean,
   reporter?: Reporter,
 ): Promise<Repository> {
-  const repository = await openUnsigned(config, create, reporter);
+  const repository = withoutForeignNames(await openStore(config, create, reporter));
   if (config.keys === undefined) return repository;
   const { signedRepository } = await import('./signing.ts');
   return await signedRepository(repository, config.keys, reporter);
 }
 
-async function openUnsigned(
+/** Opens a place for any objects, such as Restate's snapshot destination, without signing or encryption. */
+export async function openStore(
   repository: RepositoryToOpen,
   create: boolean,
   reporter?: Reporter,

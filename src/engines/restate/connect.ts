@@ -8,7 +8,7 @@ import { SnapshotCache } from '../../repository/restate/bases/snapshotCache.ts';
 import { from } from '../../system/origin.ts';
 import type { Reporter } from '../../system/ports.ts';
 import { credentialsNow, etcdOptions, warnOfRenewal } from '../common/credentials.ts';
-import { type ConnectOptions, openConfiguredRepository, openRepositoryAt } from '../common/openRepository.ts';
+import { type ConnectOptions, openConfiguredRepository, openStore } from '../common/openRepository.ts';
 import { openPlatform, type Platform } from '../hosts/open.ts';
 import { BackupsWithConfig, textToSave } from './backup/savedConfig.ts';
 import type { NodeControl, RestateCluster } from './cluster.ts';
@@ -39,14 +39,12 @@ export async function connectRestate(
   const { stateDir } = config;
   const { interrupt } = context;
   const destination = config.partitionSnapshots && { ...config.partitionSnapshots, stateDir, interrupt };
-  const partitionSnapshots = destination && (await openRepositoryAt(destination, false, context.reporter));
+  const partitionSnapshots = destination && (await openStore(destination, false, context.reporter));
   const { clock, random, reporter, prompter } = context;
   // A store copies only within itself, so the cache shares the endpoint and the account of the destination.
   const { snapshotCache: url } = config;
   const cacheStore =
-    destination && url !== undefined
-      ? await openRepositoryAt({ ...destination, url }, false, reporter)
-      : undefined;
+    destination && url !== undefined ? await openStore({ ...destination, url }, false, reporter) : undefined;
   const snapshotCache = cacheStore && new SnapshotCache(cacheStore, reporter);
   const writtenBy = `vlog-dr ${context.version}`;
   const backups = repository && new BackupsWithConfig({ repository, clock, writtenBy }, textToSave(config));

@@ -6,6 +6,7 @@ import { choosePageSize, isBeyond, isInRange, type KeyRange } from '../keyRange.
 import {
   assertRepositoryKey,
   type ByteRange,
+  isRepositoryKey,
   type ObjectPart,
   probeRepository,
   type Repository,
@@ -199,7 +200,8 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
       );
       for (const name of page.names) {
         if (isBeyond(name, bounds)) return;
-        if (isInRange(name, bounds)) yield name.slice(this.prefix.length);
+        const key = name.slice(this.prefix.length);
+        if (isInRange(name, bounds) && isRepositoryKey(key)) yield key;
       }
       token = page.next;
     }

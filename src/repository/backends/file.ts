@@ -16,6 +16,7 @@ import {
 } from '../../system/durableFile.ts';
 import { isBeyond, isInRange, type KeyRange } from '../keyRange.ts';
 import {
+  assertRepositoryKey,
   isRepositoryKey,
   type ObjectPart,
   probeRepository,
@@ -147,12 +148,12 @@ class FileRepository implements Repository {
   async #names(parent: string): Promise<string[]> {
     const listing = readdir(join(this.#dir, parent), { withFileTypes: true });
     const entries = (await listing.catch(unlessMissing(`list ${parent}`))) ?? [];
-    const shown = entries.filter(({ name }) => name !== TEMPORARY && !/^\..*\.tmp$/.test(name));
+    const shown = entries.filter(({ name }) => isRepositoryKey(name));
     return shown.map((entry) => (entry.isDirectory() ? `${entry.name}/` : entry.name)).sort();
   }
 
   #pathOf(key: string): string {
-    if (!isRepositoryKey(key) || key.startsWith(TEMPORARY)) throw new Error(`not a repository key: ${key}`);
+    assertRepositoryKey(key);
     return join(this.#dir, key);
   }
 

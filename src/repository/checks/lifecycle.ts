@@ -1,18 +1,7 @@
 import { parseBucketAddress } from '../backends/bucketAddress.ts';
 import type { LifecycleRule } from '../backends/bucketRepository.ts';
 import { type BackendOptions, repositoryScheme } from '../backends/schemes.ts';
-
-/** The first components of the repository's keys. Other data may share its prefix. */
-const OWN_NAMES = [
-  'repository.json',
-  'clusters/',
-  'kept/',
-  'moments/',
-  'restore-points/',
-  'restate/',
-  'restate-bases/',
-  'restate-records/',
-];
+import { OWN_PREFIXES } from '../layout.ts';
 
 /**
  * Returns the bucket's rules that apply to objects of the repository, or `undefined` if its service does not
@@ -41,7 +30,7 @@ export async function findMissingRules(options: BackendOptions): Promise<string[
 }
 
 function reachesRepository(rulePrefix: string, prefix: string): boolean {
-  return OWN_NAMES.some(
+  return OWN_PREFIXES.some(
     (name) => (prefix + name).startsWith(rulePrefix) || rulePrefix.startsWith(prefix + name),
   );
 }

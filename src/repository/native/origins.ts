@@ -91,7 +91,7 @@ const originKey = (cluster: ClusterId): string => `clusters/${cluster}/origin.js
  * The records of a cluster's restore are beside its restore points, where one short listing finds those of all
  * clusters. They are never changed: the one with the highest number counts.
  */
-const RECORD_KEY = /^restore-points\/([0-9a-f-]{36})\/(\d{6})-(begun|copy|replacement)\.restore$/;
+const RECORD_KEY = /^restore-points\/([0-9a-fA-F-]{36})\/(\d{6})-(begun|copy|replacement)\.restore$/;
 
 export interface RecordRef {
   readonly key: string;

@@ -25,6 +25,7 @@ import { findPoint } from '../../engines/restate/moments/lineage.ts';
 import { restatePoint } from '../../engines/restate/moments/points.ts';
 import { verifyPointData } from '../../engines/restate/moments/select.ts';
 import { followSuccessor } from '../../engines/restate/moments/successor.ts';
+import { SYNC_CONFLICT } from '../../repository/layout.ts';
 import { checkNewestIncomplete } from '../../repository/native/moments/check.ts';
 import { readOrigins } from '../../repository/native/succession.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
@@ -79,6 +80,10 @@ function nameIn(options: Options<'restore-point create'>): string | undefined {
   const name = options.text('name');
   if (name === 'latest')
     throw usageError('--name cannot be `latest`, because that word always selects the newest restore point.');
+  if (SYNC_CONFLICT.test(name ?? ''))
+    throw usageError(
+      '--name cannot look like the conflicting copy of a sync tool, because those are ignored.',
+    );
   if (pointNameSchema.optional().safeParse(name).success) return name;
   throw usageError(
     '--name must be a letter followed by letters, digits, dots, dashes or underscores, ' +

@@ -2,7 +2,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { onTestFinished, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { openRepositoryAt } from '../../../src/engines/common/openRepository.ts';
+import { openStore } from '../../../src/engines/common/openRepository.ts';
 import type { Allowance } from '../../../src/lab/sandbox/restate/bank/judge.ts';
 import { nodeConfigPath } from '../../../src/lab/sandbox/restate/members.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
@@ -191,7 +191,7 @@ export class RestateLab implements RemedyLab {
 
   async deleteSnapshots(): Promise<void> {
     const { partitionSnapshots } = parse(await readFile(this.config, 'utf8'));
-    const bucket = await openRepositoryAt(partitionSnapshots, false);
+    const bucket = await openStore(partitionSnapshots, false);
     for await (const key of bucket.list('')) await bucket.delete(key);
   }
 

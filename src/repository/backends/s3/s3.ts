@@ -9,6 +9,7 @@ import type { KeyRange } from '../../keyRange.ts';
 import {
   assertRepositoryKey,
   isProbe,
+  isRepositoryKey,
   type ObjectLocation,
   type RepositoryGuarantees,
   type TaggedObject,
@@ -158,6 +159,7 @@ class LockedRepository extends S3Repository {
     const histories = this.versions.histories(this.prefix + prefix, this.toNames(range));
     const keys = mapAhead(histories, PARALLEL_HEADS, async (history) => {
       const key = history.name.slice(this.prefix.length);
+      if (!isRepositoryKey(key)) return undefined;
       if (history.versions.some((version) => version.isCurrent)) return key;
       return isProbe(key) || (await this.versions.findHidden(history)) === undefined ? undefined : key;
     });

@@ -146,6 +146,6 @@ export function parseSummary(key: string): PeriodSummary | undefined {
 /** Returns `undefined` unless the key is that of a marker or an index. */
 export function parsePeriodKey(key: string) {
   const [, cluster, id] =
-    /^moments\/([0-9a-f-]{36})\/([0-9A-Z]{26})(?:\.open|\.stopped|[-\d]+\.index)$/.exec(key) ?? [];
+    /^moments\/([0-9a-fA-F-]{36})\/([0-9A-Z]{26})(?:\.open|\.stopped|[-\d]+\.index)$/.exec(key) ?? [];
   return id === undefined ? undefined : { key, clusterId: cluster as ClusterId, id };
 }
