@@ -9,6 +9,8 @@ import { replaceFile } from '../../../src/system/files.ts';
 import { directoryForTest } from '../../support/loopback.ts';
 import { collect } from '../../support/snapshots.ts';
 
+const PREFIX = 'restate-bases/7/retention/';
+const keyOf = (number) => `${PREFIX}${number}.json`;
 const BYTES = Buffer.from('content');
 
 /** Opens a repository with the keys `old`. Each call of `open` stands for another process. */
@@ -38,11 +40,11 @@ async function start() {
 
 test('signs and encrypts with the keys that are configured now, and stops trusting a removed key', async () => {
   const { running, open, configure, next } = await start();
-  await running.putIfAbsent('a/before', BYTES);
+  await running.putIfAbsent(keyOf(0), BYTES);
   await configure(next);
-  await Promise.all(['a/1', 'a/2'].map((key) => running.putIfAbsent(key, BYTES)));
-  expect(await collect(running.list('a/'))).toEqual(['a/1', 'a/2']);
-  expect(Buffer.from(await (await open()).get('a/2'))).toEqual(BYTES);
+  await Promise.all([keyOf(1), keyOf(2)].map((key) => running.putIfAbsent(key, BYTES)));
+  expect(await collect(running.list(PREFIX))).toEqual([keyOf(1), keyOf(2)]);
+  expect(Buffer.from(await (await open()).get(keyOf(2)))).toEqual(BYTES);
 });
 
 test.for([
@@ -55,24 +57,24 @@ test.for([
   const setup = await start();
   const { running, open, configure, old, warnings, clock } = setup;
   await edit(setup);
-  await running.putIfAbsent('a/1', BYTES);
+  await running.putIfAbsent(keyOf(1), BYTES);
   clock.time += 60_000;
-  await running.putIfAbsent('a/2', BYTES);
+  await running.putIfAbsent(keyOf(2), BYTES);
   expect(warnings).toEqual([expect.stringContaining('keys were not reloaded')]);
   await configure(old);
-  expect(Buffer.from(await (await open()).get('a/2'))).toEqual(BYTES);
+  expect(Buffer.from(await (await open()).get(keyOf(2)))).toEqual(BYTES);
 });
 
 test('refuses to write with a key that is no longer trusted, until the next key is usable', async () => {
   const { running, open, configure, next, clock } = await start();
   await chmod(next.file, 0o644);
   await configure(next);
-  await expect(running.putIfAbsent('a/1', BYTES)).rejects.toMatchObject({
+  await expect(running.putIfAbsent(keyOf(1), BYTES)).rejects.toMatchObject({
     failure: 'denied',
     message: expect.stringContaining(next.file),
   });
   await chmod(next.file, 0o600);
   clock.time += 60_000;
-  await running.putIfAbsent('a/1', BYTES);
-  expect(await collect((await open()).list('a/'))).toEqual(['a/1']);
+  await running.putIfAbsent(keyOf(1), BYTES);
+  expect(await collect((await open()).list(PREFIX))).toEqual([keyOf(1)]);
 });
