@@ -1,13 +1,11 @@
 import type { AnyConfig } from '../../config/config.ts';
 import { sha256 } from '../../core/canonical.ts';
-import { DrError, ignorePortError, usageError } from '../../core/errors.ts';
-import type { ClusterId } from '../../core/ids.ts';
+import type { Decoded } from '../../core/codec/chain.ts';
+import { isPortError, PortError } from '../../core/errors.ts';
 import { momentText } from '../../core/text.ts';
 import { createObject } from '../../repository/documents.ts';
-import { readOrigin } from '../../repository/native/origins.ts';
-import { encodeDocument, withDigest } from '../../repository/native/snapshots/format.ts';
-import { lists, type Repository } from '../../repository/repository.ts';
-import { listLineage } from '../../repository/restate/bases/origins.ts';
+import { encodeDocument, REPOSITORY_KEY, withDigest } from '../../repository/native/snapshots/format.ts';
+import { lists, type Repository, readObject } from '../../repository/repository.ts';
 import {
   digestInKey,
   type Held,
@@ -19,6 +17,7 @@ import {
 } from '../../repository/signed/names.ts';
 import type { RepositoryKeys, SignedRepository } from '../../repository/signed/signedRepository.ts';
 import type { Reporter } from '../../system/ports.ts';
+import { findRelatedClusters, listClusterPrefixes, listFingerprints } from './relatedClusters.ts';
 
 /** Two views of a repository: the raw objects, and the objects as verified with the trusted keys. */
 export interface Signers {
@@ -27,77 +26,46 @@ export interface Signers {
   readonly keys: RepositoryKeys;
   /** The recipients for which this machine encrypts. */
   readonly recipients: readonly string[];
-  /** The key prefixes of this cluster's objects. */
-  readonly prefixes: readonly string[];
 }
 
 type Views = Pick<Signers, 'raw' | 'signed'>;
 
 /**
- * Returns only this cluster's prefixes, because other clusters may share the repository and use their own
- * keys.
+ * Returns the prefixes of the configured cluster and its related ones. Unsigned origins are followed too, because
+ * they may predate signing. An origin makes no object trusted.
  */
-export async function listPrefixes(config: AnyConfig, views: Views, reporter: Reporter): Promise<string[]> {
-  if (config.driver === 'native') {
-    const ids = await listNativeIds(config.cluster.id, views);
-    return [
-      'repository.json',
-      ...ids.flatMap((id) => [`clusters/${id}/`, `moments/${id}/`, `restore-points/${id}/`]),
-    ];
-  }
-  const { fingerprint } = config.cluster;
-  if (fingerprint !== undefined)
-    return (await listFingerprints(fingerprint, views, reporter)).flatMap((one) =>
-      RESTATE_PREFIXES.map((prefix) => `${prefix}${one}/`),
-    );
-  for await (const _ of views.raw.list('clusters/'))
-    throw usageError(
-      'Other clusters use this repository. ' +
-        "Add this cluster's `fingerprint` under `cluster` in the configuration.",
-    );
-  return RESTATE_PREFIXES;
-}
-
-/** Like `listFingerprints`. The backups of a restored native cluster also include objects of the ones that it replaced. */
-async function listNativeIds(newest: ClusterId, { raw, signed }: Views): Promise<ClusterId[]> {
-  const ids = new Set([newest]);
-  for (const id of ids) {
-    const origin = (await readOrigin(signed, id)) ?? (await readOrigin(raw, id));
-    if (origin?.intent?.replaces.length) ids.add(origin.source);
-  }
-  return [...ids];
-}
-
-/**
- * Lists the fingerprints of a cluster and of the clusters that restores have replaced with it, whose backups
- * can still be restored. Unsigned origins are followed too, because they may predate signing. An origin makes
- * no object trusted.
- */
-async function listFingerprints(
-  newest: bigint,
+export async function listPrefixes(
+  config: AnyConfig,
   { raw, signed }: Views,
   reporter: Reporter,
-): Promise<bigint[]> {
-  const origins = {
-    url: raw.url,
-    get: async (key: string) => (await signed.get(key)) ?? (await raw.get(key)),
-  };
-  const fingerprints = new Set([newest]);
-  try {
-    for await (const { replaces } of listLineage(origins, newest))
-      if (replaces !== undefined) fingerprints.add(replaces);
-  } catch (error) {
-    // Damage must not prevent revoking a stolen key.
-    if (!(error instanceof DrError) || error.code !== 'E_BAD_SNAPSHOT') throw error;
+): Promise<string[]> {
+  const cluster = config.driver === 'native' ? config.cluster.id : config.cluster.fingerprint?.toString();
+  if (cluster === undefined) return (await listFingerprints(raw)).flatMap(listClusterPrefixes);
+  const { clusters, damaged } = await findRelatedClusters([signed, raw], cluster);
+  for (const key of damaged)
     reporter.warn(
-      `${error.context?.key} is damaged, so the backups from before that restore are not included. ` +
+      `${key} is damaged, so the backups from before that restore are not included. ` +
         'To include them, run the command again with the earlier `cluster.fingerprint`.',
     );
-  }
-  return [...fingerprints];
+  const prefixes = clusters.flatMap(listClusterPrefixes);
+  return config.driver === 'native' ? [REPOSITORY_KEY, ...prefixes] : prefixes;
 }
 
-const RESTATE_PREFIXES = ['restate/', 'restate-bases/', 'restate-records/', 'restore-points/'];
+/** Lists the objects below some prefixes by their stored names, except for the lists of kept objects. */
+export async function* listObjects(
+  signed: SignedRepository,
+  prefixes: readonly string[],
+): ReturnType<SignedRepository['everything']> {
+  try {
+    for (const prefix of prefixes) if (prefix !== RETAINED_PREFIX) yield* signed.everything(prefix);
+  } catch (cause) {
+    if (!isPortError(cause, 'denied')) throw cause;
+    const hint =
+      'A key may have signed the objects of any cluster. Use an account that may list the whole repository. ' +
+      'Until then, keep every key in `repository.keys.trusted`.';
+    throw new PortError('denied', { subject: cause.subject, message: cause.detail, hint, cause });
+  }
+}
 
 export const UNSIGNED = 'unsigned';
 
@@ -110,34 +78,38 @@ export async function retainObjects(
   await createObject(signed, `${RETAINED_PREFIX}${document.digest}.json`, encodeDocument(document));
 }
 
+export interface Retained {
+  /** The SHA-256 of each object that stays trusted, by name. */
+  readonly objects: Record<string, string>;
+  readonly unused: { name: string; problem: string }[];
+}
+
 /**
- * Also includes the objects that earlier lists retained, because the key being revoked may have signed those
- * lists.
+ * Finds the objects that a revocation keeps. They include those of earlier lists, so that the newest list is
+ * complete by itself.
  */
 export async function listRetained(
-  signers: Pick<Signers, 'raw' | 'signed' | 'prefixes'>,
+  { raw, signed, prefixes }: Views & { readonly prefixes: readonly string[] },
   revoked: string,
   before?: number,
-) {
-  // The SHA-256 of each object, by name.
-  const objects: Record<string, string> = {};
-  const unused: { name: string; problem: string }[] = [];
-  for (const prefix of signers.prefixes)
-    for await (const { name, held } of signers.signed.everything(prefix)) {
-      const isOfKey =
-        revoked === UNSIGNED
-          ? held === undefined && splitName(name) === undefined
-          : held?.signer?.text === revoked;
-      if (!isOfKey && held?.sha256 === undefined) continue;
-      const problem = isOfKey && before !== undefined ? await tooLate(signers.raw, name, before) : undefined;
-      const digest = problem === undefined ? await digestOf(signers, held ?? { name }) : undefined;
-      if (digest !== undefined) objects[name] = digest;
-      // A running follower may have pruned the object since it was listed.
-      else if (await lists(signers.raw, name))
-        unused.push({ name, problem: problem ?? 'It does not match its signature.' });
-    }
+): Promise<Retained> {
+  const { objects, unused }: Retained = { objects: {}, unused: [] };
+  for await (const { name, held } of listObjects(signed, prefixes)) {
+    const isUnsigned = held === undefined && splitName(name) === undefined;
+    const trustedThrough = isUnsigned ? UNSIGNED : (held?.signer ?? held?.keptBy)?.text;
+    const isOfKey = trustedThrough === revoked;
+    if (!isOfKey && held?.sha256 === undefined) continue;
+    const late = isOfKey && before !== undefined ? await tooLate(raw, name, before) : undefined;
+    const digest: Digest =
+      late === undefined ? await readDigest(raw, held ?? { name }) : { ok: false, problem: late };
+    if (digest.ok) objects[name] = digest.value;
+    // A running follower may have pruned the object since it was listed.
+    else if (await lists(raw, name)) unused.push({ name, problem: digest.problem });
+  }
   return { objects, unused };
 }
+
+type Digest = Decoded<string>;
 
 async function tooLate(raw: Repository, name: string, before: number): Promise<string | undefined> {
   const storedAt = await raw.storedAt?.(name);
@@ -146,14 +118,16 @@ async function tooLate(raw: Repository, name: string, before: number): Promise<s
 }
 
 /**
- * Returns the digest of the bytes as stored, or `undefined` if they differ from the bytes that were signed.
+ * Returns the digest of the bytes as stored, if they are the bytes that were signed. An object whose digest is known
+ * is not read, so it stays trusted even if this machine cannot decrypt it.
  */
-async function digestOf({ raw }: Pick<Signers, 'raw'>, held: Held): Promise<string | undefined> {
+async function readDigest(raw: Repository, held: Held): Promise<Digest> {
   const key = keyOf(held.name);
-  const named = digestInKey(key);
-  if (named !== undefined) return named;
-  const bytes = await raw.get(held.name);
-  if (bytes === undefined) return undefined;
-  const content = await ignorePortError(async () => opened(key, held, bytes), 'corrupt');
-  return content && sha256(bytes);
+  const known = digestInKey(key) ?? held.sha256;
+  if (known !== undefined) return { ok: true, value: known };
+  const found = await readObject(raw, held.name, (bytes) => {
+    opened(key, held, bytes);
+    return { ok: true, value: sha256(bytes) };
+  });
+  return found ?? { ok: false, problem: 'It is listed, but the repository does not return it.' };
 }

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { sha256 } from '../../core/canonical.ts';
+import type { Decoded } from '../../core/codec/chain.ts';
 import { digestSchema } from '../../core/codec/common.ts';
 import { PortError } from '../../core/errors.ts';
 import { decodeSigned } from '../native/snapshots/format.ts';
@@ -18,6 +19,8 @@ export interface Held {
   readonly name: string;
   /** The key that signed the object. Absent if a later key vouches for it instead (see `RETAINED_PREFIX`). */
   readonly signer?: PublicKey;
+  /** The later key whose list vouches for the object. */
+  readonly keptBy?: PublicKey;
   /** The digest of the stored bytes, if a later key vouches for them. */
   readonly sha256?: string;
 }
@@ -104,8 +107,6 @@ const retainedSchema = z.strictObject({
 
 export type RetainedDocument = z.infer<typeof retainedSchema>;
 
-/** Returns the name and SHA-256 of each listed object, or nothing if the list cannot be decoded. */
-export function parseRetained(bytes: Uint8Array): (readonly [name: string, sha256: string])[] {
-  const decoded = decodeSigned(retainedSchema, bytes);
-  return decoded.ok ? Object.entries(decoded.value.objects) : [];
+export function decodeRetained(bytes: Uint8Array): Decoded<RetainedDocument> {
+  return decodeSigned(retainedSchema, bytes);
 }

@@ -1,4 +1,4 @@
-import { PortError } from '../../core/errors.ts';
+import { ignorePortError, PortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { joinBuffers } from '../../system/largeObjects.ts';
 import { isInRange, type KeyRange } from '../keyRange.ts';
@@ -16,14 +16,14 @@ import {
   readObject,
 } from '../repository.ts';
 import { EncryptedRepository } from './encryptedRepository.ts';
-import type { PrivateKey, PublicKey } from './key.ts';
+import { type PrivateKey, PublicKey } from './key.ts';
 import {
   closed,
+  decodeRetained,
   type Held,
   hasNamed,
   keyOf,
   opened,
-  parseRetained,
   RETAINED_PREFIX,
   signedName,
   splitName,
@@ -64,6 +64,8 @@ export class SignedRepository implements Repository {
    */
   readonly #hasOthers: boolean;
   readonly #places = new Map<string, Held>();
+  /** The keys whose revocation a trusted list records. They are known once the lists have been loaded. */
+  readonly #revoked = new Map<string, PublicKey>();
   #retained: Promise<ReadonlyMap<string, Held>> | undefined;
 
   constructor(
@@ -106,7 +108,13 @@ export class SignedRepository implements Repository {
   async put(key: string, bytes: Uint8Array): Promise<void> {
     if (isProbe(key)) return await this.#inner.put(key, bytes);
     const own = this.#requireSigningKey(key);
-    await this.#inner.put(this.#ownPlace(own, key).name, joinBuffers(closed(own, key, bytes)));
+    const { name } = this.#ownPlace(own, key);
+    await this.#inner.put(name, joinBuffers(closed(own, key, bytes)));
+    if (!this.#hasOthers && !(await this.#retainedObjects()).has(key)) return;
+    // Readers would prefer the old content under the name of an earlier key. A repair reads the object back.
+    for (const earlier of await this.#listNames(key))
+      if (earlier !== name) await ignorePortError(() => this.#inner.delete(earlier), 'denied');
+    this.#places.delete(key);
   }
 
   /** Throws `corrupt` if a trusted key wrote the object but its content is no longer what the key signed. */
@@ -131,10 +139,7 @@ export class SignedRepository implements Repository {
 
   async delete(key: string): Promise<void> {
     if (isProbe(key)) return await this.#inner.delete(key);
-    const retained = await this.#retainedObjects();
-    const names: string[] = [];
-    for await (const name of this.#inner.list(key)) if (this.#keyOf(name, retained) === key) names.push(name);
-    for (const name of names) await this.#inner.delete(name);
+    for (const name of await this.#listNames(key)) await this.#inner.delete(name);
     this.#places.delete(key);
   }
 
@@ -178,6 +183,12 @@ export class SignedRepository implements Repository {
     }
   }
 
+  /** Returns the key that signed an untrusted name, if a trusted list records its revocation. */
+  async findRevokedSigner(name: string): Promise<string | undefined> {
+    await this.#retainedObjects();
+    return [...this.#revoked.values()].find((one) => hasNamed(one, name))?.text;
+  }
+
   close(): Promise<void> {
     return this.#inner.close();
   }
@@ -199,6 +210,11 @@ export class SignedRepository implements Repository {
       if (bytes !== undefined) return opened(key, { name }, bytes);
     }
     return undefined;
+  }
+
+  async #listNames(key: string): Promise<string[]> {
+    const retained = await this.#retainedObjects();
+    return await listed(this.#inner, key, (name) => (this.#keyOf(name, retained) === key ? name : undefined));
   }
 
   /** Returns the first result of `ask` at the possible locations of an object. */
@@ -341,10 +357,17 @@ export class SignedRepository implements Repository {
       const signer = this.#findSigner(name);
       if (key === undefined || signer === undefined) continue;
       const list = { get: () => this.#read(key, { name, signer }) };
-      const retained = await readObject(list, key, (bytes) => ({ ok: true, value: parseRetained(bytes) }));
+      const retained = await readObject(list, key, decodeRetained);
       // A damaged list is reported and vouches for nothing, so the objects that it named are ignored.
       if (retained?.ok === false) this.#passOver(name, retained.problem);
-      else for (const [one, sha256] of retained?.value ?? []) objects.set(keyOf(one), { name: one, sha256 });
+      if (!retained?.ok) continue;
+      const revoked = PublicKey.parse(retained.value.revoked);
+      if (revoked !== undefined) this.#revoked.set(revoked.text, revoked);
+      for (const [one, sha256] of Object.entries(retained.value.objects)) {
+        // The lists of this machine's key count first, because any other key may be about to be revoked.
+        if (signer === this.#own || !objects.has(keyOf(one)))
+          objects.set(keyOf(one), { name: one, keptBy: signer, sha256 });
+      }
     }
     return objects;
   }

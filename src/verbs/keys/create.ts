@@ -55,12 +55,13 @@ export const keysRotateCommand: Command<App, 'keys rotate'> = async (app, _, opt
   const old = trusted.map((one) => `  \`vlog-dr keys revoke ${one} --apply\``);
   return print(app, { key, file }, [
     `Wrote the next private key to ${file}. Follow these steps in order:`,
-    `1. Add '${key}' to \`repository.keys.trusted\` on every machine.`,
-    `2. Set \`repository.keys.file\` to ${configured} on every machine that writes.`,
-    '3. On one of those machines, keep the objects that the old key has signed:',
+    '1. Add the new file to your off-site copy of the keys. A recovery with the old key cannot use later backups.',
+    `2. Add '${key}' to \`repository.keys.trusted\` on every machine.`,
+    `3. Set \`repository.keys.file\` to ${configured} on every machine that writes.`,
+    '4. On one of those machines, keep the objects that the old key has signed:',
     ...old,
-    '4. Remove the old key from `trusted` on every machine, and delete its file.',
-    `5. ${SAVE_CONFIG}`,
+    '5. Remove the old key from `trusted` on every machine, and delete its file.',
+    `6. ${SAVE_CONFIG}`,
     'While two keys are trusted, a recovery cannot use the repository to prove where a log ends.',
   ]);
 };
@@ -103,8 +104,9 @@ async function rotateIdentity(app: App, options: KeyOptions): Promise<ExitCode> 
     `Wrote the next identity to ${file}. Follow these steps in order:`,
     `1. Copy it to ${KEY_HOLDERS}, and append it to the old identity file: ` +
       `\`cat ${shellText([file])} >> ${shellText([identity])}\``,
-    `2. Replace the old key with '${key}' in \`repository.keys.recipients\` on every machine.`,
-    `3. ${SAVE_CONFIG}`,
+    `2. Renew your off-site copy of ${identity}. A recovery with the old copy cannot read later backups.`,
+    `3. Replace the old key with '${key}' in \`repository.keys.recipients\` on every machine.`,
+    `4. ${SAVE_CONFIG}`,
     'Keep the old identity: existing backups cannot be read without it.',
   ]);
 }

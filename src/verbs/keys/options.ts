@@ -39,9 +39,10 @@ export const keys = [
     args: '<KEY>',
     summary: 'stop trusting a key, but keep the objects that it has signed so far',
     description:
-      "Writes a signed list of the key's existing objects, " +
+      "Writes a signed list of the key's existing objects in the whole repository, " +
       'so that they stay trusted after you remove the key from the configuration. KEY is a public key, ' +
-      'or `unsigned` for the backups from before signing. Nothing is written without --apply.',
+      'or `unsigned` for the backups from before signing. Nothing is written without --apply. ' +
+      'It exits with 3 if it cannot keep an object.',
     examples: ['vlog-dr keys revoke unsigned --apply'],
     options: [
       ['--stored-before <TIME>', 'keep only objects stored before this time, such as the time of a theft'],

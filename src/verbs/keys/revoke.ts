@@ -6,7 +6,14 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { MOMENT_FORMS, parseMoment, resolveMoment } from '../../core/moment.ts';
 import { type Advice, inflect, momentText, plural } from '../../core/text.ts';
-import { listRetained, retainObjects, type Signers, UNSIGNED } from '../../engines/common/signers.ts';
+import {
+  listPrefixes,
+  listRetained,
+  retainObjects,
+  type Signers,
+  UNSIGNED,
+} from '../../engines/common/signers.ts';
+import { OWN_PREFIXES } from '../../repository/layout.ts';
 import type { App } from '../app.ts';
 import { openSigners, unusedSchema } from './signers.ts';
 
@@ -30,15 +37,18 @@ export const keysRevokeCommand: Command<App, 'keys revoke'> = async (app, [revok
   const signers = await openSigners(app);
   assertRevocable(signers, revoked);
   const before = storedBefore(app, options);
-  const { objects, unused } = await listRetained(signers, revoked, before);
+  const config = await app.anyConfig();
+  // A signature identifies the objects of a key. Only their location shows whose the unsigned objects are.
+  const prefixes = revoked === UNSIGNED ? await listPrefixes(config, signers, app.reporter) : OWN_PREFIXES;
+  const { objects, unused } = await listRetained({ ...signers, prefixes }, revoked, before);
   const kept = Object.keys(objects).length;
   const applied = options.flag('apply') && kept > 0;
   if (applied) {
-    const { cluster } = await app.anyConfig();
     await confirmApply(
       app,
-      cluster,
-      `${plural(kept, 'object')} will remain trusted without ${nameOf(revoked)}.`,
+      config.cluster,
+      `${plural(kept, 'object')} will remain trusted without ${nameOf(revoked)}` +
+        (unused.length > 0 ? `, and ${unused.length} will not.` : '.'),
     );
     await retainObjects(signers, {
       revoked,
@@ -49,7 +59,7 @@ export const keysRevokeCommand: Command<App, 'keys revoke'> = async (app, [revok
   }
   const result: KeysRevoked = { repository: signers.raw.url, revoked, kept, unused, applied };
   app.out.result(result, () => toText(result), nextStep(result, app.typed));
-  return EXIT.done;
+  return unused.length > 0 ? EXIT.attention : EXIT.done;
 };
 
 function assertRevocable({ keys }: Signers, revoked: string): void {
@@ -80,11 +90,17 @@ function nameOf(revoked: string): string {
   return revoked === UNSIGNED ? 'a signature' : revoked;
 }
 
-function nextStep({ revoked, kept, applied }: KeysRevoked, typed: Typed | undefined): Advice | undefined {
+function nextStep(
+  { revoked, kept, unused, applied }: KeysRevoked,
+  typed: Typed | undefined,
+): Advice | undefined {
   if (!applied) return kept === 0 ? undefined : sameCommand(typed, '--apply');
-  return revoked === UNSIGNED
-    ? undefined
-    : `remove ${revoked} from \`repository.keys.trusted\` on every machine`;
+  if (revoked === UNSIGNED) return undefined;
+  const remove = `remove ${revoked} from \`repository.keys.trusted\` on every machine`;
+  return unused.length === 0
+    ? remove
+    : `if you can give up the objects that were not kept, ${remove}. ` +
+        'Otherwise repair them or add their identity, and repeat this command first';
 }
 
 function toText({ revoked, kept, unused, applied }: KeysRevoked): string {

@@ -1,12 +1,13 @@
 import { z } from 'zod';
 import type { Command, Output } from '../../cli/app.ts';
 import type { RepositoryConfig } from '../../config/config.ts';
-import { nextCommand } from '../../core/commandLine.ts';
+import { inlineCommand, nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { inflect, listOf, plural, truncateLines } from '../../core/text.ts';
-import { listPrefixes, type Signers } from '../../engines/common/signers.ts';
+import { listObjects, listPrefixes, type Signers } from '../../engines/common/signers.ts';
 import { decryptedRepository, readKeys } from '../../engines/common/signing.ts';
+import { OWN_PREFIXES } from '../../repository/layout.ts';
 import { SignedRepository } from '../../repository/signed/signedRepository.ts';
 import type { App } from '../app.ts';
 
@@ -28,8 +29,8 @@ export const keysListSchema = z.object({
   recipients: z.array(z.string()),
   /** The number of retained objects, which a revoked key signed or which predate signing. */
   kept: z.number(),
-  /** The objects that are not trusted. */
-  unused: z.array(unusedSchema),
+  /** The untrusted objects of this cluster and its related ones, and those of a revoked key. */
+  unused: z.array(unusedSchema.extend({ revokedKey: z.string().exactOptional() })),
 });
 type KeysList = z.infer<typeof keysListSchema>;
 
@@ -41,9 +42,7 @@ export async function openSigners(app: App): Promise<Signers> {
   const raw = await decryptedRepository(opened, configured ?? {}, app.reporter);
   const keys = configured === undefined ? { trusted: [] } : await readKeys(configured);
   const { recipients = [] } = configured ?? {};
-  const signed = new SignedRepository(raw, keys);
-  const prefixes = await listPrefixes(config, { raw, signed }, app.reporter);
-  return { raw, signed, keys, recipients, prefixes };
+  return { raw, signed: new SignedRepository(raw, keys), keys, recipients };
 }
 
 /**
@@ -52,23 +51,33 @@ export async function openSigners(app: App): Promise<Signers> {
  */
 export const keysListCommand: Command<App> = async (app) => {
   const signers = await openSigners(app);
-  const result = await listKeys(signers);
+  const result = await listKeys(signers, await listPrefixes(await app.anyConfig(), signers, app.reporter));
   const next = result.isSigned ? undefined : nextCommand('keys create');
   app.out.result(result, () => textOf(app.out.table, result), next);
   return result.isSigned && result.unused.length > 0 ? EXIT.attention : EXIT.done;
 };
 
-async function listKeys({ raw, signed, keys, recipients, prefixes }: Signers): Promise<KeysList> {
+async function listKeys(
+  { raw, signed, keys, recipients }: Signers,
+  related: readonly string[],
+): Promise<KeysList> {
   const objects = new Map(keys.trusted.map(({ text }) => [text, 0]));
   const unused: KeysList['unused'] = [];
   let kept = 0;
-  for (const prefix of prefixes)
-    for await (const { name, held } of signed.everything(prefix)) {
-      const signer = held?.signer?.text;
-      if (signer !== undefined) objects.set(signer, (objects.get(signer) ?? 0) + 1);
-      else if (held !== undefined) kept += 1;
-      else unused.push({ name, problem: 'No trusted key signed it.' });
-    }
+  for await (const { name, held } of listObjects(signed, OWN_PREFIXES)) {
+    const signer = held?.signer?.text;
+    const revokedKey = held === undefined ? await signed.findRevokedSigner(name) : undefined;
+    if (signer !== undefined) objects.set(signer, (objects.get(signer) ?? 0) + 1);
+    else if (held !== undefined) kept += 1;
+    else if (revokedKey !== undefined)
+      unused.push({
+        name,
+        problem: 'A revoked key signed it, and the revocation did not keep it.',
+        revokedKey,
+      });
+    else if (related.some((prefix) => name.startsWith(prefix)))
+      unused.push({ name, problem: 'No trusted key signed it.' });
+  }
   return {
     repository: raw.url,
     isSigned: keys.trusted.length > 0,
@@ -112,5 +121,13 @@ function textOf(
       unused.map(({ name }) => `  ${name}`),
       NAMED,
     ),
+    ...[...new Set(unused.flatMap(({ revokedKey }) => revokedKey ?? []))].map(adviseRevokingAgain),
   ).join('\n');
+}
+
+function adviseRevokingAgain(key: string): string {
+  return (
+    `The revocation of ${key} did not keep all of its objects. Unless that key was stolen, add it to ` +
+    `\`repository.keys.trusted\` on every machine, run ${inlineCommand('keys revoke', key, '--apply')}, and remove it again.`
+  );
 }

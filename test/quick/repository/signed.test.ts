@@ -58,6 +58,19 @@ test('allows a retained object of a revoked key to be deleted and written again'
   expect(text(await repository.get('a/b/c.json'))).toBe('2');
 });
 
+test('replaces a damaged object that a revoked key has signed', async () => {
+  const below = new MemoryRepository();
+  await new SignedRepository(below, { trusted: [other], own: other }).putIfAbsent('a/b/c.json', bytes('1'));
+  const [name = ''] = await collect(below.list('a/'));
+  const signed = new SignedRepository(below, { trusted: [publicHalf(other), own], own });
+  const { objects } = await listRetained({ raw: below, signed, prefixes: ['a/'] }, other.text);
+  await retainObjects({ signed }, { revoked: other.text, objects, writtenAt: 1, writtenBy: 'a test' });
+  await below.put(name, bytes('rotten'));
+  const open = () => new SignedRepository(below, { trusted: [own], own });
+  await open().put('a/b/c.json', bytes('1'));
+  expect(text(await open().get('a/b/c.json'))).toBe('1');
+});
+
 test('does not report an object as damaged if it is pruned while its key is being revoked', async () => {
   const below = new MemoryRepository();
   const signed = new SignedRepository(below, { trusted: [other], own: other });

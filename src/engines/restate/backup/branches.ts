@@ -12,6 +12,7 @@ import { unlessSigned } from '../../../repository/signed/keyless.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
 import type { BackupsListResult, BackupsVerifyResult } from '../../common/backupReports.ts';
+import { findUntrustedBackups } from '../../common/relatedClusters.ts';
 import type { BranchReport } from '../../common/restateReports.ts';
 import { describeArchive, toProblemReport } from '../archive/summary.ts';
 import type { RestateConnection } from '../connection.ts';
@@ -89,11 +90,13 @@ export async function verifyBranch(
   const verdict = await verifyArchive(archive, isDeep);
   // The retention may leave an earlier branch without any restorable moment.
   const ofArchive = report.state === 'current' ? await requireRestorable(archive, verdict) : verdict.problems;
+  const untrusted =
+    report.state === 'current' ? await findUntrustedBackups(backups.repository, String(fingerprint)) : [];
   return {
     ...report,
     registerSets: refs.length,
     restorable: [...verdict.restorable],
-    problems: [...ofOrigin, ...ofRetention, ...sets.flat(), ...ofArchive].map(toProblemReport),
+    problems: [...ofOrigin, ...ofRetention, ...sets.flat(), ...ofArchive, ...untrusted].map(toProblemReport),
   };
 }
 
