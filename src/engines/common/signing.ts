@@ -17,10 +17,17 @@ export async function signedRepository(
   reporter?: Reporter,
 ): Promise<SignedRepository> {
   const readable = await decryptedRepository(repository, keys, reporter);
-  return new SignedRepository(readable, await readKeys(keys), ({ name, problem }) =>
-    reporter?.warn(`${name} in ${repository.url} is not used. ${problem}`),
-  );
+  let ignored = 0;
+  return new SignedRepository(readable, await readKeys(keys), ({ name, problem }) => {
+    ignored += 1;
+    if (ignored <= NAMED) reporter?.warn(`${name} in ${repository.url} is not used. ${problem}`);
+    if (ignored === NAMED + 1)
+      reporter?.warn(`More objects in ${repository.url} are not used. \`vlog-dr keys list\` shows them.`);
+  });
 }
+
+/** A stale key leaves every later object untrusted, and their names would bury the command's result. */
+const NAMED = 5;
 
 const FIND_DAMAGE = '`vlog-dr backups verify --data` lists the damaged objects.';
 const COPY_IDENTITY =

@@ -58,6 +58,8 @@ export async function findSuccession(backups: SetBackups, given: bigint): Promis
   const competitors = listDescendants(family, start).filter(
     (one) => !line.includes(one) && one.lastDataAt > competingFrom,
   );
+  // A cluster behind a damaged origin may have replaced the given one.
+  competitors.push(...rivals.filter(({ ancestry }) => !ancestry.some((one) => start.ancestry.includes(one))));
   return {
     current: line.at(-1)?.fingerprint ?? given,
     isPromoted: line.length > 1 && start.promotedSuccessor !== undefined,
@@ -129,8 +131,8 @@ function findLastData(line: readonly Member[]): number {
 }
 
 /**
- * Reads the clusters that have the same first ancestor as the given one. Returns none if all of them are its
- * ancestors, which is the usual case.
+ * Reads the clusters that have the same first ancestor as the given one, or whose first ancestor is unknown.
+ * Returns none if all of them are its ancestors, which is the usual case.
  */
 async function readFamily(backups: SetBackups, given: bigint): Promise<Member[]> {
   const { repository } = backups;
@@ -143,7 +145,9 @@ async function readFamily(backups: SetBackups, given: bigint): Promise<Member[]>
     PARALLEL_REQUESTS,
     (one) => listAncestry(repository, one),
   );
-  const related = ancestries.filter((ancestry) => ancestry.some(({ fingerprint }) => isOwn(fingerprint)));
+  const related = ancestries.filter((ancestry) =>
+    ancestry.some(({ fingerprint, damage }) => isOwn(fingerprint) || damage !== undefined),
+  );
   if (related.length === 0) return [];
   const branches = new Map<bigint, [Branch, ...Branch[]]>();
   for (const ancestry of [own, ...related])

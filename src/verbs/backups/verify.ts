@@ -13,6 +13,7 @@ import {
   findBranches,
   findCurrentBranch,
   openBranches,
+  recordChunkDamage,
   type VerifiedBranch,
   verifyBranch,
 } from '../../engines/restate/backup/branches.ts';
@@ -143,6 +144,7 @@ async function verifyRestate(
   const branches: VerifiedBranch[] = [];
   for (const branch of await findBranches(deps, await findCurrentBranch(deps)))
     branches.push(await verifyBranch(backups, branch, options.flag('data')));
+  if (options.flag('data')) for (const branch of branches) await recordChunkDamage(deps, branch);
   const registerSets = sumBy(branches, (branch) => branch.registerSets);
   const problems = branches.flatMap((branch) => branch.problems);
   const current = branches.find(({ state }) => state === 'current');

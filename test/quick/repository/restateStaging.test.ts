@@ -9,6 +9,7 @@ import { checkPoint } from '../../../src/engines/restate/moments/cut.ts';
 import { SnapshotDamage } from '../../../src/engines/restate/moments/source.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { Bases } from '../../../src/repository/restate/bases/bases.ts';
+import { CHUNK_BYTES } from '../../../src/repository/restate/bases/format.ts';
 import { SetBackups } from '../../../src/repository/restate/registerSets.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
@@ -19,13 +20,13 @@ const FILES = { '1.sst': ['a', 'b', 'c'], '2.sst': ['d'] };
 const progress = { reporter: silentReporter, clock: realClock };
 
 /** Stores a base whose snapshot has `FILES`, and opens an empty directory as the destination. */
-async function setUp() {
+async function setUp({ chunkBytes = CHUNK_BYTES } = {}) {
   const repository = new MemoryRepository();
   const bases = new Bases(repository, 1n);
   for (const text of Object.values(FILES).flat()) await bases.writeChunk(Buffer.from(text), sha256(text));
   const files = Object.entries(FILES).map(([name, texts]) => ({
     name,
-    bytes: texts.length,
+    bytes: (texts.length - 1) * chunkBytes + 1,
     identity: sha256(name),
     chunks: texts.map((text) => sha256(text)),
   }));
@@ -64,6 +65,13 @@ test('a restore downloads each chunk once, even if it is resumed, and streams a 
   ]);
   expect(String(await destination.getRange(keys[0] ?? '', { from: 1, length: 2 }))).toBe('bc');
   expect(await destination.getRange('missing', { from: 0, length: 1 })).toBeUndefined();
+});
+
+test('a small file of several chunks is written at once, because S3 refuses small parts', async () => {
+  const { destination, stage } = await setUp({ chunkBytes: 1 });
+  const put = vi.spyOn(destination, 'put');
+  await stage();
+  expect(put.mock.calls.map(([, bytes]) => String(bytes)).sort()).toEqual(['abc', 'd']);
 });
 
 test('a damaged chunk is named, and the destination keeps only its earlier objects', async () => {

@@ -58,6 +58,15 @@ test('allows a retained object of a revoked key to be deleted and written again'
   expect(text(await repository.get('a/b/c.json'))).toBe('2');
 });
 
+test('reads the object of an untrusted key only on request', async () => {
+  const below = new MemoryRepository();
+  await new SignedRepository(below, { trusted: [other], own: other }).putIfAbsent('a/b/c.json', bytes('1'));
+  const repository = new SignedRepository(below, { trusted: [own], own });
+  expect(await repository.get('a/b/c.json')).toBeUndefined();
+  expect(text(await repository.signed.getUntrusted('a/b/c.json'))).toBe('1');
+  expect(await repository.signed.getUntrusted('a/b/c')).toBeUndefined();
+});
+
 test('replaces a damaged object that a revoked key has signed', async () => {
   const below = new MemoryRepository();
   await new SignedRepository(below, { trusted: [other], own: other }).putIfAbsent('a/b/c.json', bytes('1'));

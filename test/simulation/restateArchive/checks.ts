@@ -4,7 +4,7 @@ import { RecordArchive } from '../../../src/repository/restate/records/recordArc
 import type { RestorableRange } from '../../../src/repository/restate/records/restorable.ts';
 import { verifyArchive } from '../../../src/repository/restate/records/verify.ts';
 import { MAX_SKEW_MS } from '../../../src/system/ports.ts';
-import { checkRestore, slack } from './oracle.ts';
+import { checkRestore, type Restored, slack } from './oracle.ts';
 import type { Follower } from './processes.ts';
 import { KEEP_MS, Violation, type World } from './world.ts';
 
@@ -67,6 +67,21 @@ export async function checkMoments(world: World): Promise<void> {
     if (isRefused && isListed)
       throw new Violation('listed', `${world.format(at)} is listed as restorable, but: ${restored.message}`);
   }
+}
+
+/** If objects are unreadable, `latest` is refused unless it restores as much as it does with them. */
+export function assertBest(
+  world: World,
+  given: Restored | DrError,
+  best: Restored | DrError,
+  when: string,
+): void {
+  if (given instanceof DrError || best instanceof DrError) return;
+  const isSameCluster = given.selection.source.fingerprint === best.selection.source.fingerprint;
+  const hasAll = given.logs.every((records, logId) => records.length >= (best.logs[logId]?.length ?? 0));
+  if (isSameCluster && (hasAll || given.selection.at >= best.selection.at)) return;
+  const [at, held] = [given, best].map(({ selection }) => world.format(selection.at));
+  throw new Violation('best', `${when}, \`latest\` restored ${at} instead of ${held}`);
 }
 
 /** After a follower has caught up with an idle cluster, `latest` has all work, and the alarms are right. */

@@ -2,7 +2,7 @@ import { DrError } from '../../../src/core/errors.ts';
 import { writeOrigin } from '../../../src/repository/restate/bases/origins.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { keysWith } from '../../support/restateRecords.ts';
-import { drawMoment } from './checks.ts';
+import { assertBest, drawMoment } from './checks.ts';
 import { checkRestore } from './oracle.ts';
 import { last } from './truth.ts';
 import type { World } from './world.ts';
@@ -19,8 +19,10 @@ export async function damageObject(world: World): Promise<string> {
     await repository.delete(key);
     return `deleted ${key}`;
   }
+  const best = await checkRestore(world, { at: Infinity });
   world.damage = 'content';
   await repository.put(key, Buffer.from('damaged'));
+  assertBest(world, await checkRestore(world, { at: Infinity }), best, `after damage to ${key}`);
   return `overwrote ${key}`;
 }
 

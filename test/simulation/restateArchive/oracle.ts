@@ -6,6 +6,7 @@ import { requireBackups } from '../../../src/engines/restate/connection.ts';
 import { decodeValue, formatJson } from '../../../src/engines/restate/format/flexbuffers.ts';
 import { selectTime } from '../../../src/engines/restate/moments/select.ts';
 import { openSource, readRecords } from '../../../src/engines/restate/moments/source.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
 import type { Base } from '../../../src/repository/restate/bases/format.ts';
 import { RecordArchive } from '../../../src/repository/restate/records/recordArchive.ts';
 import { readAll } from '../../support/restateRecords.ts';
@@ -18,6 +19,8 @@ export interface Request {
   /** `Infinity` stands for `latest`. */
   readonly at: number;
   readonly nearestProven?: boolean;
+  /** The repository as the restoring machine sees it, if its keys are stale. */
+  readonly view?: Repository;
 }
 
 /** The state that a restore has produced. */
@@ -32,7 +35,7 @@ export interface Restored {
 
 /** Plans and loads a restore on a machine with a random clock, and compares it with the true history. */
 export async function checkRestore(world: World, request: Request): Promise<Restored | DrError> {
-  const { connection } = world.spawn(world.drawClockError());
+  const { connection } = world.spawn(world.drawClockError(), false, request.view);
   const asked = `--to ${world.format(request.at)}${request.nearestProven ? ' --nearest-proven' : ''}`;
   let selection: Selection;
   try {
@@ -50,10 +53,9 @@ export async function checkRestore(world: World, request: Request): Promise<Rest
     throw new Violation(rule, `restore ${asked} gave ${world.format(selection.at)} (${from}): ${message}`);
   };
   for (const [logId, log] of source.base.logs.entries()) {
-    const [digest] = log.snapshot?.files[0]?.chunks ?? [];
-    const ids: number[] = digest
-      ? JSON.parse(Buffer.from(await source.bases.readChunk(digest)).toString())
-      : [];
+    const digests = log.snapshot?.files[0]?.chunks ?? [];
+    const chunks = await Promise.all(digests.map((digest) => source.bases.readChunk(digest)));
+    const ids: number[] = chunks.length > 0 ? JSON.parse(Buffer.concat(chunks).toString()) : [];
     for await (const records of readRecords(source, log, selection.logs[logId]?.end ?? 0n))
       ids.push(...records.map(({ keys }) => Number(Buffer.from(keys).toString())));
     restoredIds.push(ids);

@@ -10,6 +10,7 @@ import { BaseKeeper } from '../../../src/engines/restate/follow/baseKeeper.ts';
 import { DataFollower } from '../../../src/engines/restate/follow/dataFollower.ts';
 import { RecordFollower } from '../../../src/engines/restate/follow/recordFollower.ts';
 import { SetFollower } from '../../../src/engines/restate/follow/setFollower.ts';
+import { withoutKnownDamage } from '../../../src/repository/checks/knownDamage.ts';
 import { encodeRegisters } from '../../../src/repository/restate/registerSet.ts';
 import { RestorePoints } from '../../../src/repository/restorePoints.ts';
 import type { Process, World } from './world.ts';
@@ -81,7 +82,8 @@ export function createPoint(world: World, process: Process): Promise<string> {
   const create = async (): Promise<string> => {
     const id = connection.random.ulid();
     const partitions = logs.map((_, log) => ({ id: log, logId: log, from: 0n, to: 0n }));
-    const deps = { ...requireBackups(connection), clock };
+    const repository = await withoutKnownDamage(requireBackups(connection).repository, fingerprint);
+    const deps = { ...requireBackups(connection), repository, clock };
     const completeBase = await beginPointBase(deps, fingerprint, partitions);
     // A point is dated only to within the round trip of this query, so nothing happens meanwhile.
     world.isBusy = false;

@@ -1,7 +1,9 @@
+import type { Repository } from '../../../src/repository/repository.ts';
 import { checkCaughtUp, checkMoments, checkRetention } from './checks.ts';
 import { damageObject, restoreCluster } from './disasters.ts';
 import { rewriteInFirstFormat } from './firstFormat.ts';
 import { backUpOnce, createPoint, type Follower, startFollower } from './processes.ts';
+import { checkStaleRestore, pruneWithStaleKey, rotateKey } from './staleKeys.ts';
 import { copyLine, type Line, last } from './truth.ts';
 import { HOUR_MS, KEEP_MS, type Process, Violation, World } from './world.ts';
 
@@ -35,6 +37,8 @@ class Run {
   #followers: Follower[] = [];
   /** A copy of the nodes' volumes. */
   #image: Line | undefined;
+  /** The repository as a machine sees it that has missed a rotation. */
+  #staleView: Repository | undefined;
   /** The clock error of every process that writes the first format. */
   readonly #firstAheadMs: number;
 
@@ -67,6 +71,7 @@ class Run {
       [rng.chance(0.35) ? 3 : 0, 'damage', () => damageObject(world)],
       [sometimes(1), 'outage', () => this.#outlastRetention()],
       [sometimes(2), 'restore', () => this.#restore()],
+      [sometimes(2), 'rotate a key, or use the old one', () => this.#useStaleKey()],
     ];
     world.writesFirstFormat = rng.chance(0.25);
     const firstSteps = world.writesFirstFormat ? rng.between(3, 9) : 0;
@@ -78,6 +83,7 @@ class Run {
     }
     await this.#draw([...always, ...inCurrentFormat], STEPS - firstSteps);
     await checkMoments(world);
+    if (this.#staleView !== undefined) await checkStaleRestore(world, this.#staleView);
     if (world.damage === undefined && rng.chance(0.4)) await this.#catchUp();
   }
 
@@ -213,6 +219,19 @@ class Run {
     this.#killAll();
     this.#image = undefined;
     return `${restored}, then a follower ${this.#follow()}`;
+  }
+
+  async #useStaleKey(): Promise<string> {
+    const { world } = this;
+    const view = this.#staleView;
+    if (view === undefined) {
+      const kind = world.rng.pick(['signing key', 'identity'] as const);
+      this.#staleView = await rotateKey(world, kind);
+      return `rotated the ${kind}`;
+    }
+    await checkStaleRestore(world, view);
+    await checkRetention(world, async () => world.tell(`  prune: ${await pruneWithStaleKey(world, view)}`));
+    return 'restored and pruned';
   }
 
   /** Whatever has happened, a running follower makes all acknowledged work restorable again. */

@@ -87,7 +87,7 @@ export class World {
   /**
    * With `trustsOwnClock`, the process takes its own clock for that of the nodes, as the first format did.
    */
-  spawn(aheadMs: number, trustsOwnClock = false): Process {
+  spawn(aheadMs: number, trustsOwnClock = false, view: Repository = this.repository): Process {
     const { rng, truth } = this;
     const clock = new MachineClock(this.time, aheadMs);
     const travel = async (): Promise<void> => {
@@ -104,7 +104,7 @@ export class World {
           this.baseLines.set(args[0], truth.line);
         return await call.apply(this.repository, args);
       };
-    const repository = withMethods<Repository>(this.repository, {
+    const repository = withMethods<Repository>(view, {
       putIfAbsent: write(this.repository.putIfAbsent),
       delete: write(this.repository.delete),
     });

@@ -39,15 +39,15 @@ describeWith('s3', 'copying snapshots inside the store', () => {
     return repository;
   }
 
-  async function setUp({ isSigned = false, isLocked = false, endpoint = s3.endpoint } = {}) {
+  async function setUp({ isSigned = false, isLocked = false, endpoint = s3.endpoint, chunks = CHUNKS } = {}) {
     const url = `s3://${await s3.newBucket({ objectLock: isLocked })}/dr`;
     const plain = await open(url);
     const stored = isLocked ? await open(url, { retention: { mode: 'governance', days: 1 } }) : plain;
     const { key } = PrivateKey.generate();
     const signed = new SignedRepository(new EncryptedRepository(stored), { trusted: [key], own: key });
     const bases = new Bases(isSigned ? signed : stored, 1n);
-    for (const chunk of CHUNKS) await bases.writeChunk(chunk, sha256(chunk));
-    const files = [{ name: '1.sst', bytes: FILE.length, chunks: DIGESTS }];
+    for (const chunk of chunks) await bases.writeChunk(chunk, sha256(chunk));
+    const files = [{ name: '1.sst', bytes: FILE.length, chunks: chunks.map((chunk) => sha256(chunk)) }];
     const source = { bases, base: { logs: [{ logId: 0, snapshot: { lsn: 1n, files } }] } };
     const destination = await open(`s3://${await s3.newBucket()}/snapshots`, { endpoint });
     const [downloads, copies] = [vi.spyOn(bases, 'readChunk'), vi.spyOn(S3Bucket.prototype, 'copyPart')];
@@ -81,6 +81,12 @@ describeWith('s3', 'copying snapshots inside the store', () => {
     expect(error).toBeInstanceOf(SnapshotDamage);
     expect(error.context.objects).toEqual([second]);
     expect(await collect(destination.list(''))).toEqual([]);
+  });
+
+  test('joins a file that was divided differently to avoid a damaged chunk', async () => {
+    const size = CHUNK_BYTES - 1;
+    const chunks = CHUNKS.map((_, index) => FILE.subarray(index * size, (index + 1) * size));
+    await (await setUp({ chunks })).stage();
   });
 
   test('replaces the copy of an overwritten chunk with its locked version', async () => {

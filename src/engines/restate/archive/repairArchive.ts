@@ -1,5 +1,6 @@
 import { sha256 } from '../../../core/canonical.ts';
-import { findExtent, type History } from '../../../core/restate/restore/history.ts';
+import { ignorePortError } from '../../../core/errors.ts';
+import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/restore/history.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
 import { type BaseFile, CHUNK_BYTES } from '../../../repository/restate/bases/format.ts';
@@ -60,12 +61,30 @@ async function refill(
     }
     const records = step.kind === 'read' ? step.records.filter(({ lsn }) => lsn < to) : [];
     if (records.length === 0) return false;
-    const run = encodeRun(logId, records);
-    const key = archive.keys(history.number).chunk(logId, run);
-    await archive.repository.putIfAbsent(key, await encodeRecordObject(key, { runs: [run] }));
-    next = run.to;
+    if (!(await storeRecords(archive, history, logId, records))) isWhole = false;
+    next = (records.at(-1)?.lsn ?? to) + 1n;
   }
   return isWhole;
+}
+
+/**
+ * If a damaged chunk has the name and cannot be overwritten, the two halves of the records get other names. Returns
+ * false for a single record, which has only one name.
+ */
+async function storeRecords(
+  archive: RecordArchive,
+  history: History,
+  logId: number,
+  records: readonly ArchivedRecord[],
+): Promise<boolean> {
+  const run = encodeRun(logId, records);
+  const key = archive.keys(history.number).chunk(logId, run);
+  const bytes = await encodeRecordObject(key, { runs: [run] });
+  if (await ignorePortError(() => archive.repository.putIfAbsent(key, bytes), 'corrupt')) return true;
+  if (records.length === 1) return false;
+  const half = Math.ceil(records.length / 2);
+  const hasFirst = await storeRecords(archive, history, logId, records.slice(0, half));
+  return (await storeRecords(archive, history, logId, records.slice(half))) && hasFirst;
 }
 
 /**
@@ -93,7 +112,7 @@ async function recopyChunks(
           signal?.throwIfAborted();
           const bytes = await readChunk(source, key, file, index);
           if (bytes === undefined || sha256(bytes) !== digest) continue;
-          await bases.writeChunk(bytes, digest);
+          if (!(await bases.writeChunk(bytes, digest))) continue;
           stored.add(digest);
           copied.push(bases.chunkKey(digest));
         }

@@ -4,7 +4,7 @@ import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import { findExtent, type History } from '../../../core/restate/restore/history.ts';
 import type { PartitionTable } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/repository.ts';
-import { Bases } from '../../../repository/restate/bases/bases.ts';
+import { Bases, unwritableChunk } from '../../../repository/restate/bases/bases.ts';
 import type { Base, BaseFile, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
 import { CHUNK_BYTES, listFiles } from '../../../repository/restate/bases/format.ts';
 import { isTakenDuring, readSnapshotTime } from '../../../repository/restate/records/moments.ts';
@@ -28,6 +28,7 @@ const PARTITIONS_AT_A_TIME = 4;
 /** A partition refuses a snapshot while another one is in progress, and while it changes its leader. */
 const RETRYING = { forMs: 30_000, everyMs: 500 };
 const COPY_TRIES = 3;
+const DIVISIONS = 4;
 
 /**
  * Takes a snapshot of every partition and copies it into the repository, because Restate prunes its own
@@ -206,26 +207,50 @@ async function copyFile(copying: SnapshotTransfer, key: string, file: SnapshotFi
     advance(file.bytes);
     return known;
   }
+  // Slightly smaller chunks have other names, and so avoid a damaged chunk that cannot be overwritten.
+  for (let shorter = 0; shorter < DIVISIONS; shorter += 1) {
+    const chunkBytes = Math.max(1, Math.min(CHUNK_BYTES, file.bytes) - shorter);
+    const chunks = await storeChunks(copying, readChunks(copying.source, key, file.bytes, chunkBytes));
+    if (chunks !== undefined) return { ...file, chunks };
+  }
+  throw unwritableChunk(bases, key);
+}
+
+/** Returns the digests, or `undefined` if a chunk cannot be written. */
+async function storeChunks(
+  { bases, stored, advance, signal }: SnapshotTransfer,
+  content: AsyncIterable<Uint8Array>,
+): Promise<string[] | undefined> {
   const chunks: string[] = [];
-  for await (const bytes of readChunks(copying.source, key, file.bytes)) {
-    copying.signal?.throwIfAborted();
+  let copied = 0;
+  for await (const bytes of content) {
+    signal?.throwIfAborted();
     const digest = sha256(bytes);
-    if (!stored.has(digest)) await bases.writeChunk(bytes, digest);
+    if (!stored.has(digest) && !(await bases.writeChunk(bytes, digest))) {
+      advance(-copied);
+      return undefined;
+    }
     stored.add(digest);
     chunks.push(digest);
+    copied += bytes.length;
     advance(bytes.length);
   }
-  return { ...file, chunks };
+  return chunks;
 }
 
 /** A store without ranged reads delivers the whole file at once. */
-async function* readChunks(source: Repository, key: string, size: number): AsyncIterable<Uint8Array> {
+async function* readChunks(
+  source: Repository,
+  key: string,
+  size: number,
+  chunkBytes: number,
+): AsyncIterable<Uint8Array> {
   const isRanged = size > CHUNK_BYTES && source.getRange !== undefined;
   const whole = isRanged ? undefined : ((await source.get(key)) ?? throwPruned(key));
-  for (let from = 0; from < size; from += CHUNK_BYTES) {
-    const length = Math.min(CHUNK_BYTES, size - from);
+  for (let from = 0; from < size; from += chunkBytes) {
+    const length = Math.min(chunkBytes, size - from);
     const bytes =
-      whole?.subarray(from, from + CHUNK_BYTES) ??
+      whole?.subarray(from, from + chunkBytes) ??
       (await source.getRange?.(key, { from, length })) ??
       throwPruned(key);
     if (bytes.length !== length)

@@ -1,7 +1,10 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import { listVersions } from '../../../core/registerSet.ts';
+import { findUnreadable } from '../../../repository/checks/content.ts';
+import { KnownDamage, reportDamage } from '../../../repository/checks/knownDamage.ts';
 import { findOnlyTip, listFamily } from '../../../repository/restate/bases/branches.ts';
 import type { ArchiveProblem } from '../../../repository/restate/records/format.ts';
+import { parseChunkKey } from '../../../repository/restate/records/keys.ts';
 import { listRetainedBranches } from '../../../repository/restate/records/pruneBranches.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { requireRestorable, verifyArchive } from '../../../repository/restate/records/verify.ts';
@@ -9,6 +12,7 @@ import { idOf, type SetBackups } from '../../../repository/restate/registerSets.
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { readRetention } from '../../../repository/retentionPolicy.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';
+import { digestInKey } from '../../../repository/signed/names.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
 import type { BackupsListResult, BackupsVerifyResult } from '../../common/backupReports.ts';
@@ -98,6 +102,23 @@ export async function verifyBranch(
     restorable: [...verdict.restorable],
     problems: [...ofOrigin, ...ofRetention, ...sets.flat(), ...ofArchive, ...untrusted].map(toProblemReport),
   };
+}
+
+/**
+ * Stores the damage that a verification has found in chunks, which the next backup would otherwise reuse. Chunks that
+ * were known to be damaged are read again, in case the earlier reader merely lacked their identity.
+ */
+export async function recordChunkDamage(deps: BackedUpRestate, branch: VerifiedBranch): Promise<void> {
+  const { repository } = deps.backups;
+  const clusterId = BigInt(branch.fingerprint);
+  const { problems: known } = await KnownDamage.read(repository, clusterId);
+  const results = new Map<string, string | undefined>();
+  for (const { key, state } of [...known, ...branch.problems]) {
+    const isChunk = digestInKey(key) !== undefined || parseChunkKey(key) !== undefined;
+    if (isChunk && state === 'damaged' && !results.has(key))
+      results.set(key, await findUnreadable(repository, key));
+  }
+  await reportDamage(deps, { repository, clusterId }, results);
 }
 
 /** Lists the backups oldest first, including damaged ones. */

@@ -5,7 +5,7 @@ import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import type { StoredRecord } from '../../../core/restate/logs/records.ts';
 import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import type { Loglet, Segment } from '../../../core/restate/values.ts';
-import type { Bases } from '../../../repository/restate/bases/bases.ts';
+import { type Bases, unwritableChunk } from '../../../repository/restate/bases/bases.ts';
 import type { BaseLog } from '../../../repository/restate/bases/format.ts';
 import { encodeRun } from '../../../repository/restate/records/runs.ts';
 import type { RecordAccess } from '../cluster.ts';
@@ -41,10 +41,7 @@ export async function copyRecords(
   let [next, size] = [from, 0];
   const flush = async (): Promise<void> => {
     if (pending.length === 0) return;
-    const run = encodeRun(logId, pending);
-    const digest = sha256(run.bytes);
-    if (!copying.stored.has(digest)) await copying.bases.writeChunk(run.bytes, digest);
-    chunks.push({ from: run.from, to: run.to, digest });
+    chunks.push(...(await storeRecords(copying, logId, pending)));
     copying.advance(pending.length);
     [pending, size] = [[], 0];
   };
@@ -65,6 +62,24 @@ export async function copyRecords(
   if (next < (segments.at(-1)?.base ?? 0n)) throw unreadable(logId, next);
   await flush();
   return chunks;
+}
+
+/** If a damaged chunk has the name and cannot be overwritten, the two halves of the records get other names. */
+async function storeRecords(
+  copying: RecordTransfer,
+  logId: number,
+  records: readonly ArchivedRecord[],
+): Promise<RecordChunk[]> {
+  const { from, to, bytes } = encodeRun(logId, records);
+  const digest = sha256(bytes);
+  if (copying.stored.has(digest) || (await copying.bases.writeChunk(bytes, digest)))
+    return [{ from, to, digest }];
+  if (records.length === 1) throw unwritableChunk(copying.bases, `log ${logId}`);
+  const half = Math.ceil(records.length / 2);
+  return [
+    ...(await storeRecords(copying, logId, records.slice(0, half))),
+    ...(await storeRecords(copying, logId, records.slice(half))),
+  ];
 }
 
 /**

@@ -190,7 +190,9 @@ class ClusterInspector {
   async #rewriteStart({ number, start, logs }: History): Promise<void> {
     const key = this.#archive.keys(number).checkpoint(0);
     const empty = logs.map(({ logId, from }) => ({ logId, from, next: from }));
-    await this.#archive.repository.putIfAbsent(key, encodeCheckpoint(key, { number, start, logs: empty }));
+    const bytes = encodeCheckpoint(key, { number, start, logs: empty });
+    // Readers do without a start that cannot be overwritten, so it must not prevent the other repairs.
+    await ignorePortError(() => this.#archive.repository.putIfAbsent(key, bytes), 'corrupt');
   }
 
   #checkNewestBase(written: BaseName | undefined, { newestBase, bases }: CheckedArchive) {

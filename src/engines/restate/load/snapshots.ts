@@ -5,6 +5,7 @@ import { formatSnapshotId } from '../../../core/restate/application/invocationId
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { listFileParts } from '../../../repository/restate/bases/bases.ts';
 import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
+import { hasSmallChunks } from '../../../repository/restate/bases/format.ts';
 import type { SnapshotCache } from '../../../repository/restate/bases/snapshotCache.ts';
 import type { SetOwner } from '../../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -95,7 +96,7 @@ async function copyFile(
   const { bases } = source;
   if (await cache?.copy(bases, file, destination, key)) return advance(file.bytes);
   const parts = await listFileParts(bases, file, advance);
-  if (parts.length > 1 && destination.putInParts !== undefined)
+  if (parts.length > 1 && !hasSmallChunks(file) && destination.putInParts !== undefined)
     return await destination.putInParts(key, parts);
   await destination.put(key, Buffer.concat(await TaskPool.each(parts, 2, ({ read }) => read())));
 }

@@ -15,6 +15,7 @@ import { requireBackups } from '../connection.ts';
 import { decodeSet } from '../format/decode.ts';
 import { listWithoutJsonSchemas } from '../format/jsonSchemas.ts';
 import { type CutSearch, checkPoint, findRestorable, type Restorable, type Search } from './cut.ts';
+import { findLaterMoments } from './laterMoments.ts';
 import { findPoint, listOwnLineage } from './lineage.ts';
 import { openRestatePoints } from './points.ts';
 import { unknownMoment } from './relativeTime.ts';
@@ -132,7 +133,12 @@ export async function selectTime(
   const title = wanted === Infinity ? 'The latest moment' : formatTime(wanted);
   const { found, damage, isShortened } = await searchLineage(connection, context, wanted);
   const isShort = isShortened || (wanted !== Infinity && !nearestProven && found?.cut.at !== wanted);
-  if (found === undefined || isShort) throw notRestorable(title, damage, found?.cut.at);
+  const later = found?.cut.at === wanted ? [] : await findLaterMoments(connection, wanted, found);
+  if (found === undefined || isShort || later.length > 0) {
+    const unusable = new Map([...later, ...damage].map((one) => [one.key, one]));
+    const mayBeStale = later.length > 0 && context.backups.repository.signed !== undefined;
+    throw notRestorable(title, [...unusable.values()], found?.cut.at, mayBeStale);
+  }
   const warnings = damage.map(({ message }) => `${message} This restore does not need it.`);
   const selected = await selectCut(connection, found, { ...options, wanted, warnings });
   return wanted === Infinity ? selected : withDistance(selected, wanted, found.cut.at);
@@ -191,13 +197,14 @@ async function searchLineage(
 ): Promise<Search> {
   let byDate: Search | undefined;
   for await (const { fingerprint, since } of listOwnLineage(connection)) {
-    if (wanted === Infinity && (await new Bases(context.backups.repository, fingerprint).list()).length === 0)
-      continue;
+    const bases = await new Bases(context.backups.repository, fingerprint).list();
+    if (wanted === Infinity && bases.length === 0) continue;
     const search = await findRestorable(context, fingerprint, wanted);
     if (search.found !== undefined) return search.found.cut.at === wanted ? search : (byDate ?? search);
     if (since > wanted) continue;
     byDate ??= search;
-    if (wanted === Infinity || search.damage.length > 0) break;
+    const isDamaged = search.damage.length > 0 && bases.some(({ at }) => at <= wanted);
+    if (wanted === Infinity || isDamaged) break;
   }
   return byDate ?? { damage: [], isShortened: false };
 }
@@ -216,19 +223,29 @@ async function findPointBefore(
   return undefined;
 }
 
-function notRestorable(title: string, damage: readonly Damage[], latest: number | undefined): DrError {
+const STALE_KEYS =
+  'If the keys were rotated, configure the newest ones under `repository.keys`, and plan again.';
+
+function notRestorable(
+  title: string,
+  damage: readonly Damage[],
+  latest: number | undefined,
+  mayBeStale = false,
+): DrError {
   const reasons =
     damage.length > 0 ? damage.map(({ message }) => message) : ['The repository does not cover it.'];
   const alternative =
     latest === undefined
       ? 'No earlier moment can be restored either.'
       : `The latest moment that can still be restored is ${formatTime(latest)}.`;
+  const run = mayBeStale ? 'To give up the later work instead, run' : 'Run';
+  const advice =
+    latest === undefined
+      ? '`vlog-dr backups list` and `vlog-dr restore-point list` show what the repository holds.'
+      : `${run} \`vlog-dr restore --to ${formatTime(latest)}\`.`;
   return refusal('E_NOT_RESTORABLE', {
     message: `${title} cannot be restored. ${reasons.join(' ')} ${alternative}`,
-    hint:
-      latest === undefined
-        ? '`vlog-dr backups list` and `vlog-dr restore-point list` show what the repository holds.'
-        : `Run \`vlog-dr restore --to ${formatTime(latest)}\`.`,
+    hint: mayBeStale ? `${STALE_KEYS} ${advice}` : advice,
     context: { objects: damage.map(({ key }) => key), latestRestorable: latest ?? null },
   });
 }

@@ -14,6 +14,7 @@ import type { StandbyObservation } from '../../../core/restate/standby/standbyHe
 import { CHAINS, lastReplicated, NODES } from '../../../core/restate/values.ts';
 import { listFamily } from '../../../repository/restate/bases/branches.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
+import { findArchiveEnd } from '../../../repository/restate/records/archiveEnd.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { readClusterTime } from '../client/clusterClock.ts';
@@ -21,6 +22,7 @@ import type { RestateContext } from '../context.ts';
 import { decodeChains, decodeNodes } from '../format/decode.ts';
 import { EditWatch } from '../history/replayedEdits.ts';
 import { ServiceLedger } from '../moments/serviceLedger.ts';
+import { describeDamage } from '../moments/source.ts';
 import type { Standby } from './context.ts';
 import { CutFinder } from './cutFinder.ts';
 import { observeFit } from './fit.ts';
@@ -164,14 +166,18 @@ export async function previewPromotion(
       for (const records of advance.records.values()) edits.add(records);
       hasNewEvents ||= [...advance.records.values()].some(hasIngestedEvent);
     }
+    const { beyond } = await findArchiveEnd(
+      new RecordArchive(context.backups.repository, BigInt(state.source.fingerprint)),
+    );
+    const obstacles = [...finder.obstacles, ...beyond.map((problem) => describeDamage(problem).message)];
     return {
       cut,
       hasNewEvents: hasNewEvents || hasIngestedEvent(finder.remaining),
       outgrown: edits.describe(),
       loss: finder.describeLoss(),
       services: describe(finder.services),
-      obstacles: finder.obstacles,
-      mayBeLate: finder.obstacles.length > 0 && finder.mayBeLate,
+      obstacles,
+      mayBeLate: obstacles.length > 0 && finder.mayBeLate && beyond.every(({ state }) => state === 'missing'),
     };
   } catch (error) {
     if (!isFailure(error)) throw error;

@@ -1,5 +1,5 @@
 import { sha256 } from '../../../core/canonical.ts';
-import { DrError } from '../../../core/errors.ts';
+import { DrError, ignorePortError } from '../../../core/errors.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { createObject } from '../../documents.ts';
 import { encodeDocument, padded, withDigest } from '../../native/snapshots/format.ts';
@@ -41,10 +41,13 @@ export class Bases {
 
   /** Oldest first. */
   list(): Promise<BaseRef[]> {
-    return listed(this.repository, `${this.#prefix}bases/`, (key) => {
-      const [, at, id] = /\/(\d{16})-([0-9A-Z]{26})\.json$/.exec(key) ?? [];
-      return id === undefined ? undefined : { key, id, at: Number(at) };
-    });
+    return listed(this.repository, `${this.#prefix}bases/`, parseBaseKey);
+  }
+
+  /** The bases that no trusted key has signed, oldest first. */
+  async listUntrusted(): Promise<BaseRef[]> {
+    const { signed } = this.repository;
+    return signed ? await listed({ list: signed.listUntrusted }, `${this.#prefix}bases/`, parseBaseKey) : [];
   }
 
   async read(ref: BaseRef): Promise<BaseItem> {
@@ -140,8 +143,13 @@ export class Bases {
     return listChunks(base).flatMap((digest) => (stored.has(digest) ? [] : [this.chunkKey(digest)]));
   }
 
-  async writeChunk(bytes: Uint8Array, digest: string): Promise<void> {
-    await this.repository.putIfAbsent(this.chunkKey(digest), bytes, digest);
+  /**
+   * Returns false if a damaged chunk has this name and cannot be overwritten, as under Object Lock. The caller can
+   * then divide the content differently, which gives it other names.
+   */
+  async writeChunk(bytes: Uint8Array, digest: string): Promise<boolean> {
+    const write = () => this.repository.putIfAbsent(this.chunkKey(digest), bytes, digest);
+    return (await ignorePortError(write, 'corrupt')) !== undefined;
   }
 
   /** Throws `E_BAD_DATA`, with the key in its context, if the chunk is missing or damaged. */
@@ -165,9 +173,22 @@ export class Bases {
   }
 }
 
+function parseBaseKey(key: string): BaseRef | undefined {
+  const [, at, id] = /\/(\d{16})-([0-9A-Z]{26})\.json$/.exec(key) ?? [];
+  return id === undefined ? undefined : { key, id, at: Number(at) };
+}
+
 export function listChunks(base: Pick<Base, 'logs'>): string[] {
   const records = base.logs.flatMap((log) => log.records ?? []).map(({ digest }) => digest);
   return [...new Set([...listFiles(base).flatMap(({ chunks }) => chunks), ...records])];
+}
+
+/** The error for content whose every division is blocked by a damaged chunk. */
+export function unwritableChunk(bases: Bases, what: string): DrError {
+  return new DrError('E_BAD_DATA', {
+    message: `A damaged chunk of ${what} in ${bases.repository.url} cannot be overwritten. No base was written.`,
+    hint: 'Run the command again after the partition has done more work.',
+  });
 }
 
 /** Describes the chunks of a file as the parts of one object. `advance` is called for each copied part. */

@@ -11,7 +11,10 @@ import type { RegisterSet } from '../../../core/registerSet.ts';
 import { decodeSigned } from '../../native/snapshots/format.ts';
 import { decodeRegisters, registerSchema } from '../registerSet.ts';
 
-/** The size of every chunk of a file but the last. S3 accepts the same size for the parts of an upload. */
+/**
+ * The size of every chunk of a file but the last, unless the file had to avoid the name of a damaged chunk.
+ * S3 accepts the same size for the parts of an upload.
+ */
 export const CHUNK_BYTES = 8 * 1024 * 1024;
 
 const fileSchema = z.strictObject({
@@ -97,6 +100,11 @@ export function decodeBase(bytes: Uint8Array): Decoded<Base> {
 
 export function listFiles({ logs }: Pick<Base, 'logs'>): BaseFile[] {
   return logs.flatMap(({ snapshot }) => snapshot?.files ?? []);
+}
+
+/** Whether a small file was divided to avoid a damaged chunk. Its chunks may be too small for the parts of an upload. */
+export function hasSmallChunks({ bytes, chunks }: BaseFile): boolean {
+  return chunks.length > 1 && bytes <= CHUNK_BYTES;
 }
 
 export function listRegisters({ registers }: Pick<Base, 'registers'>): RegisterSet {

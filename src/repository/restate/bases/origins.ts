@@ -3,7 +3,7 @@ import { digestSchema, type Frozen, fingerprintSchema } from '../../../core/code
 import { refusal } from '../../../core/errors.ts';
 import { createObject } from '../../documents.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
-import { type Repository, readUnlessNewer } from '../../repository.ts';
+import { type Repository, readObject, readUnlessNewer } from '../../repository.ts';
 
 /**
  * A restored cluster has a new fingerprint, so its backups never mix with those of the cluster that it came
@@ -50,6 +50,18 @@ export async function readOrigin(repository: OriginSource, fingerprint: bigint):
       '`vlog-dr restore-point list` shows the fingerprints.',
     context: { key },
   });
+}
+
+/** Reads an origin whichever key has signed it. Returns `undefined` if it is absent or unreadable. */
+export async function readUnverifiedOrigin(
+  { signed }: Repository,
+  fingerprint: bigint,
+): Promise<Origin | undefined> {
+  const source = { get: async (key: string) => await signed?.getUntrusted(key) };
+  const found = await readObject(source, originKey(fingerprint), (bytes) =>
+    decodeSigned(originSchema, bytes),
+  );
+  return found?.ok ? found.value : undefined;
 }
 
 /**

@@ -6,7 +6,7 @@ import type { Clock, Reporter } from '../../../system/ports.ts';
 import { withProgress } from '../../../system/progress.ts';
 import { listed, type Repository } from '../../repository.ts';
 import { type Bases, listFileParts } from './bases.ts';
-import { type Base, type BaseFile, listFiles } from './format.ts';
+import { type Base, type BaseFile, hasSmallChunks, listFiles } from './format.ts';
 import { listLineage } from './origins.ts';
 
 interface Filling {
@@ -96,8 +96,8 @@ export class SnapshotCache {
 }
 
 /** An upload needs at least one part. */
-function isCached({ chunks }: BaseFile): boolean {
-  return chunks.length > 0;
+function isCached(file: BaseFile): boolean {
+  return file.chunks.length > 0 && !hasSmallChunks(file);
 }
 
 function toPrefix({ fingerprint }: { readonly fingerprint: bigint }): string {

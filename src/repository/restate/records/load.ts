@@ -30,6 +30,8 @@ export interface LoadedHistory {
   /** For each log, the records that are only in batches so far. They end at the log's `next`. */
   readonly recent: ReadonlyMap<number, readonly Run[]>;
   readonly problems: readonly ArchiveProblem[];
+  /** Those of the problems that may hide later records, although no hole shows it. */
+  readonly unreadableEnd?: readonly ArchiveProblem[];
 }
 
 /**
@@ -94,7 +96,14 @@ class Loader {
     const problems = this.#problems;
     const saved = await this.#readNewestCheckpoint(numbers);
     if (saved === undefined)
-      return { checkpoint, compacted: { logs: [] }, recent: new Map(), problems, isWhole: false };
+      return {
+        checkpoint,
+        compacted: { logs: [] },
+        recent: new Map(),
+        problems,
+        unreadableEnd: problems,
+        isWhole: false,
+      };
     const isDamaged = problems.length > 0;
     const writers = await this.#listBatches(checkpoint);
     const summary = depth === 'summary' && !isDamaged ? await this.#summarize(saved, writers) : undefined;
@@ -109,6 +118,7 @@ class Loader {
       compacted: saved,
       recent,
       problems,
+      unreadableEnd: findUnreadableEnd(writers, problems),
       isWhole: (history.completeUntil ?? 0) > (saved.completeUntil ?? 0),
     };
   }
@@ -244,6 +254,21 @@ class Loader {
       records: { logId, from, to },
     });
   }
+}
+
+/**
+ * The last batch of any writer may be the newest, unless another writer has an intact one under a later checkpoint.
+ * Without batches, the history ends with its checkpoints.
+ */
+function findUnreadableEnd(
+  writers: readonly BatchRef[][],
+  problems: readonly ArchiveProblem[],
+): ArchiveProblem[] {
+  const lasts = writers.flatMap((refs) => refs.at(-1) ?? []);
+  if (lasts.length === 0) return problems.filter(({ key }) => key.includes('/checkpoints/'));
+  const intact = lasts.filter((ref) => !problems.some(({ key }) => key === ref.key));
+  const newest = lasts.filter((ref) => !intact.some(({ checkpoint }) => checkpoint > ref.checkpoint));
+  return problems.filter(({ key }) => newest.some((ref) => ref.key === key));
 }
 
 /** Whether `saved` covers everything that the batch's writer had archived before this batch. */

@@ -63,9 +63,13 @@ export async function planArchivePrune(archive: RecordArchive, policy: PrunePoli
   const store = new Bases(repository, fingerprint);
   const bases = await readOutlines(store, policy);
   const { histories, problems } = await archive.summarize();
-  const [problem] = problems;
-  if (problem !== undefined) {
-    const skipped = `${problem.key} is ${problem.state}, so it is not known which objects are still needed.`;
+  // A machine that has missed a rotation of the key does not see the newer bases, which share chunks with older ones.
+  const [doubt] = [
+    ...problems.map(({ key, state }) => `${key} is ${state}`),
+    ...(await store.listUntrusted()).map(({ key }) => `${key} is not signed by a trusted key`),
+  ];
+  if (doubt !== undefined) {
+    const skipped = `${doubt}, so it is not known which objects are still needed.`;
     return { bases: [], orphans: [], histories: [], sets: [], skipped };
   }
   const points = new Set((await new RestorePoints(repository).list(String(fingerprint))).map(({ id }) => id));
