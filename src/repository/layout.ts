@@ -1,5 +1,6 @@
 import { withMethods } from '../system/ports.ts';
 import type { Repository } from './repository.ts';
+import { SYNC_CONFLICT } from './restorePoint.ts';
 import { SIGNATURE_LENGTH } from './signed/key.ts';
 
 /**
@@ -16,9 +17,6 @@ const DIGEST = '[0-9a-f]{64}';
 /** One or more numbers, joined by dashes. */
 const NUMBERS = '\\d[\\d-]*';
 const VERSION = `${LOG}/\\d+-${ULID}/\\d+`;
-
-/** Syncthing adds this to the name of a conflicting copy. The name of a restore point must not contain it. */
-export const SYNC_CONFLICT: RegExp = /\.sync-conflict-\d{8}-\d{6}/;
 
 const PERIOD = `${ULID}(?:\\.open|\\.stopped|-${NUMBERS}\\.index)`;
 const CHECK_OR_RETENTION = '(?:checks/[a-z-]+|retention)/\\d+\\.json';

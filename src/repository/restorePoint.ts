@@ -14,9 +14,11 @@ import {
   versionSchema,
 } from '../core/codec/common.ts';
 import { LIMITS } from '../core/limits.ts';
-import { SYNC_CONFLICT } from './layout.ts';
 import { decodeSigned } from './native/snapshots/format.ts';
 import { registerSchema } from './restate/registerSet.ts';
+
+/** Syncthing adds this to the name of a conflicting copy, and no listing shows such a copy. */
+export const SYNC_CONFLICT: RegExp = /\.sync-conflict-\d{8}-\d{6}/;
 
 export const pointNameSchema = z
   .string()

@@ -219,7 +219,7 @@ test('a revocation fails if the account may not list a part of the repository', 
   });
 });
 
-test('both kinds of rotation tell the operator to renew the copy outside the cluster', async () => {
+test('the steps of both kinds of rotation include renewing the copy outside the cluster', async () => {
   const { key, file } = await keys('create');
   await configure({ trusted: [key], file });
   const identity = await keys('create', '--encryption');
