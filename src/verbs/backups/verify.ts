@@ -6,6 +6,7 @@ import { usageError } from '../../core/errors.ts';
 import { type ClusterId, logId } from '../../core/ids.ts';
 import { listOf, plural, truncateLines } from '../../core/text.ts';
 import type { BackupsVerifyResult, LogVerdict } from '../../engines/common/backupReports.ts';
+import { findUntrustedBackups } from '../../engines/common/relatedClusters.ts';
 import { findSources } from '../../engines/native/backup/listBackups.ts';
 import { type ReadResults, verifyBackups } from '../../engines/native/backup/verifyBackups.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
@@ -71,8 +72,11 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
     await reportDamage(connection.cluster, { repository, clusterId }, read);
     sources.push({ ...report, logs: source.logs, ...(await checkArchive(clusterId, read)) });
   }
+  const ofOtherKeys = await findUntrustedBackups(repository, connection.cluster.clusterId);
+  const untrusted = ofOtherKeys.map(({ key, problem }) => `${key}: ${problem}`);
   const ok =
     own.ok &&
+    untrusted.length === 0 &&
     [own, ...sources].every((one) => [...one.logs, one.archive].every((part) => !part?.problems.length));
   const describe = (result: Pick<BackupsVerifyResult, 'logs' | 'archive'>): string =>
     [
@@ -83,11 +87,14 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
     ].join('\n');
   const depth =
     archive === undefined && own.archive && 'The entries were listed, not read. --data reads them.';
-  app.out.result({ ...own, ok, ...(sources.length > 0 && { sources }) }, () =>
-    listOf(
-      sourcesText({ clusterId: connection.cluster.clusterId, text: describe(own) }, sources, describe),
-      depth,
-    ).join('\n'),
+  app.out.result(
+    { ...own, ok, ...(sources.length > 0 && { sources }), ...(untrusted.length > 0 && { untrusted }) },
+    () =>
+      listOf(
+        sourcesText({ clusterId: connection.cluster.clusterId, text: describe(own) }, sources, describe),
+        ...untrusted,
+        depth,
+      ).join('\n'),
   );
   return ok ? EXIT.done : EXIT.attention;
 };

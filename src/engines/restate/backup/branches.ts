@@ -1,7 +1,8 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import { listVersions } from '../../../core/registerSet.ts';
 import { findUnreadable } from '../../../repository/checks/content.ts';
-import { KnownDamage, reportDamage } from '../../../repository/checks/knownDamage.ts';
+import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import { reportDamage } from '../../../repository/checks/reportDamage.ts';
 import { findOnlyTip, listFamily } from '../../../repository/restate/bases/branches.ts';
 import type { ArchiveProblem } from '../../../repository/restate/records/format.ts';
 import { parseChunkKey } from '../../../repository/restate/records/keys.ts';

@@ -108,6 +108,19 @@ describe('with a key from before a rotation', () => {
     expect(await site.restore()).toBe('ab');
   });
 
+  test('does not restore the original in place of a lost copy that only the new key has signed', async () => {
+    const { site, useKeys } = await startSigned();
+    useKeys([NEW, OLD]);
+    const copy = await site.beside({ name: 'second site', id: '00000000-0000-4000-8000-0000000000d2' });
+    await copy.restore();
+    await copy.archive('b');
+    copy.lose();
+    useKeys([OLD]);
+    await expect(copy.plan()).rejects.toThrow('no trusted key has signed');
+    useKeys([OLD, NEW]);
+    expect(await copy.restore()).toBe('ab');
+  });
+
   test('needs no consent if the new key has signed only idle moments', async () => {
     const { site, useKeys } = await startSigned();
     useKeys([NEW, OLD]);
