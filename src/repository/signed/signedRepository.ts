@@ -205,8 +205,8 @@ export class SignedRepository implements Repository {
 
   async #getUntrusted(key: string): Promise<Uint8Array | undefined> {
     const inner = this.#inner instanceof EncryptedRepository ? this.#inner.forStrangers() : this.#inner;
-    for await (const name of inner.list(`${key}.`)) {
-      const bytes = await inner.get(name);
+    for await (const name of inner.list(key)) {
+      const bytes = keyOf(name) === key ? await inner.get(name) : undefined;
       if (bytes !== undefined) return opened(key, { name }, bytes);
     }
     return undefined;

@@ -10,6 +10,7 @@ import { verifyPoint } from '../../../src/engines/native/observe/verifyPoint.ts'
 import { KnownDamage } from '../../../src/repository/checks/knownDamage.ts';
 import { reportDamage, watchDamage } from '../../../src/repository/checks/reportDamage.ts';
 import { mergeObjects } from '../../../src/repository/native/data/merge.ts';
+import { reportArchive } from '../../../src/repository/native/moments/check.ts';
 import { applyPeriodPrune } from '../../../src/repository/native/moments/prune.ts';
 import { planAllMomentsPrune } from '../../../src/repository/native/moments/retention.ts';
 import { RestorePoints } from '../../../src/repository/restorePoints.ts';
@@ -250,4 +251,17 @@ test("damage that is seen in a source's point is recorded for the cluster that h
   expect(await site.codes()).toContain('ARCHIVE_DAMAGED');
   await backUp(site);
   expect(await site.codes()).toEqual([]);
+});
+
+test("a report does not take an heir's name for a damaged object for another copy of it", async () => {
+  const site = await RestoredSite.withHistory();
+  await site.compact();
+  await deleteKeys(site, /\.(open|batch)$/);
+  const [oldest] = await site.listObjects();
+  const source = { repository: site.open().archive.repository, clusterId: CLUSTER_ID };
+  const alone = await reportArchive(source, [oldest]);
+  expect(alone.archive.problems).toHaveLength(1);
+  site.lose();
+  await site.restore();
+  expect(await reportArchive(source, [oldest])).toEqual(alone);
 });

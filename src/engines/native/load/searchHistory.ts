@@ -57,6 +57,12 @@ export async function searchHistory(
       follow(id, [...later, clusterId]),
     );
     const line = (await chooseLine(histories, lines, selector)) ?? own;
+    // The restore has passed over the other clusters that it replaced, but one may have been the only one in use.
+    for (const rival of selector.kind === 'point' ? [] : restore.replaces.slice(1)) {
+      const other = await follow(rival.clusterId, [...later, clusterId]);
+      if (await hasEndedBefore(histories, line, other))
+        throw await ambiguous(histories, selector.text, [line.inUse, other.inUse]);
+    }
     return { ...line, newer: own.newer ?? line.newer };
   };
 
@@ -80,25 +86,41 @@ async function chooseLine(
   lines: readonly Line[],
   selector: Selector,
 ): Promise<Line | undefined> {
-  const { points, lineage } = histories.reader;
-  const found = lines.flatMap((line) => {
-    const cut = line.cut ?? line.newer;
-    const restoredAt = lineage.findRestore(line.inUse)?.restoredAt ?? 0;
-    return cut ? { line, cut, activeAt: Math.max(restoredAt, cut.at, line.newer?.at ?? 0) } : [];
+  const [a, b] = lines
+    .filter(findCut)
+    .sort((one, other) => findActiveAt(histories, one) - findActiveAt(histories, other));
+  if (a === undefined || b === undefined || findCut(a)?.id === findCut(b)?.id) return a;
+  const isSettled =
+    selector.kind !== 'point' && (hasSameEntries(histories, a, b) || (await hasEndedBefore(histories, a, b)));
+  if (isSettled) return b;
+  throw await ambiguous(
+    histories,
+    selector.text,
+    lines.map(({ inUse }) => inUse),
+  );
+}
+
+const findCut = ({ cut, newer }: Line): StoredCut | undefined => cut ?? newer;
+
+/** The last time, up to the requested one, at which a line is known to have been in use. */
+function findActiveAt({ reader }: Histories, { inUse, cut, newer }: Line): number {
+  return Math.max(reader.lineage.findRestore(inUse)?.restoredAt ?? 0, cut?.at ?? 0, newer?.at ?? 0);
+}
+
+/** Whether `a` had recorded its last cut before `b` was in use with other entries. */
+async function hasEndedBefore(histories: Histories, a: Line, b: Line): Promise<boolean> {
+  if (findCut(a) === undefined || findCut(b) === undefined || hasSameEntries(histories, a, b)) return false;
+  const lastAt = await findLastCutTime({
+    repository: histories.reader.points.repository,
+    clusterId: a.inUse,
   });
-  const [a, b] = found.sort((one, other) => one.activeAt - other.activeAt);
-  if (a === undefined || b === undefined || a.cut.id === b.cut.id) return a?.line;
-  if (selector.kind !== 'point') {
-    const lastAt = await findLastCutTime({ repository: points.repository, clusterId: a.line.inUse });
-    const hasEnded = Math.max(lastAt, a.activeAt) < b.activeAt;
-    if (hasEnded || hasSameEntries(histories, a.cut, b.cut)) return b.line;
-  }
-  const clusters = lines.map(({ inUse }) => inUse);
-  throw await ambiguous(histories, selector.text, clusters);
+  return Math.max(lastAt, findActiveAt(histories, a)) < findActiveAt(histories, b);
 }
 
 /** Equal ends show equal entries only if the same cluster has appended the last of them. */
-function hasSameEntries({ reader: { lineage } }: Histories, a: StoredCut, b: StoredCut): boolean {
+function hasSameEntries({ reader: { lineage } }: Histories, ...lines: [Line, Line]): boolean {
+  const [a, b] = lines.map(findCut);
+  if (a === undefined || b === undefined) return false;
   const findWriter = ({ cluster, logs }: StoredCut): ClusterId | undefined => {
     const clusters = new Set([cluster.id]);
     for (const id of clusters) {

@@ -6,6 +6,7 @@ import { attempt, ignorePortError, isPortError, type PortError } from '../../../
 import type { LogletId } from '../../../core/ids.ts';
 import type { LogletLocation } from '../../../core/inheritance.ts';
 import { Semaphore, TaskPool } from '../../../system/concurrency.ts';
+import { KnownDamage } from '../../checks/knownDamage.ts';
 import type { ObjectProblem } from '../../checks/problem.ts';
 import { toMissing, toSentence } from '../../checks/problem.ts';
 import type { ManifestRef } from '../data/format.ts';
@@ -243,12 +244,19 @@ export class Resolver {
   }
 
   async #list({ clusterId, logId }: LogletLocation): Promise<DataIndex> {
-    const outline =
-      this.#hasOutline && clusterId === this.archive.clusterId ? await this.outline() : undefined;
+    const isOwn = clusterId === this.archive.clusterId;
+    const outline = isOwn && this.#hasOutline ? await this.outline() : undefined;
     if (outline?.unlisted.length === 0) return outline;
-    return await this.#logs.get(`${clusterId} ${logId}`, () =>
-      DataIndex.listLog(this.archive.withCluster(clusterId), logId),
-    );
+    return await this.#logs.get(`${clusterId} ${logId}`, async () => {
+      if (isOwn) return await DataIndex.listLog(this.archive, logId);
+      // The objects that another cluster has inherited are no further copies.
+      const { repository } = this.archive;
+      const damage = await KnownDamage.read(repository, clusterId);
+      return await DataIndex.listLog(
+        { repository: damage.hideIn(repository.inheritances?.stored ?? repository), clusterId },
+        logId,
+      );
+    });
   }
 
   async #listUsable(holder: LogletLocation): Promise<DataObject[]> {

@@ -412,3 +412,19 @@ describe('origins that 0.6.0 recorded', () => {
     await expect(site.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
   });
 });
+
+test('a time at which only a passed-over cluster was in use needs a choice', async () => {
+  const site = await RestoredSite.start();
+  const early = await site.archive('a');
+  site.lose();
+  await site.restore();
+  const between = site.configured;
+  const time = await site.archive('b');
+  site.lose();
+  await site.restore('latest', { from: CLUSTER_ID });
+  await site.archive('c');
+  site.lose();
+  await expect(site.plan(time)).rejects.toThrow(`--from ${between}`);
+  expect((await site.plan(early)).decision).toBe('apply');
+  expect(await site.restore(time, { from: between })).toBe('ab');
+});
