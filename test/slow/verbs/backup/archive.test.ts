@@ -44,7 +44,8 @@ test('the commands for backups cover the signed and encrypted archive of a kille
   expect(await sandbox.here(0, ['assess'])).toContain('would cost 1 entry: a restore returns to');
 
   const dir = fileURLToPath(repository);
-  const batch = (await readdir(dir, { recursive: true })).sort().findLast((name) => name.includes('.batch'));
+  // The loss of a later batch would cost no entry.
+  const batch = (await readdir(dir, { recursive: true })).sort().find((name) => name.includes('-6.batch'));
   await writeFile(join(dir, batch), 'damaged');
   expect(await sandbox.here(3, ['backups', 'verify'])).toMatch(/DAMAGED\s+\S+\.batch/);
   await sandbox.here(4, ['backups', 'test-restore', '--point', 'latest']);
