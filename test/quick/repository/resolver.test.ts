@@ -79,6 +79,7 @@ test('a prune keeps the objects that production has inherited through a copy', a
 test.each([
   ['has a moment', true],
   ['has not copied its history', true],
+  ['has a moment, and its origin is damaged', true],
   ['has copied its history, and has no moment', false],
 ])("production's prune, if a copy %s, keeps the inherited objects: %s", async (state, isKept) => {
   const source = await RestoredSite.withHistory();
@@ -87,7 +88,9 @@ test.each([
   if (state === 'has not copied its history')
     await copy.killRestore('latest', 'repair', { ...FIRST, asCopy: true });
   else await copy.restore('latest', { ...FIRST, asCopy: true });
-  if (state === 'has a moment') await copy.archive('X');
+  if (state.startsWith('has a moment')) await copy.archive('X');
+  for await (const key of source.world.repository.list('restore-points/'))
+    if (state.endsWith('damaged')) await source.rot(key);
 
   const { neededBy } = await trimAndPrune(source, 7n);
   expect((await source.listObjects()).includes(oldest)).toBe(isKept);

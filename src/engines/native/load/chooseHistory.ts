@@ -44,7 +44,7 @@ export async function observeHistories(
   const ids = new Set([...stored, ...own]);
   for (const id of ids) {
     const observe = async (): Promise<void> => {
-      // A name costs a read, and only serves to tell clusters apart.
+      // A name costs a read, and only serves to distinguish clusters.
       const name = ids.size > 1 ? await ignoreDrError(() => reader.findName(id)) : destination.name;
       clusters.set(id, { ...(await observeCuts(points, id, own.includes(id))), name });
     };

@@ -81,8 +81,8 @@ export async function searchCuts(
   return { cut: isMomentLater ? archived : point, damaged: [...listDamaged(clusterId, found), ...damaged] };
 }
 
-function listDamaged(clusterId: ClusterId, { damagedPeriods }: FoundMoment): UnusableCuts[] {
-  return damagedPeriods.flatMap(({ key, sources }) =>
+function listDamaged(clusterId: ClusterId, { damage }: FoundMoment): UnusableCuts[] {
+  return damage.flatMap(({ key, sources }) =>
     fromMoments({ cause: 'damaged', clusterId }, sources).map((one) => ({ ...one, key })),
   );
 }

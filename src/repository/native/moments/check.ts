@@ -118,7 +118,7 @@ export async function checkNewestIncomplete(
   after: number,
 ): Promise<CheckedIncomplete> {
   const { moment, damage } = await findIncompleteMoment(location, after);
-  const problems = damage.map((one): ObjectProblem => ({ ...one, state: 'damaged' }));
+  const problems = damage.map(({ key, problem }): ObjectProblem => ({ key, state: 'damaged', problem }));
   if (moment?.incomplete === undefined) return { problems };
   const { at, incomplete, logs } = moment;
   const whole = [...logs.values()].filter(({ layout }) => !incomplete.includes(layout.logId));

@@ -53,15 +53,10 @@ export async function findIncompleteMoment(
   const view = viewIncomplete(location);
   const periods = await listPeriods(view);
   if (!periods.some(({ firstAt, lastAt }) => lastAt > after && firstAt <= at))
-    return { moment: undefined, damage: [], damagedPeriods: [] };
-  const { moment, damage, damagedPeriods } = await findArchivedMoment(view, { at });
-  const toStored = <T extends { readonly key: string }>(one: T): T => ({
-    ...one,
-    key: toIncompleteKey(location.clusterId, one.key),
-  });
+    return { moment: undefined, damage: [] };
+  const { moment, damage } = await findArchivedMoment(view, { at });
   return {
     moment: moment !== undefined && moment.at > after ? moment : undefined,
-    damage: damage.map(toStored),
-    damagedPeriods: damagedPeriods.map(toStored),
+    damage: damage.map((one) => ({ ...one, key: toIncompleteKey(location.clusterId, one.key) })),
   };
 }

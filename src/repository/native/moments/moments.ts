@@ -39,10 +39,8 @@ export async function* listMoments(location: ArchiveLocation): AsyncIterable<Arc
 
 export interface FoundMoment {
   readonly moment: ArchivedMoment | undefined;
-  /** The unreadable objects that may hold a better match. */
-  readonly damage: PeriodContent['damage'];
-  /** The first of those objects in each period, and the period's batches or its index. */
-  readonly damagedPeriods: readonly { readonly key: string; readonly sources: readonly string[] }[];
+  /** In each period that may hold a better match: the first unreadable object, and the period's batches or its index. */
+  readonly damage: readonly (PeriodContent['damage'][number] & Pick<Period, 'sources'>)[];
 }
 
 /** Finds the newest moment, the newest one that is not after `at`, or the one with this time and `id`. */
@@ -51,8 +49,7 @@ export async function findArchivedMoment(
   { at = Number.POSITIVE_INFINITY, id }: { readonly at?: number; readonly id?: string } = {},
 ): Promise<FoundMoment> {
   let best: ArchivedMoment | undefined;
-  const damage: PeriodContent['damage'][number][] = [];
-  const damagedPeriods: FoundMoment['damagedPeriods'][number][] = [];
+  const damage: FoundMoment['damage'][number][] = [];
   const list = at === Number.POSITIVE_INFINITY ? listRecentPeriods : listPeriods;
   for (const period of newestFirst(await list(location))) {
     if (period.firstAt > at || (id !== undefined && period.lastAt < at)) continue;
@@ -60,15 +57,13 @@ export async function findArchivedMoment(
     const content = await readPeriod(location, period);
     const index = content.changes.findLastIndex((one) => (id === undefined ? one.at <= at : one.id === id));
     const [first] = content.damage;
-    if (first !== undefined && index === content.changes.length - 1) {
-      damage.push(...content.damage);
-      damagedPeriods.push({ key: first.key, sources: period.sources });
-    }
+    if (first !== undefined && index === content.changes.length - 1)
+      damage.push({ ...first, sources: period.sources });
     const moment = momentAt(content, index);
     if (moment && (!best || (compareRanks(rankMoment(moment), rankMoment(best)) || moment.at - best.at) > 0))
       best = moment;
   }
-  return { moment: best, damage, damagedPeriods };
+  return { moment: best, damage };
 }
 
 function momentAt({ batches: [batch], changes }: PeriodContent, index: number): ArchivedMoment | undefined {

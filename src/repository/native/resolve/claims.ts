@@ -6,6 +6,7 @@ import type { Inheritance, LogletLocation } from '../../../core/inheritance.ts';
 import { mayBeRestored } from '../../../core/restorePoint.ts';
 import { withoutKnownDamage } from '../../checks/knownDamage.ts';
 import type { Repository } from '../../repository.ts';
+import { withoutCatalogue } from '../catalogue/store.ts';
 import { objectOfKey } from '../data/format.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import { Recent } from '../data/recent.ts';
@@ -90,8 +91,11 @@ class Claims {
     const origin = await readOrigin(this.#repository, heir);
     if (origin === undefined || this.#expiring.has(origin.source)) return;
     const { source: by, point } = origin;
+    // The catalogue could hide the loss of an object.
     const intact = await withoutKnownDamage(this.#repository, by);
-    const resolver = new Resolver(new LogArchive({ repository: intact, clusterId: by }), { cutId: point.id });
+    const resolver = new Resolver(new LogArchive(withoutCatalogue({ repository: intact, clusterId: by })), {
+      cutId: point.id,
+    });
     for (const need of [...logIds].flatMap((logId) => listSourceSpans(origin, logId)))
       for (const piece of (await resolver.check(need)).pieces) {
         if (piece.holder.clusterId === by) continue;

@@ -1,7 +1,7 @@
 import type { Span } from '../../../core/archive.ts';
 import { findSegment } from '../../../core/chain.ts';
 import { ignorePortError, PortError } from '../../../core/errors.ts';
-import type { LogId } from '../../../core/ids.ts';
+import type { ClusterId, LogId } from '../../../core/ids.ts';
 import type { Inheritance, LogletLocation } from '../../../core/inheritance.ts';
 import { LOGLET_TRAITS } from '../../../core/logletKinds.ts';
 import { isRestoredFrom, mayBeRestored, restoredPrefix } from '../../../core/restorePoint.ts';
@@ -27,13 +27,17 @@ export interface RestoredSpan extends Span {
 /** Lists the restores that the repository has a record of. They include copies and unfinished restores. */
 export async function listRecordedRestores(repository: Repository): Promise<Origin[]> {
   // An account may be limited to the prefixes of some clusters.
-  const refs = await ignorePortError(() => unlessSigned(listRecords(repository)), 'denied');
+  const ids = await ignorePortError(() => listRestoredIds(repository), 'denied');
   const origins: Origin[] = [];
-  for (const clusterId of new Set(refs?.map((ref) => ref.clusterId))) {
+  for (const clusterId of ids ?? []) {
     const origin = await ignorePortError(() => readOrigin(repository, clusterId), 'denied');
     if (origin !== undefined) origins.push(origin);
   }
   return origins;
+}
+
+async function listRestoredIds(repository: Repository): Promise<Set<ClusterId>> {
+  return new Set((await unlessSigned(listRecords(repository))).map(({ clusterId }) => clusterId));
 }
 
 /** Lists the spans of the source's loglets that a restore has put into the first loglet of one log. */
@@ -111,11 +115,17 @@ export async function listInheritances(
 ): Promise<Inheritance[]> {
   const stored = repository.inheritances?.stored ?? repository;
   const found: (Inheritance | undefined)[][] = [];
-  for (const { clusterId, point, logs } of await listRecordedRestores(repository)) {
-    const prefixes = logs
-      .filter(({ logId }) => logIds.has(logId))
-      .map(({ logId }) => `${dataPrefix(clusterId, logId)}objects/${restoredPrefix(point.id, logId)}`);
-    found.push(await TaskPool.each(prefixes, LOGS_AT_A_TIME, (prefix) => findInheritance(stored, prefix)));
+  for (const clusterId of await listRestoredIds(repository)) {
+    const origin = await readOrigin(repository, clusterId);
+    const prefixes = await TaskPool.each([...logIds], LOGS_AT_A_TIME, async (logId) => {
+      const objects = `${dataPrefix(clusterId, logId)}objects/`;
+      if (origin !== undefined) return [objects + restoredPrefix(origin.point.id, logId)];
+      // If the origin is damaged, only a complete listing shows which loglet was restored.
+      return await listed(stored, objects, (key) => (isRecordKey(key) ? key : undefined));
+    });
+    found.push(
+      await TaskPool.each(prefixes.flat(), LOGS_AT_A_TIME, (prefix) => findInheritance(stored, prefix)),
+    );
   }
   return found.flat().filter((inheritance) => inheritance !== undefined);
 }

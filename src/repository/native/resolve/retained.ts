@@ -64,7 +64,7 @@ export async function neededByPoints({
   return needed;
 }
 
-/** What the restore points and moments of a cluster need. */
+/** The needs of a cluster's restore points and moments. */
 export interface Retained {
   readonly hasCuts: boolean;
   /** Absent if a point is damaged. */
