@@ -108,9 +108,9 @@ export class Archiver {
     if (this.#session?.archive.fingerprint !== view.nodes.fingerprint) return await this.#attach(view);
     const session = this.#session;
     // A rollback may have lost records that only another archiver has stored. This one must then not store
-    // other records under the same LSNs, so it continues from the furthest end, and compares that with the
-    // cluster.
-    if (session.revision !== view.revision && (await session.writer.isOvertaken()))
+    // other records under the same LSNs, or claim that its history is complete without the lost ones. So it
+    // continues from the end of the whole archive, and compares that with the cluster.
+    if (session.revision !== view.revision && (await session.archive.reachesBeyond(session.writer)))
       return await this.#attach(view);
     session.revision = view.revision;
     await session.compactor.makeRoom();

@@ -93,6 +93,12 @@ export class RecordArchive {
     return history && new HistoryWriter(this.repository, keys, { ...loaded, history, id: writerId });
   }
 
+  /** Whether another writer has got further than this one, in the same history or by beginning a later one. */
+  async reachesBeyond(writer: HistoryWriter): Promise<boolean> {
+    const newest = (await this.listNumbers()).at(-1) ?? 0;
+    return newest > writer.history.number || (await writer.isOvertaken());
+  }
+
   /**
    * Starts a history whose logs are still empty. Returns `undefined` if another writer has taken the number.
    */

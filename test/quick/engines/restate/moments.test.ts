@@ -174,6 +174,32 @@ test('a follower does not continue a history whose last records only another wri
   expect(await countRestored(world, Infinity)).toBe(countRecords(world));
 });
 
+test('a follower does not continue its history after a rollback if another writer has begun a later one', async () => {
+  const world = createWorld();
+  const { truth, cluster } = world;
+  await follow(world);
+  const image = copyLine(truth.line);
+  truth.append(0, { kind: 'end', invocation: 'trimmed' });
+  truth.append(1, { kind: 'end', invocation: 'lost' });
+  const lostAt = world.time.now;
+  truth.trim(0, (await cluster.snapshot(0)) + 1);
+  // The first follower has no round before the rollback, so only the second one sees the gap and the records.
+  const other = startFollower(world, world.spawn(0));
+  await world.pass(0);
+  other.callsLeft = -1;
+  expect(world.counts.get('history: gap')).toBe(1);
+  world.time.now += 20_000;
+  truth.begin(image);
+  // Restate replaces the snapshot of the lost line only when the log has passed it.
+  for (const invocation of ['a', 'b']) truth.append(0, { kind: 'end', invocation });
+  await work(world);
+  const report = await describeArchive(new RecordArchive(world.repository, truth.line.fingerprint));
+  expect(report?.histories[0]?.completeUntil).toBeLessThan(lostAt);
+  expect(await countRestored(world, lostAt + 1)).toBeInstanceOf(DrError);
+  await pass(world, 6_000, 800, 800);
+  expect(await countRestored(world, Infinity)).toBe(countRecords(world));
+});
+
 test('a rollback while a base waits for the archive is noticed, and a new segment is not taken for one', async () => {
   const world = createWorld();
   const { truth } = world;
