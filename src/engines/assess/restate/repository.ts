@@ -127,12 +127,17 @@ async function findLatestBase(
 ): Promise<Base | undefined> {
   const intact = hasDamage ? await withoutKnownDamage(repository, fingerprint) : repository;
   const bases = new Bases(intact, fingerprint);
+  // The records of a base of the first format may have moved the start of the range beyond its `moment`.
+  let beforeRange: Base | undefined;
   for (const ref of (await bases.list()).toReversed()) {
     const item = await bases.read(ref);
     if ('problem' in item) continue;
-    const { moment, history = range.history } = readBaseTimes(item.base);
-    if (history !== range.history || moment < range.from || moment > range.until) continue;
-    if (!hasDamage || (await bases.findMissingChunks(item.base)).length === 0) return item.base;
+    const { moment, begunAt, history = range.history } = readBaseTimes(item.base);
+    if (history !== range.history || moment > range.until) continue;
+    if (moment < range.from && (begunAt !== undefined || beforeRange !== undefined)) continue;
+    if (hasDamage && (await bases.findMissingChunks(item.base)).length > 0) continue;
+    if (moment >= range.from) return item.base;
+    beforeRange = item.base;
   }
-  return undefined;
+  return beforeRange;
 }

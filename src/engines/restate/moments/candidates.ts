@@ -3,6 +3,11 @@ import { SCHEMA } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
 import { type Base, type BaseLog, listRegisters } from '../../../repository/restate/bases/format.ts';
+import {
+  type FirstMoment,
+  findFirstMoment,
+  NODE_SKEW_MS,
+} from '../../../repository/restate/records/firstMoment.ts';
 import { HistoryTail } from '../../../repository/restate/records/historyTail.ts';
 import {
   type BaseTimes,
@@ -78,21 +83,12 @@ async function readCandidate(bases: Bases, histories: readonly History[], ref: B
   return { from: times.moment, until: history?.completeUntil ?? times.moment, history, base, times };
 }
 
-/** A record that a base contains may be this much later than the base, because the nodes' clocks differ. */
-const NODE_SKEW_MS = 100;
 /** Nodes do not come back from a rollback sooner than this. */
 const ROLLBACK_MS = 5_000;
 
-/**
- * Returns the first moment that a base of the first format can restore, according to its last records. Its
- * own time may be from a wrong clock. Returns `undefined` if there is no such record to read.
- */
-export async function findMomentByRecords(source: Source, stated: number): Promise<number | undefined> {
-  const records = await TaskPool.each(source.base.logs, PARALLEL_READS, (log) => readLast(source, log));
-  const times = records.flatMap((record) => (record === undefined ? [] : [toMilliseconds(record)]));
-  const newest = Math.max(...times);
-  if (times.length === 0) return undefined;
-  return newest > stated + NODE_SKEW_MS ? newest : Math.min(stated, newest);
+/** Finds the first moment that a source can restore. `moment` is the one that its base suggests. */
+export function findSourceStart(source: Source, moment: number): Promise<FirstMoment> {
+  return findFirstMoment({ ...source.base, moment }, async (log) => (await readLast(source, log))?.createdAt);
 }
 
 /** Whether the base has a deployment that Restate itself dated after this moment. */

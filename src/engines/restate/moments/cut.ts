@@ -5,7 +5,7 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import {
   type Candidate,
-  findMomentByRecords,
+  findSourceStart,
   hasLaterDeployment,
   isContinued,
   listCandidates,
@@ -140,12 +140,9 @@ async function tryCandidate(
   // A follower's base is not a restorable moment until the archive has caught up with it.
   if (history === undefined && !isPoint({ bases, base })) return undefined;
   let source: Source = { bases, base, archive: history && (await archive.open(history.number)) };
-  let earliest = times.moment;
-  if (base.begunAt === undefined) {
-    const byRecords = (await findMomentByRecords(source, earliest)) ?? earliest;
-    if (byRecords > wanted) return undefined;
-    earliest = Math.min(wanted, Math.max(earliest, byRecords));
-  }
+  const { from, notBefore } = await findSourceStart(source, times.moment);
+  if (notBefore > wanted) return undefined;
+  const earliest = Math.min(wanted, from);
   if (isPoint(source) && !(await isContinued(source, earliest))) source = { bases, base };
   await checkBase(source, searching);
   // The summary assumes that every listed batch is intact, so the history may end earlier now that all were

@@ -7,13 +7,21 @@ import { KnownDamage } from '../../checks/knownDamage.ts';
 import { toMissing } from '../../checks/problem.ts';
 import type { KeyRange } from '../../keyRange.ts';
 import { type BaseRef, Bases } from '../bases/bases.ts';
+import { type DatedBase, FirstMoments } from './firstMoment.ts';
 import type { ArchiveProblem } from './format.ts';
 import { findHoles, type LogListing, listCompactedExtents } from './holes.ts';
 import { type LoadedHistory, loadHistory } from './load.ts';
 import { findHistoryEnd, hasWriterTimes, mayBeTakenDuring } from './moments.ts';
 import { type Outline, OutlineCache } from './outlines.ts';
 import { RecordArchive } from './recordArchive.ts';
-import { addRange, continuesBase, findHolesAhead, type Hole, type RestorableRange } from './restorable.ts';
+import {
+  addRange,
+  continuesBase,
+  findHolesAhead,
+  type Hole,
+  isCovered,
+  type RestorableRange,
+} from './restorable.ts';
 
 /** The state of a Restate cluster's bases and records, according to their listings. */
 export interface CheckedArchive {
@@ -49,7 +57,8 @@ const PARALLEL_REQUESTS = 8;
 
 /**
  * Finds the restorable moments from listings and small documents. It downloads no snapshot file and no chunk
- * of records, so it knows of damaged content only through `KnownDamage`.
+ * of records, except to date a base of the first format, so it knows of damaged content only through
+ * `KnownDamage`.
  */
 export class ArchiveCheck {
   readonly #archive: RecordArchive;
@@ -58,6 +67,7 @@ export class ArchiveCheck {
   readonly #checksEveryBase: boolean;
   readonly #assumesUntil: CheckOptions['assumesUntil'];
   readonly #outlines: OutlineCache;
+  readonly #firstMoments = new WeakMap<DatedBase, number>();
   #chunks: ReadonlySet<string> = new Set();
   /** The last run that listed each key. A new set for each run would keep a new copy of every key. */
   readonly #keys = new Map<string, number>();
@@ -146,14 +156,16 @@ export class ArchiveCheck {
     const problems: ArchiveProblem[] = [];
     const needed = new Set<Hole>();
     let newestBase: CheckedArchive['newestBase'];
+    const firstMoments = new FirstMoments(() => this.#archive.open(history.number), this.#firstMoments);
     for (const ref of refs) {
-      const isCovered = ranges.at(-1)?.until === end;
-      if (isCovered && ref !== refs.at(-1) && !this.#checksEveryBase) continue;
+      const addsNothing = isCovered(ranges, this.#outlines.get(ref)?.moment ?? ref.at, end);
+      if (addsNothing && ref !== refs.at(-1) && !this.#checksEveryBase) continue;
       const base = await this.#read(ref);
       if (!('problem' in base) && !continuesBase(history, base)) continue;
       const own = await this.checkBase(ref);
       const ahead = 'problem' in base ? [] : findHolesAhead(base, holes);
-      if (own.length === 0 && !('problem' in base)) addRange(ranges, { ...history, end }, base, ahead);
+      if (own.length === 0 && !('problem' in base))
+        await addRange(ranges, { ...history, end, firstMoments }, base, ahead);
       for (const hole of ahead) needed.add(hole);
       newestBase = { ref, problems: [...own, ...ahead.map(({ problem }) => problem)] };
       problems.push(...newestBase.problems);

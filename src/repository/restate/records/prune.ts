@@ -6,13 +6,15 @@ import { filterUnlocked, listed } from '../../repository.ts';
 import { RestorePoints } from '../../restorePoints.ts';
 import { type BaseRef, Bases, type ChunksByBase } from '../bases/bases.ts';
 import { findExpiredSets, type SetRetention } from './expiredSets.ts';
+import { FirstMoments } from './firstMoment.ts';
 import { encodeFloor, type Floor } from './format.ts';
 import { listCompacted } from './historyWriter.ts';
 import { parseChunkKey, parseNumberedKey } from './keys.ts';
 import { ObjectLocks } from './objectLocks.ts';
-import { OutlineCache, type OutlineItem } from './outlines.ts';
+import { type Outline, OutlineCache, type OutlineItem } from './outlines.ts';
 import type { RecordArchive } from './recordArchive.ts';
-import { decideRetention } from './retention.ts';
+import { continuesBase } from './restorable.ts';
+import { decideRetention, type RetentionInput } from './retention.ts';
 
 export interface PrunePolicy {
   /** Every restorable moment from this time on stays restorable. */
@@ -75,7 +77,8 @@ export async function planArchivePrune(archive: RecordArchive, policy: PrunePoli
   const points = new Set((await new RestorePoints(repository).list(String(fingerprint))).map(({ id }) => id));
   const keepFrom = Math.min(policy.keepFrom, locks.lockedFrom);
   const broken = await findBrokenBases(archive, bases);
-  const retention = decideRetention({ histories, bases, broken, points, keepFrom, now, isSuperseded });
+  const dated = await dateOldBases(archive, { histories, bases, broken, keepFrom });
+  const retention = decideRetention({ histories, bases: dated, broken, points, keepFrom, now, isSuperseded });
   const plans: HistoryPrune[] = [];
   for (const history of histories)
     plans.push(
@@ -121,6 +124,32 @@ async function readOutlines(
     const isLater = base !== undefined && Math.min(base.moment, base.at) > keepFrom;
     return isLater ? { ref, base } : await outlines.read(store, ref);
   });
+}
+
+/**
+ * A base replaces the older ones only if it can really restore `keepFrom`. This corrects the moments of each
+ * history's bases, from that time backwards, until it finds such a base.
+ */
+async function dateOldBases(
+  archive: RecordArchive,
+  { histories, bases, broken, keepFrom }: Pick<RetentionInput, 'histories' | 'bases' | 'broken' | 'keepFrom'>,
+): Promise<OutlineItem[]> {
+  const old = bases.flatMap((item) => ('base' in item && item.base.moment <= keepFrom ? [item.base] : []));
+  old.sort((a, b) => a.moment - b.moment).reverse();
+  const moments = new Map<Outline, number>();
+  for (const history of histories) {
+    const firstMoments = new FirstMoments(() => archive.open(history.number));
+    for (const base of old.filter((one) => continuesBase(history, one))) {
+      const moment = await firstMoments.find(base);
+      moments.set(base, moment);
+      if (moment <= keepFrom && !broken?.has(base.id)) break;
+    }
+  }
+  return bases.map((item) =>
+    'base' in item
+      ? { ...item, base: { ...item.base, moment: moments.get(item.base) ?? item.base.moment } }
+      : item,
+  );
 }
 
 async function findBrokenBases(

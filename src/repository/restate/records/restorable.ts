@@ -1,7 +1,8 @@
 import { findExtent, type History, type LogGap } from '../../../core/restate/restore/history.ts';
 import type { Base, BaseLog } from '../bases/format.ts';
+import type { DatedBase, FirstMoments } from './firstMoment.ts';
 import type { ArchiveProblem } from './format.ts';
-import { type BaseTimes, isTakenDuring } from './moments.ts';
+import { isTakenDuring } from './moments.ts';
 
 /**
  * The moments to which one history can restore the cluster, in milliseconds since 1970. Both ends are
@@ -41,18 +42,28 @@ export function findHolesAhead(base: BaseOutline, holes: readonly Hole[]): Hole[
 }
 
 /**
- * Adds the moments that an intact base serves: from its own time up to the first hole ahead of it. The bases
- * of a history must be added oldest first.
+ * Adds the moments that an intact base serves: from its first moment up to the first hole ahead of it. The
+ * ranges stay in ascending order. If the oldest base is added first, few bases need their records read.
  */
-export function addRange(
+export async function addRange(
   ranges: RestorableRange[],
-  history: Pick<History, 'number'> & { readonly end: number },
-  { moment: at }: Pick<BaseTimes, 'moment'>,
+  history: Pick<History, 'number'> & { readonly end: number; readonly firstMoments: FirstMoments },
+  base: DatedBase,
   ahead: readonly Hole[],
-): void {
+): Promise<void> {
   const until = Math.min(history.end, ...ahead.map(({ intactUntil }) => intactUntil));
-  if (until < at) return;
-  const last = ranges.at(-1);
-  if (last === undefined || last.until < at) ranges.push({ history: history.number, from: at, until });
-  else ranges[ranges.length - 1] = { ...last, until: Math.max(last.until, until) };
+  if (until < base.moment || isCovered(ranges, base.moment, until)) return;
+  const from = await history.firstMoments.find(base);
+  if (until < from) return;
+  const start = ranges.filter((range) => range.until < from).length;
+  const joined = ranges.slice(start).filter((range) => range.from <= until);
+  ranges.splice(start, joined.length, {
+    history: history.number,
+    from: Math.min(from, joined[0]?.from ?? from),
+    until: Math.max(until, joined.at(-1)?.until ?? until),
+  });
+}
+
+export function isCovered(ranges: readonly RestorableRange[], from: number, until: number): boolean {
+  return ranges.some((range) => range.from <= from && until <= range.until);
 }

@@ -4,6 +4,7 @@ import { toMissing } from '../../checks/problem.ts';
 import { RestorePoints } from '../../restorePoints.ts';
 import { type BaseItem, Bases, listChunks } from '../bases/bases.ts';
 import type { Base } from '../bases/format.ts';
+import { FirstMoments } from './firstMoment.ts';
 import { type ArchiveProblem, readCheckpoint, toProblem } from './format.ts';
 import { ArchiveDamage, type HistoryReader } from './historyReader.ts';
 import { findHistoryEnd, sortByMoment } from './moments.ts';
@@ -128,7 +129,9 @@ async function findIntactRanges(
   const ranges: RestorableRange[] = [];
   const continued = sortByMoment(bases.filter((one) => continuesBase(history, one)));
   const end = findHistoryEnd(history, continued);
-  for (const base of continued) addRange(ranges, { ...history, end }, base, findHolesAhead(base, holes));
+  const firstMoments = new FirstMoments(async () => reader);
+  for (const base of continued)
+    await addRange(ranges, { ...history, end, firstMoments }, base, findHolesAhead(base, holes));
   return ranges;
 }
 
