@@ -64,20 +64,26 @@ export async function checkRestore(world: World, request: Request): Promise<Rest
     ({ fingerprint }) => `${fingerprint}` === selection.source.fingerprint,
   );
   const takenIn = world.baseLines.get(source.bases.refOf(source.base).key) ?? last(own);
-  // A snapshot of an earlier line is excused only if the base's line had trimmed its last record, and the
-  // plan says so.
-  const excused = source.base.logs.map(({ snapshot }, logId) => {
-    const ids = restoredIds[logId]?.slice(0, Number(snapshot?.lsn ?? 0n)) ?? [];
+  // A snapshot of an earlier line is excused only if the plan says so, and if the base's writer could not
+  // compare it with the log: its last record was trimmed, or the base has the first format, whose writer
+  // compared no snapshot. Everything else is checked as if an excused snapshot had the right records.
+  const checkedIds = source.base.logs.map(({ snapshot, end }, logId) => {
+    const all = restoredIds[logId] ?? [];
+    const ids = all.slice(0, Number(snapshot?.lsn ?? 0n));
     const isStated =
       !matches(takenIn, logId, ids) &&
       own.slice(0, own.indexOf(takenIn)).some((earlier) => matches(earlier, logId, ids)) &&
-      ids.length < (takenIn.logs[logId]?.first ?? 0) &&
+      (source.base.begunAt === undefined || ids.length < (takenIn.logs[logId]?.first ?? 0)) &&
       assumesNoRollback(selection, logId);
-    if (isStated) world.count('excused: stale snapshot');
-    return isStated ? takenIn.logs[logId]?.records.slice(0, ids.length).map(({ id }) => id) : undefined;
+    if (!isStated) return all;
+    world.count('excused: stale snapshot');
+    const replayed = all.slice(ids.length);
+    // The snapshot may be ahead of its log, and then also covers LSNs that were not yet used at this moment.
+    const right = (takenIn.logs[logId]?.records.slice(0, ids.length) ?? []).filter(
+      ({ stamp }, index) => replayed.length > 0 || index + 1 < end || stamp <= selection.at,
+    );
+    return [...right.map(({ id }) => id), ...replayed];
   });
-  // Everything else is checked as if an excused snapshot had the right records.
-  const checkedIds = restoredIds.map((ids, logId) => ids.map((id, index) => excused[logId]?.[index] ?? id));
   // Lines share their beginnings, so the restore is right if it is right for any line that ran at its moment.
   const lines = own.filter((line) => checkedIds.every((ids, logId) => matches(line, logId, ids)));
   const line = lines.findLast(({ since }) => since <= selection.at + slack(world)) ?? lines[0];
@@ -86,7 +92,7 @@ export async function checkRestore(world: World, request: Request): Promise<Rest
   const restored = {
     selection,
     line,
-    logs: line.logs.map(({ records }, logId) => records.slice(0, restoredIds[logId]?.length)),
+    logs: line.logs.map(({ records }, logId) => records.slice(0, checkedIds[logId]?.length)),
     schemaVersion: schema?.version ?? 0,
     rulesVersion: rules?.version ?? 0,
   };

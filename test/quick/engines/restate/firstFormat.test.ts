@@ -6,7 +6,8 @@ import { RecordArchive } from '../../../../src/repository/restate/records/record
 import { verifyArchive } from '../../../../src/repository/restate/records/verify.ts';
 import { rewriteInFirstFormat } from '../../../simulation/restateArchive/firstFormat.ts';
 import { checkRestore } from '../../../simulation/restateArchive/oracle.ts';
-import { backUpOnce } from '../../../simulation/restateArchive/processes.ts';
+import { backUpOnce, startFollower } from '../../../simulation/restateArchive/processes.ts';
+import { copyLine } from '../../../simulation/restateArchive/truth.ts';
 import { HOUR_MS, World } from '../../../simulation/restateArchive/world.ts';
 
 /** Finds a world with snapshots, whose nodes have exact clocks. */
@@ -64,4 +65,25 @@ test('a base with old snapshots does not replace an older base for the moments b
   await applyArchivePrune(archive, await planArchivePrune(archive, { keepFrom, now: world.time.now }));
   expect(await checkRestore(world, { at: keepFrom })).not.toBeInstanceOf(DrError);
   expect((await describeArchive(archive))?.restorable).toEqual(before);
+});
+
+test('the plan names a snapshot from before a rollback, which the first format did not compare with its log', async () => {
+  const world = createWorld();
+  const { truth, cluster } = world;
+  const image = copyLine(truth.line);
+  for (const invocation of ['a', 'b']) truth.append(0, { kind: 'end', invocation });
+  await cluster.snapshot(0);
+  world.time.now += 20_000;
+  truth.begin(image);
+  // With a clock that is behind, the follower takes every snapshot for a new one, and checks none.
+  const follower = startFollower(world, world.spawn(-HOUR_MS, true));
+  for (const ms of [0, 800, 800, 800]) await world.pass(ms);
+  truth.append(1, { kind: 'end', invocation: 'c' });
+  const at = world.time.now;
+  for (const invocation of ['d', 'e']) truth.append(0, { kind: 'end', invocation });
+  await world.pass(800);
+  follower.callsLeft = -1;
+  await rewriteInFirstFormat(world.repository);
+  for (const moment of [at, Infinity]) await checkRestore(world, { at: moment });
+  expect(world.counts.get('excused: stale snapshot')).toBe(2);
 });
