@@ -1,14 +1,10 @@
-import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/restore/history.ts';
+import type { History } from '../../../core/restate/restore/history.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
-import { type Base, type BaseLog, listRegisters } from '../../../repository/restate/bases/format.ts';
-import {
-  type FirstMoment,
-  findFirstMoment,
-  NODE_SKEW_MS,
-} from '../../../repository/restate/records/firstMoment.ts';
+import { type Base, listRegisters } from '../../../repository/restate/bases/format.ts';
 import { HistoryTail } from '../../../repository/restate/records/historyTail.ts';
+import { isContinued, NODE_SKEW_MS } from '../../../repository/restate/records/lastRecords.ts';
 import {
   type BaseTimes,
   findHistoryEnd,
@@ -21,8 +17,7 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import { continuesBase } from '../../../repository/restate/records/restorable.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { findLastRegistration } from '../format/services.ts';
-import { toMilliseconds } from './scan.ts';
-import { type Damage, describeDamage, readRecord, type Source, toDamage } from './source.ts';
+import { type Damage, describeDamage, type Source } from './source.ts';
 
 /** A base from which a moment may be restorable. */
 export type Candidate = {
@@ -83,45 +78,10 @@ async function readCandidate(bases: Bases, histories: readonly History[], ref: B
   return { from: times.moment, until: history?.completeUntil ?? times.moment, history, base, times };
 }
 
-/** Nodes do not come back from a rollback sooner than this. */
-const ROLLBACK_MS = 5_000;
-
-/** Finds the first moment that a source can restore. `moment` is the one that its base suggests. */
-export function findSourceStart(source: Source, moment: number): Promise<FirstMoment> {
-  return findFirstMoment({ ...source.base, moment }, async (log) => (await readLast(source, log))?.createdAt);
-}
-
 /** Whether the base has a deployment that Restate itself dated after this moment. */
 export function hasLaterDeployment(base: Base, moment: number): boolean {
   const schema = listRegisters(base).get(SCHEMA);
   return ((schema && findLastRegistration(schema)) ?? 0) > moment + NODE_SKEW_MS;
-}
-
-/**
- * Whether the archive has the records of a restore point. A point is matched with a history by its time, and
- * the cluster may have been rolled back after the point while no follower ran.
- */
-export async function isContinued(source: Source, moment: number): Promise<boolean> {
-  const matches = await TaskPool.each(source.base.logs, PARALLEL_READS, async (log) => {
-    const { records = [], ...rest } = log;
-    const extent = source.archive && findExtent(source.archive.history, log.logId);
-    if ((extent?.next ?? 0n) < log.end) return false;
-    const archived = await readLast(source, rest);
-    if (archived === undefined) return true;
-    if (records.length === 0) return toMilliseconds(archived) <= moment + ROLLBACK_MS;
-    return ((await readLast(source, log)) ?? archived).createdAt === archived.createdAt;
-  });
-  return matches.every(Boolean);
-}
-
-/** Reads the last record before the base's end, if it is still there. */
-async function readLast(source: Source, log: BaseLog): Promise<ArchivedRecord | undefined> {
-  try {
-    return log.end > 1n ? await readRecord(source, log, log.end - 1n) : undefined;
-  } catch (error) {
-    toDamage(error);
-    return undefined;
-  }
 }
 
 /**
@@ -140,6 +100,6 @@ export async function* listContinuedSources(
     const item = await bases.read(ref);
     if (!('base' in item) || !continuesBase(tail.history, item.base)) continue;
     const source = { bases, archive, base: item.base };
-    if (await isContinued(source, ref.at)) yield { source, tail };
+    if (await isContinued(source, { ...item.base, moment: ref.at })) yield { source, tail };
   }
 }

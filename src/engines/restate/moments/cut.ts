@@ -1,15 +1,10 @@
 import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
 import { listRegisters } from '../../../repository/restate/bases/format.ts';
+import { findFirstMoment, isContinued, isPoint } from '../../../repository/restate/records/lastRecords.ts';
 import { findHistoryEnd, findLastRecordTimes } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
-import {
-  type Candidate,
-  findSourceStart,
-  hasLaterDeployment,
-  isContinued,
-  listCandidates,
-} from './candidates.ts';
+import { type Candidate, hasLaterDeployment, listCandidates } from './candidates.ts';
 import { type Cut, type Cuts, Scan, type ScanRequest } from './scan.ts';
 import { ServiceLedger } from './serviceLedger.ts';
 import {
@@ -138,12 +133,12 @@ async function tryCandidate(
 ): Promise<Restorable | undefined> {
   const { bases, archive, wanted } = searching;
   // A follower's base is not a restorable moment until the archive has caught up with it.
-  if (history === undefined && !isPoint({ bases, base })) return undefined;
+  if (history === undefined && !isPoint(base)) return undefined;
   let source: Source = { bases, base, archive: history && (await archive.open(history.number)) };
-  const { from, notBefore } = await findSourceStart(source, times.moment);
+  const { from, notBefore } = await findFirstMoment(source, { ...base, moment: times.moment });
   if (notBefore > wanted) return undefined;
   const earliest = Math.min(wanted, from);
-  if (isPoint(source) && !(await isContinued(source, earliest))) source = { bases, base };
+  if (isPoint(base) && !(await isContinued(source, { ...base, moment: earliest }))) source = { bases, base };
   await checkBase(source, searching);
   // The summary assumes that every listed batch is intact, so the history may end earlier now that all were
   // read.
@@ -165,10 +160,6 @@ async function tryCandidate(
   return found.cut.at > anyLog ? { ...found, assumesIdleFrom: anyLog } : found;
 }
 
-function isPoint({ base }: Source): boolean {
-  return base.logs.every(({ records }) => records !== undefined);
-}
-
 async function cutByTime(
   { damage, wanted, ...progress }: Searching,
   source: Source,
@@ -179,7 +170,8 @@ async function cutByTime(
   for (;;) {
     const { at, reach } = request;
     const mayGoFurther = reach === 'archive' && source.archive !== undefined;
-    if (at === earliest && isPoint(source) && !mayGoFurther) return { source, cut: cutAtBarrier(source, at) };
+    if (at === earliest && isPoint(source.base) && !mayGoFurther)
+      return { source, cut: cutAtBarrier(source, at) };
     const scan = new Scan(source, request);
     try {
       const cuts = await scan.run(progress);

@@ -7,9 +7,9 @@ import { KnownDamage } from '../../checks/knownDamage.ts';
 import { toMissing } from '../../checks/problem.ts';
 import type { KeyRange } from '../../keyRange.ts';
 import { type BaseRef, Bases } from '../bases/bases.ts';
-import { type DatedBase, FirstMoments } from './firstMoment.ts';
 import type { ArchiveProblem } from './format.ts';
 import { findHoles, type LogListing, listCompactedExtents } from './holes.ts';
+import { type KnownStarts, RangeStarts } from './lastRecords.ts';
 import { type LoadedHistory, loadHistory } from './load.ts';
 import { findHistoryEnd, hasWriterTimes, mayBeTakenDuring } from './moments.ts';
 import { type Outline, OutlineCache } from './outlines.ts';
@@ -57,7 +57,7 @@ const PARALLEL_REQUESTS = 8;
 
 /**
  * Finds the restorable moments from listings and small documents. It downloads no snapshot file and no chunk
- * of records, except to date a base of the first format, so it knows of damaged content only through
+ * of records, except for `RangeStarts`, so it knows of damaged content only through
  * `KnownDamage`.
  */
 export class ArchiveCheck {
@@ -67,7 +67,7 @@ export class ArchiveCheck {
   readonly #checksEveryBase: boolean;
   readonly #assumesUntil: CheckOptions['assumesUntil'];
   readonly #outlines: OutlineCache;
-  readonly #firstMoments = new WeakMap<DatedBase, number>();
+  readonly #knownStarts: KnownStarts = new WeakMap();
   #chunks: ReadonlySet<string> = new Set();
   /** The last run that listed each key. A new set for each run would keep a new copy of every key. */
   readonly #keys = new Map<string, number>();
@@ -150,13 +150,15 @@ export class ArchiveCheck {
   async #checkHistory(loaded: LoadedHistory & { readonly history: History }, all: readonly BaseRef[]) {
     const { history } = loaded;
     const { refs, end } = await this.#listBases(history, all);
+    const starts = new RangeStarts(this.#archive, history.number, { known: this.#knownStarts });
+    // The follower takes no base while the newest one is usable, so that one must really belong to the history.
+    while (await this.#isForeign(history, starts, refs.at(-1))) refs.pop();
     const listings = await this.#listLogs(loaded, refs.at(-1));
     const holes = listings.flatMap((listing) => listing.holes);
     const ranges: RestorableRange[] = [];
     const problems: ArchiveProblem[] = [];
     const needed = new Set<Hole>();
     let newestBase: CheckedArchive['newestBase'];
-    const firstMoments = new FirstMoments(() => this.#archive.open(history.number), this.#firstMoments);
     for (const ref of refs) {
       const addsNothing = isCovered(ranges, this.#outlines.get(ref)?.moment ?? ref.at, end);
       if (addsNothing && ref !== refs.at(-1) && !this.#checksEveryBase) continue;
@@ -165,7 +167,7 @@ export class ArchiveCheck {
       const own = await this.checkBase(ref);
       const ahead = 'problem' in base ? [] : findHolesAhead(base, holes);
       if (own.length === 0 && !('problem' in base))
-        await addRange(ranges, { ...history, end, firstMoments }, base, ahead);
+        await addRange(ranges, { ...history, end, starts }, base, ahead);
       for (const hole of ahead) needed.add(hole);
       newestBase = { ref, problems: [...own, ...ahead.map(({ problem }) => problem)] };
       problems.push(...newestBase.problems);
@@ -185,6 +187,12 @@ export class ArchiveCheck {
     const moments = new Map(own.map(({ id, moment }) => [id, moment]));
     refs.sort((a, b) => (moments.get(a.id) ?? a.at) - (moments.get(b.id) ?? b.at));
     return { refs, end: findHistoryEnd(history, own) };
+  }
+
+  async #isForeign(history: History, starts: RangeStarts, ref: BaseRef | undefined): Promise<boolean> {
+    const base = ref && (await this.#read(ref));
+    if (base === undefined || 'problem' in base || !base.hasOwnRecords) return false;
+    return !continuesBase(history, base) || (await starts.find(base)) === undefined;
   }
 
   async *#list(prefix: string, range?: KeyRange): AsyncIterable<string> {

@@ -1,9 +1,13 @@
 import { type BaseRef, type Bases, listChunks } from '../bases/bases.ts';
+import type { BaseLog } from '../bases/format.ts';
+import { isPoint } from './lastRecords.ts';
 import { type BaseTimes, readBaseTimes } from './moments.ts';
 import type { BaseOutline } from './restorable.ts';
 
 /** The small part of a base that checks and prunes need. */
 export interface Outline extends BaseOutline, BaseTimes {
+  /** `records` has only the last chunk. */
+  readonly logs: readonly Pick<BaseLog, 'logId' | 'from' | 'end' | 'records'>[];
   readonly chunks: readonly string[];
   /** Whether its chunks also hold its records, as those of a restore point do. */
   readonly hasOwnRecords: boolean;
@@ -47,9 +51,14 @@ export class OutlineCache {
     }
     const base = {
       ...readBaseTimes(item.base),
-      logs: item.base.logs.map(({ logId, from, end }) => ({ logId, from, end })),
+      logs: item.base.logs.map(({ logId, from, end, records }) => ({
+        logId,
+        from,
+        end,
+        ...(records && { records: records.slice(-1) }),
+      })),
       chunks: listChunks(item.base).map((digest) => this.#intern(digest)),
-      hasOwnRecords: item.base.logs.every(({ records }) => records !== undefined),
+      hasOwnRecords: isPoint(item.base),
     };
     this.#known.set(ref.key, { fingerprint: bases.fingerprint, base });
     return { ref, base };

@@ -6,10 +6,10 @@ import { filterUnlocked, listed } from '../../repository.ts';
 import { RestorePoints } from '../../restorePoints.ts';
 import { type BaseRef, Bases, type ChunksByBase } from '../bases/bases.ts';
 import { findExpiredSets, type SetRetention } from './expiredSets.ts';
-import { FirstMoments } from './firstMoment.ts';
 import { encodeFloor, type Floor } from './format.ts';
 import { listCompacted } from './historyWriter.ts';
 import { parseChunkKey, parseNumberedKey } from './keys.ts';
+import { RangeStarts } from './lastRecords.ts';
 import { ObjectLocks } from './objectLocks.ts';
 import { type Outline, OutlineCache, type OutlineItem } from './outlines.ts';
 import type { RecordArchive } from './recordArchive.ts';
@@ -77,8 +77,8 @@ export async function planArchivePrune(archive: RecordArchive, policy: PrunePoli
   const points = new Set((await new RestorePoints(repository).list(String(fingerprint))).map(({ id }) => id));
   const keepFrom = Math.min(policy.keepFrom, locks.lockedFrom);
   const broken = await findBrokenBases(archive, bases);
-  const dated = await dateOldBases(archive, { histories, bases, broken, keepFrom });
-  const retention = decideRetention({ histories, bases: dated, broken, points, keepFrom, now, isSuperseded });
+  const confirmed = await confirmOldBases(archive, { histories, bases, broken, keepFrom });
+  const retention = decideRetention({ histories, ...confirmed, points, keepFrom, now, isSuperseded });
   const plans: HistoryPrune[] = [];
   for (const history of histories)
     plans.push(
@@ -127,29 +127,35 @@ async function readOutlines(
 }
 
 /**
- * A base replaces the older ones only if it can really restore `keepFrom`. This corrects the moments of each
- * history's bases, from that time backwards, until it finds such a base.
+ * A base replaces the older ones only if it can really restore `keepFrom`. This checks each history's bases
+ * against their last records, from that time backwards, until it finds such a base.
  */
-async function dateOldBases(
+async function confirmOldBases(
   archive: RecordArchive,
-  { histories, bases, broken, keepFrom }: Pick<RetentionInput, 'histories' | 'bases' | 'broken' | 'keepFrom'>,
-): Promise<OutlineItem[]> {
-  const old = bases.flatMap((item) => ('base' in item && item.base.moment <= keepFrom ? [item.base] : []));
+  input: Pick<RetentionInput, 'histories' | 'bases' | 'broken' | 'keepFrom'>,
+): Promise<Pick<RetentionInput, 'bases' | 'broken'>> {
+  const { histories, keepFrom } = input;
+  const old = input.bases.flatMap((item) =>
+    'base' in item && item.base.moment <= keepFrom ? [item.base] : [],
+  );
   old.sort((a, b) => a.moment - b.moment).reverse();
   const moments = new Map<Outline, number>();
+  const broken = new Set(input.broken);
   for (const history of histories) {
-    const firstMoments = new FirstMoments(() => archive.open(history.number));
+    const starts = new RangeStarts(archive, history.number);
     for (const base of old.filter((one) => continuesBase(history, one))) {
-      const moment = await firstMoments.find(base);
-      moments.set(base, moment);
-      if (moment <= keepFrom && !broken?.has(base.id)) break;
+      const from = await starts.find(base);
+      if (from === undefined) broken.add(base.id);
+      else moments.set(base, from);
+      if (from !== undefined && from <= keepFrom && !broken.has(base.id)) break;
     }
   }
-  return bases.map((item) =>
+  const bases = input.bases.map((item) =>
     'base' in item
       ? { ...item, base: { ...item.base, moment: moments.get(item.base) ?? item.base.moment } }
       : item,
   );
+  return { bases, broken };
 }
 
 async function findBrokenBases(

@@ -1,7 +1,7 @@
 import { findExtent, type History, type LogGap } from '../../../core/restate/restore/history.ts';
 import type { Base, BaseLog } from '../bases/format.ts';
-import type { DatedBase, FirstMoments } from './firstMoment.ts';
 import type { ArchiveProblem } from './format.ts';
+import type { DatedBase, RangeStarts } from './lastRecords.ts';
 import { isTakenDuring } from './moments.ts';
 
 /**
@@ -47,14 +47,14 @@ export function findHolesAhead(base: BaseOutline, holes: readonly Hole[]): Hole[
  */
 export async function addRange(
   ranges: RestorableRange[],
-  history: Pick<History, 'number'> & { readonly end: number; readonly firstMoments: FirstMoments },
+  history: Pick<History, 'number'> & { readonly end: number; readonly starts: RangeStarts },
   base: DatedBase,
   ahead: readonly Hole[],
 ): Promise<void> {
   const until = Math.min(history.end, ...ahead.map(({ intactUntil }) => intactUntil));
   if (until < base.moment || isCovered(ranges, base.moment, until)) return;
-  const from = await history.firstMoments.find(base);
-  if (until < from) return;
+  const from = await history.starts.find(base);
+  if (from === undefined || until < from) return;
   const start = ranges.filter((range) => range.until < from).length;
   const joined = ranges.slice(start).filter((range) => range.from <= until);
   ranges.splice(start, joined.length, {

@@ -12,7 +12,10 @@ export interface RetentionInput {
   readonly bases: readonly OutlineItem[];
   /** The ids of the restore points. A point's base has the id of the point. */
   readonly points: ReadonlySet<string>;
-  /** The ids of the bases that list a missing or damaged chunk. They do not replace an older base. */
+  /**
+   * The ids of the bases that list a missing or damaged chunk, or whose records differ from the archive's. They
+   * do not replace an older base.
+   */
   readonly broken?: ReadonlySet<string>;
   /** Every restorable moment from this time on stays restorable. */
   readonly keepFrom: number;

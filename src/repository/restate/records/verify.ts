@@ -4,9 +4,9 @@ import { toMissing } from '../../checks/problem.ts';
 import { RestorePoints } from '../../restorePoints.ts';
 import { type BaseItem, Bases, listChunks } from '../bases/bases.ts';
 import type { Base } from '../bases/format.ts';
-import { FirstMoments } from './firstMoment.ts';
 import { type ArchiveProblem, readCheckpoint, toProblem } from './format.ts';
 import { ArchiveDamage, type HistoryReader } from './historyReader.ts';
+import { RangeStarts } from './lastRecords.ts';
 import { findHistoryEnd, sortByMoment } from './moments.ts';
 import type { RecordArchive } from './recordArchive.ts';
 import { addRange, continuesBase, findHolesAhead, type RestorableRange } from './restorable.ts';
@@ -39,7 +39,7 @@ export async function verifyArchive(archive: RecordArchive, isDeep: boolean): Pr
       isDeep ? await reader.verify(logId) : (await reader.coverage(logId)).missing,
     );
     problems.push(...(await verifyStart(archive, reader)), ...reader.problems, ...found.flat());
-    restorable.push(...(await findIntactRanges(reader, bases, found.flat())));
+    restorable.push(...(await findIntactRanges(archive, reader, bases, found.flat())));
   }
   return { restorable, problems };
 }
@@ -116,6 +116,7 @@ async function isIntact(store: Bases, digest: string): Promise<boolean> {
  * replay.
  */
 async function findIntactRanges(
+  archive: RecordArchive,
   reader: HistoryReader,
   bases: readonly Base[],
   problems: readonly ArchiveProblem[],
@@ -129,9 +130,9 @@ async function findIntactRanges(
   const ranges: RestorableRange[] = [];
   const continued = sortByMoment(bases.filter((one) => continuesBase(history, one)));
   const end = findHistoryEnd(history, continued);
-  const firstMoments = new FirstMoments(async () => reader);
+  const starts = new RangeStarts(archive, history.number, { reader });
   for (const base of continued)
-    await addRange(ranges, { ...history, end, firstMoments }, base, findHolesAhead(base, holes));
+    await addRange(ranges, { ...history, end, starts }, base, findHolesAhead(base, holes));
   return ranges;
 }
 

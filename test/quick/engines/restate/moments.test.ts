@@ -1,12 +1,15 @@
 import { expect, test } from 'vitest';
 import { DrError } from '../../../../src/core/errors.ts';
 import { mergeProgress } from '../../../../src/core/restate/restore/history.ts';
+import { archiveNow } from '../../../../src/engines/restate/archive/archiveNow.ts';
 import { RollbackGuard } from '../../../../src/engines/restate/archive/rollbacks.ts';
 import { describeArchive } from '../../../../src/engines/restate/archive/summary.ts';
 import { ClusterClock } from '../../../../src/engines/restate/client/clusterClock.ts';
 import { requireBackups } from '../../../../src/engines/restate/connection.ts';
 import { selectTime } from '../../../../src/engines/restate/moments/select.ts';
+import { applyArchivePrune, planArchivePrune } from '../../../../src/repository/restate/records/prune.ts';
 import { RecordArchive } from '../../../../src/repository/restate/records/recordArchive.ts';
+import { verifyArchive } from '../../../../src/repository/restate/records/verify.ts';
 import { assumesBaseInForce, assumesNoRollback } from '../../../simulation/restateArchive/assumptions.ts';
 import { rewriteInFirstFormat } from '../../../simulation/restateArchive/firstFormat.ts';
 import { checkRestore } from '../../../simulation/restateArchive/oracle.ts';
@@ -197,6 +200,41 @@ test('a follower does not continue its history after a rollback if another write
   expect(report?.histories[0]?.completeUntil).toBeLessThan(lostAt);
   expect(await countRestored(world, lostAt + 1)).toBeInstanceOf(DrError);
   await pass(world, 6_000, 800, 800);
+  expect(await countRestored(world, Infinity)).toBe(countRecords(world));
+});
+
+/** Takes a restore point while no follower runs, and rolls the cluster back to the end of the archive. */
+async function loseRecordsOfPoint(world: World): Promise<void> {
+  const { truth } = world;
+  const image = copyLine(truth.line);
+  truth.append(0, { kind: 'end', invocation: 'lost' });
+  expect(await createPoint(world, world.spawn(0))).toMatch(/done$/);
+  world.time.now += 20_000;
+  truth.begin(image);
+  for (const invocation of ['a', 'b']) truth.append(0, { kind: 'end', invocation });
+}
+
+test('a restore point whose records a rollback has lost is not taken for a base of the archive', async () => {
+  const world = createWorld();
+  const archiveRecords = async () =>
+    await archiveNow({ ...requireBackups(world.spawn(0).connection), notBefore: world.time.now });
+  await archiveRecords();
+  await loseRecordsOfPoint(world);
+  const { archive } = await archiveRecords();
+  expect(await countRestored(world, world.time.now)).toBeInstanceOf(DrError);
+  expect((await describeArchive(archive))?.restorable).toEqual([]);
+  expect((await verifyArchive(archive, true)).restorable).toEqual([]);
+  await follow(world);
+  expect(await countRestored(world, Infinity)).toBe(countRecords(world));
+});
+
+test('a prune keeps the base before a restore point whose records a rollback has lost', async () => {
+  const world = createWorld();
+  (await follow(world)).callsLeft = -1;
+  await loseRecordsOfPoint(world);
+  const { archive } = await archiveNow(requireBackups(world.spawn(0).connection));
+  const { now } = world.time;
+  await applyArchivePrune(archive, await planArchivePrune(archive, { keepFrom: now, now }));
   expect(await countRestored(world, Infinity)).toBe(countRecords(world));
 });
 
