@@ -65,7 +65,7 @@ export const ERROR_CATALOGUE = {
   E_WRONG_CLUSTER: {
     title: 'The server or data belongs to another cluster',
     exit: EXIT.refused,
-    hint: 'Check `--config` and the addresses in it. If the cluster was restored, use its new configuration.',
+    hint: 'Check `--config` and the addresses in it. If the cluster was restored, use its new configuration, which has a new `cluster.id`.',
   },
   E_METASTORE_SPLIT: {
     title: 'The MetaStore is split into several clusters',

@@ -123,6 +123,8 @@ export class NotReplaced extends PortError {
 export interface Signatures {
   readonly passedOver: readonly PassedOver[];
   readonly lacksKey?: boolean;
+  /** Whether reads have failed because this machine lacks an identity. Those objects may be intact. */
+  lacksIdentity(): boolean;
   /**
    * Lists the keys that `list` leaves out, because no trusted key has signed them. Anyone may have written such a
    * name, so it can cast doubt on a backup, but never prove anything.

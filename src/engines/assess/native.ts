@@ -87,7 +87,9 @@ export async function assessNative(
     // An unreachable repository is reported as a separate finding.
     running ? [] : ignorePortError(() => assessRestore(cluster, state)),
     ignorePortError(() => assessReplacement(cluster, state, !isRoutine)),
-    isInUse && !isRoutine ? ignorePortError(() => describeLostNamesakes(cluster)) : [],
+    isInUse && !isRoutine && stored === undefined
+      ? ignorePortError(() => describeLostNamesakes(cluster))
+      : [],
   ]);
   const hasForeign = isInUse && found.some(({ code }) => code === 'WRONG_CLUSTER');
   const returned = hasForeign ? await observeReturnedServers(cluster) : undefined;

@@ -202,8 +202,8 @@ const clusterVerdictSchema = z.object({
 export const backupsVerifyResultSchema = clusterVerdictSchema.extend({
   /** Native only, and only if entries were archived. */
   archive: archiveReportSchema.exactOptional(),
-  /** Native only: a sentence for this cluster and each related one that has backups which no trusted key has signed. */
-  untrusted: z.array(z.string()).exactOptional(),
+  /** Native only: damaged restore points and origins, and the backups of related clusters that no trusted key has signed. */
+  problems: z.array(z.string()).exactOptional(),
   /** Native only: the clusters that this one was restored from, newest first. */
   sources: z
     .array(

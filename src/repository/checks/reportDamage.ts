@@ -27,7 +27,7 @@ export async function reportDamage(
   results: ReadonlyMap<string, string | undefined>,
 ): Promise<void> {
   if (results.size === 0) return;
-  await unlessRefused(reporter, repository, async () => {
+  await tryToRecord(reporter, repository, async () => {
     const damage = await KnownDamage.read(repository, clusterId);
     const added: string[] = [];
     for (const [key, problem] of results) {
@@ -54,7 +54,7 @@ export function watchDamage(repository: Repository): DamageWatch {
     async save({ clock, reporter }) {
       const keys = [...seen];
       seen.clear();
-      await unlessRefused(reporter, repository, async () => {
+      await tryToRecord(reporter, repository, async () => {
         const [first, ...others] = await recordIfDamaged(clock, repository, keys);
         if (first === undefined) return;
         reporter.warn(
@@ -113,11 +113,13 @@ async function listAliases(repository: Repository, keys: readonly string[]): Pro
   return [...aliases];
 }
 
-async function unlessRefused(
+async function tryToRecord(
   reporter: Reporter,
-  { url }: Repository,
+  { url, signed }: Repository,
   write: () => Promise<void>,
 ): Promise<void> {
+  // Other machines may be able to read the objects that this one has failed to decrypt.
+  if (signed?.lacksIdentity()) return;
   try {
     await write();
   } catch (error) {

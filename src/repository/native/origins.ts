@@ -140,7 +140,11 @@ export async function writeOrigin(repository: Repository, recorded: RecordedOrig
   }
   if (kind !== 'replacement') return;
   const document = withDigest({ schemaVersion: 1, kind: 'origin', origin });
-  await createObject(repository, originKey(clusterId), encodeDocument(document));
+  // Only 0.6.0 needs this document, so a damaged one may stay.
+  await ignorePortError(
+    () => createObject(repository, originKey(clusterId), encodeDocument(document)),
+    'corrupt',
+  );
 }
 
 /** Returns `undefined` for a cluster that was not restored from this repository. */

@@ -19,6 +19,7 @@ export class EncryptedRepository implements Repository {
   readonly #inner: Repository;
   readonly #age: AgeKeys | undefined;
   readonly #notify: (problem: string) => void;
+  readonly #forOthers = new Set<string>();
   #hasOpened = false;
   #hasFailed = false;
   #hasLooked = false;
@@ -33,6 +34,11 @@ export class EncryptedRepository implements Repository {
     this.#inner = inner;
     this.#age = age;
     this.#notify = tell;
+  }
+
+  /** Whether objects were encrypted for another identity. A single one may just have a damaged header. */
+  get lacksIdentity(): boolean {
+    return this.#forOthers.size > 1;
   }
 
   /** Returns a reader for the objects of others. Its failures to decrypt cause no warning, and prevent no write. */
@@ -68,6 +74,7 @@ export class EncryptedRepository implements Repository {
     }
     if (!this.#hasFailed) this.#notify(opened);
     this.#hasFailed = true;
+    if (opened !== DAMAGED && this.#forOthers.size < 2) this.#forOthers.add(key);
     throw new PortError('corrupt', { subject: `read ${key}`, message: opened });
   }
 
@@ -125,4 +132,5 @@ export class EncryptedRepository implements Repository {
   }
 }
 
+export const DAMAGED = 'it cannot be decrypted, because it was modified or damaged';
 const NO_IDENTITY = 'it is encrypted, and this machine has no identity (`repository.keys.identity`)';

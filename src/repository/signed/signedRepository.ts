@@ -82,6 +82,7 @@ export class SignedRepository implements Repository {
       passedOver: [],
       lacksKey: this.#own === undefined,
       listUntrusted: (prefix, range) => this.#listUntrusted(prefix, range),
+      lacksIdentity: () => inner instanceof EncryptedRepository && inner.lacksIdentity,
       getUntrusted: (key) => this.#getUntrusted(key),
     };
     this.#notify = tell;

@@ -3,6 +3,7 @@ import type { Options } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import { grouped, sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import type { ClusterId } from '../../core/ids.ts';
 import { DAY_MS } from '../../core/quantities.ts';
 import { inflect, listOf, plural, truncateLines } from '../../core/text.ts';
 import {
@@ -24,15 +25,17 @@ import { findBranches, findCurrentBranch } from '../../engines/restate/backup/br
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
 import { withCatalogue } from '../../repository/native/catalogue/store.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { applyPeriodPrune } from '../../repository/native/moments/prune.ts';
 import { planAllMomentsPrune } from '../../repository/native/moments/retention.ts';
+import { isFinishedCopy } from '../../repository/native/resolve/claims.ts';
 import type { ArchivePrune } from '../../repository/restate/records/prune.ts';
 import {
   applyBranchesPrune,
   listPrunedKeys,
   planBranchesPrune,
 } from '../../repository/restate/records/pruneBranches.ts';
-import { toArray } from '../../system/concurrency.ts';
+import { TaskPool, toArray } from '../../system/concurrency.ts';
 import type { App } from '../app.ts';
 import { branchesText, countedFromText } from './text.ts';
 
@@ -98,6 +101,7 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   const result = isConfirmed
     ? await applyPrune(deps, plan, archive)
     : describePrune(plan, { applied: false });
+  const claims = await describeClaims(deps.archive, [result, ...sources]);
   const reasons = result.logs.flatMap(({ logId, skipped, dataSkipped }) => [
     ...(skipped === undefined ? [] : [`SKIPPED log ${logId}: ${skipped}`]),
     ...(dataSkipped === undefined ? [] : [`SKIPPED the entries of log ${logId}: ${dataSkipped}`]),
@@ -131,7 +135,7 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
                 : '')
             : `The backups of the earlier cluster ${clusterId} are kept. ${keptBecause}`,
         ),
-        ...describeClaims(connection.cluster.clusterId, [result, ...sources]),
+        ...claims,
         ...(result.applied ? [] : [message]),
       ].join('\n');
     },
@@ -140,17 +144,23 @@ export const backupsPruneCommand: Command<App, 'backups prune'> = async (app, _,
   return reasons.length === 0 ? EXIT.done : EXIT.attention;
 };
 
-function describeClaims(own: string, results: readonly Pick<BackupsPruneResult, 'neededBy'>[]): string[] {
+async function describeClaims(
+  { repository, clusterId: own }: LogArchive,
+  results: readonly Pick<BackupsPruneResult, 'neededBy'>[],
+): Promise<string[]> {
   const claims = results
     .flatMap(({ neededBy = [] }) => neededBy)
     .filter(({ clusterId }) => clusterId !== own);
-  return [...grouped(claims, ({ clusterId }) => clusterId)].map(
-    ([clusterId, counts]) =>
-      `The backups of cluster ${clusterId} still need ${plural(
-        sumBy(counts, ({ objects }) => objects),
-        'object',
-      )}. ` + 'If it is a copy that no longer exists, see "Copies" in docs/reference/retention.md.',
-  );
+  return await TaskPool.each([...grouped(claims, ({ clusterId }) => clusterId)], 1, async ([id, counts]) => {
+    const needed = `The backups of cluster ${id} still need ${plural(
+      sumBy(counts, ({ objects }) => objects),
+      'object',
+    )}.`;
+    const isCopy = await isFinishedCopy({ repository, clusterId: id as ClusterId });
+    return isCopy
+      ? `${needed} It is a copy. If it no longer exists, see "Copies" in docs/reference/retention.md.`
+      : needed;
+  });
 }
 
 /**

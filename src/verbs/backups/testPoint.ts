@@ -3,17 +3,18 @@ import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined, sumBy } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError, refusal } from '../../core/errors.ts';
+import { DrError } from '../../core/errors.ts';
 import { FIRST_GENERATION } from '../../core/generation.ts';
 import { clusterId } from '../../core/ids.ts';
-import { formatTime, parseMoment } from '../../core/moment.ts';
+import { describeIncomplete } from '../../core/incompleteMoment.ts';
+import { formatTime } from '../../core/moment.ts';
 import { describeLogGaps, findPointDoubt, findPointObstacles } from '../../core/restorePoint.ts';
 import { durationText, listOf, plural, truncateLines } from '../../core/text.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { comparePoint } from '../../engines/native/backup/compareLive.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { Connection } from '../../engines/native/connection.ts';
-import { requireNative } from '../../engines/native/load/choosePoint.ts';
+import { findOwnPast, requireNative } from '../../engines/native/load/choosePoint.ts';
 import { findNewestCut, resolveRelativeTime } from '../../engines/native/load/cuts.ts';
 import type { OpenCut } from '../../engines/native/load/openCut.ts';
 import { openCut } from '../../engines/native/load/openCut.ts';
@@ -59,12 +60,21 @@ export async function testPoint(
   check: string | undefined,
 ): Promise<TestOutcome> {
   const cut = await openOwnCut(connection, wanted);
-  const { point, doubts } = cut;
+  const { point, doubts, incomplete } = cut;
   const { cluster, url } = await throwAwayCluster(app, connection);
   const restored = await testRestorePoint(cut, cluster);
-  const live = await comparePoint(connection.cluster, point);
+  // The live logs have other loglets than a cut of an earlier cluster.
+  const isOwn = point.cluster.id === connection.cluster.clusterId;
+  const live = isOwn
+    ? await comparePoint(connection.cluster, point)
+    : { problems: [], warnings: [], ends: new Map() };
   const problems = [...restored.problems, ...live.problems, ...doubts];
-  const warnings = listOf(findPointDoubt(point), ...describeLogGaps(point.logs), ...live.warnings);
+  const warnings = listOf(
+    findPointDoubt(point),
+    incomplete && describeIncomplete({ at: point.at, incomplete }),
+    ...describeLogGaps(point.logs),
+    ...live.warnings,
+  );
   if (restored.ok && check !== undefined) {
     const env = {
       VLOG_DR_CONFIG: await writeConfig(app, cluster, url),
@@ -88,20 +98,13 @@ export async function testPoint(
   return { exit: tested.ok ? EXIT.done : EXIT.refused, problems, restoredAt: point.at };
 }
 
-/** Selects a restore point or an archived moment of the configured cluster. */
+/** Selects the newest cut of the configured cluster, or any cut of its history. */
 async function openOwnCut(connection: Connection, wanted: string): Promise<OpenCut> {
   const points = openPoints(connection);
   const { clusterId } = connection.cluster;
   const selector = await resolveRelativeTime(connection.cluster, wanted);
-  const time = parseMoment(selector);
-  const at = time !== undefined && 'at' in time ? time.at : undefined;
-  const cut =
-    selector === 'latest' || at !== undefined ? await findNewestCut(points, clusterId, at) : undefined;
-  if (cut === undefined && at !== undefined)
-    throw refusal('E_UNKNOWN_POINT', {
-      message: `${points.repository.url} has no moment or restore point up to ${formatTime(at)}.`,
-      hint: '`vlog-dr backups list` shows the times that can be restored.',
-    });
+  if (selector !== 'latest') return await findOwnPast(connection.cluster, points, selector);
+  const cut = await findNewestCut(points, clusterId);
   return await openCut(points.repository, cut ?? requireNative(await points.find(selector, clusterId)));
 }
 

@@ -20,10 +20,12 @@ import {
 } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { byLogs } from '../../plans/text.ts';
+import { findDamagedDocuments } from '../../repository/checks/documentProblems.ts';
 import { reportDamage } from '../../repository/checks/reportDamage.ts';
 import { renewCatalogue } from '../../repository/native/catalogue/refresh.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { reportArchive } from '../../repository/native/moments/check.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import type { App } from '../app.ts';
 import { archiveText, branchesText, sourcesText } from './text.ts';
 
@@ -72,11 +74,14 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
     await reportDamage(connection.cluster, { repository, clusterId }, read);
     sources.push({ ...report, logs: source.logs, ...(await checkArchive(clusterId, read)) });
   }
-  const ofOtherKeys = await findUntrustedBackups(repository, connection.cluster.clusterId);
-  const untrusted = ofOtherKeys.map(({ key, problem }) => `${key}: ${problem}`);
+  const ids = [connection.cluster.clusterId, ...sources.map(({ clusterId }) => clusterId as ClusterId)];
+  const problems = [
+    ...(await TaskPool.each(ids, 1, (clusterId) => findDamagedDocuments({ repository, clusterId }))).flat(),
+    ...(await findUntrustedBackups(repository, connection.cluster.clusterId)),
+  ].map(({ key, problem }) => `${key}: ${problem}`);
   const ok =
     own.ok &&
-    untrusted.length === 0 &&
+    problems.length === 0 &&
     [own, ...sources].every((one) => [...one.logs, one.archive].every((part) => !part?.problems.length));
   const describe = (result: Pick<BackupsVerifyResult, 'logs' | 'archive'>): string =>
     [
@@ -88,11 +93,11 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const depth =
     archive === undefined && own.archive && 'The entries were listed, not read. --data reads them.';
   app.out.result(
-    { ...own, ok, ...(sources.length > 0 && { sources }), ...(untrusted.length > 0 && { untrusted }) },
+    { ...own, ok, ...(sources.length > 0 && { sources }), ...(problems.length > 0 && { problems }) },
     () =>
       listOf(
         sourcesText({ clusterId: connection.cluster.clusterId, text: describe(own) }, sources, describe),
-        ...untrusted,
+        ...truncateLines(problems),
         depth,
       ).join('\n'),
   );

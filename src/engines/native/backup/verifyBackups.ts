@@ -87,7 +87,8 @@ async function verifyLog(
     data &&
     (await data.turns.take(() =>
       verifyData(data.archive, logId, {
-        chain: data.isSource ? undefined : chain,
+        chain,
+        isSource: data.isSource,
         from,
         results: data.results,
       }),
@@ -223,12 +224,20 @@ export async function verifyData(
     chain,
     from: needed = 0n,
     results,
-  }: { readonly chain?: Chain | undefined; readonly from?: Position; readonly results?: ReadResults } = {},
+    isSource = false,
+  }: {
+    readonly chain?: Chain | undefined;
+    readonly from?: Position;
+    readonly results?: ReadResults;
+    readonly isSource?: boolean;
+  } = {},
 ) {
   const data = { manifests: 0, objects: 0, bytes: 0 };
   const problems = new Map<string, string>();
   const resolver = new Resolver(archive);
-  const needs = (chain?.segments ?? []).flatMap((segment) => listArchivedNeeds(archive, logId, segment));
+  const needs = (isSource ? [] : (chain?.segments ?? [])).flatMap((segment) =>
+    listArchivedNeeds(archive, logId, segment),
+  );
   const names = await toArray(archive.names(logId));
   const intact: NamedData[] = [];
   for (const named of names) {
@@ -256,6 +265,14 @@ export async function verifyData(
   }
   for (const named of names.filter(({ key }) => problems.has(key)))
     if (intact.some((other) => isTwin(named, other))) problems.delete(named.key);
+
+  // No backup repairs a source, so its damaged object counts only if no other object has the entries.
+  for (const named of isSource ? names.filter(({ key }) => problems.has(key)) : []) {
+    if (named.kind !== 'object') continue;
+    const { from, to } = named.object;
+    const { holes } = await resolver.verify({ logId, logletId: named.logletId, from, to });
+    if (holes.length === 0) problems.delete(named.key);
+  }
 
   const missing: HistoryProblem[] = [];
   for (const need of needs.flatMap((one) => narrowNeed(one, [{ from: needed, to: MAX_POSITION }])))

@@ -7,10 +7,11 @@ import type { ClusterProgress } from '../../../core/lineage.ts';
 import { formatTime, LATEST, parseSelector, type Selector } from '../../../core/moment.ts';
 import { logsText, plural } from '../../../core/text.ts';
 import type { LaterEntries } from '../../../repository/native/succession.ts';
-import { listGrowth } from '../../../repository/native/succession.ts';
+import { findLastCutTime, listGrowth } from '../../../repository/native/succession.ts';
 import type { NativePoint, RestorePoint } from '../../../repository/restorePoint.ts';
 import { type RestorePoints, unknownPoint } from '../../../repository/restorePoints.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import type { Cluster } from '../cluster.ts';
 import { ambiguous, type Histories, listOffered, observeHistories } from './chooseHistory.ts';
 import { assertUndamaged, type StoredCut } from './cuts.ts';
 import { findDoubts, toSelector } from './doubts.ts';
@@ -69,6 +70,25 @@ export async function findPointToRestore(
     replaces: await histories.reader.listProgress(listReplaced(histories, found.history)),
     notes: [...(await describeChoice(histories, found)), ...(await describeNamesakes(histories))],
   };
+}
+
+/** Selects a cut in the past of a running cluster, whichever cluster may have replaced it. */
+export async function findOwnPast(
+  { clusterId, name }: Pick<Cluster, 'clusterId' | 'name'>,
+  points: RestorePoints,
+  wanted: string,
+  {
+    from,
+    takesIncomplete,
+  }: {
+    readonly from?: string | undefined;
+    readonly takesIncomplete?: (logIds: readonly LogId[]) => boolean;
+  } = {},
+): Promise<ChosenPoint> {
+  // A cut that cannot be read counts too.
+  const hasCuts = (await findLastCutTime({ repository: points.repository, clusterId })) > 0;
+  const destination = { name, from: from ?? (hasCuts ? clusterId : undefined) };
+  return await findPointToRestore(points, wanted, clusterId, destination, takesIncomplete);
 }
 
 export interface Preview {
@@ -138,7 +158,17 @@ async function listDoubts(
   if (selector.kind === 'point') return [];
   const { points, lineage } = histories.reader;
   const current = histories.destination.from === undefined ? search.history : undefined;
-  const request = { at: selector.at, searched: search.searched, restores: lineage.listRestores(), current };
+  const { name } = histories.clusters.get(search.history) ?? {};
+  const namesakes = [...histories.clusters.values()]
+    .filter((one) => one.hasCuts && (one.name === undefined || one.name === name))
+    .map(({ clusterId }) => clusterId);
+  const request = {
+    at: selector.at,
+    searched: search.searched,
+    restores: lineage.listRestores(),
+    current,
+    namesakes,
+  };
   return await findDoubts(points.repository, request, search.cut);
 }
 
@@ -182,7 +212,9 @@ async function describeChoice(histories: Histories, { history }: Found): Promise
   if (history !== clusterId && lineage.findRestore(history) !== undefined) {
     const { description } = await reader.describe(history);
     const other =
-      isLost && !from ? ` For the configured cluster's own history, pass --from ${clusterId}.` : '';
+      isLost && !from && clusterId && clusters.get(clusterId)?.hasCuts
+        ? ` For the configured cluster's own history, pass --from ${clusterId}.`
+        : '';
     notes.push(`The history is that of cluster ${history}: ${description}${other}`);
   }
   const lastAt = clusters.get(history)?.lastAt ?? 0;

@@ -16,8 +16,9 @@ import { findLastCutTime, readOrigins, sumEnds } from '../../../repository/nativ
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import type { Reporter } from '../../../system/ports.ts';
+import { listLostLinks, listUntrustedSuccessors } from './hiddenSuccessors.ts';
 import type { UnusableCuts } from './unusableCuts.ts';
-import { listUnlinked, listUntrusted, listUntrustedSuccessors, listUnusableCuts } from './unusableCuts.ts';
+import { listUnlinked, listUntrusted, listUnusableCuts } from './unusableCuts.ts';
 
 /** Decides whether the repository may have, or may have had, a better cut than the chosen one (protocol §10). */
 
@@ -42,12 +43,14 @@ export interface Search {
   readonly restores: readonly (Origin & Restore)[];
   /** The cluster that was taken for the current one. Absent if the operator has named it. */
   readonly current?: ClusterId | undefined;
+  /** The clusters with its name, or an unknown one, that no readable record links with it. */
+  readonly namesakes?: readonly ClusterId[];
 }
 
 /** Returns a few sentences for each reason to doubt the result of a search. If it has found no cut, they explain that. */
 export async function findDoubts(
   repository: Repository,
-  { at, searched, restores, current }: Search,
+  { at, searched, restores, current, namesakes = [] }: Search,
   cut: CutOutline | undefined,
 ): Promise<string[]> {
   // A cut holds every entry up to its own time. Whatever anyone has stored, that time can therefore be restored.
@@ -66,6 +69,11 @@ export async function findDoubts(
     const location = { repository, clusterId };
     unusable = unusable.concat(await listUntrusted(location, [], interval), await listUnlinked(location));
   }
+  if (current !== undefined && cut !== undefined)
+    unusable = unusable.concat(
+      await listLostLinks({ repository, clusterId: current }, restores, { namesakes, cut }),
+    );
+
   const better = unusable.filter(
     (one) => one.from <= at && (cut === undefined || mayBeBetter(one, cut, restoredFrom.get(one.clusterId))),
   );
@@ -106,8 +114,9 @@ function describeCause({ cause, clusterId, key, until }: UnusableCuts): string {
       );
     case 'unlinked':
       return (
-        `Cluster ${clusterId} has later moments and may be the successor, but no trusted key has signed the record ` +
-        `of a restore that leads to it. If your applications were using it, pass --from ${clusterId}.`
+        `Cluster ${clusterId} may be the successor, but the record of a restore that leads to it is untrusted, damaged or ` +
+        'missing, or this machine cannot decrypt it. If the keys were rotated, get the current ones. Otherwise, ' +
+        `if your applications were using that cluster, pass --from ${clusterId}.`
       );
     case 'deleted':
       return `Cluster ${clusterId} had moments up to ${formatTime(until)}, which are no longer among its backups.`;

@@ -56,10 +56,7 @@ async function readStoredOrigin(
 }
 
 /** Costs one listing, unless the restore is unfinished. */
-export async function readRecordedOrigin(
-  repository: Repository,
-  clusterId: ClusterId,
-): Promise<StoredOrigin> {
+async function readRecordedOrigin(repository: Repository, clusterId: ClusterId): Promise<StoredOrigin> {
   const [newest] = await unlessSigned(listRecords(repository, clusterId));
   if (newest?.kind !== 'begun') return newest === undefined ? 'none' : 'finished';
   return (await readOrigin(repository, clusterId)) ?? 'begun';

@@ -13,7 +13,7 @@ import { judgeRestore, refuseIfRestoring } from '../../../core/restoreStatus.ts'
 import { readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { recordNewStart } from '../../../repository/native/newStart.ts';
-import { readOrigin, toOriginLog, writeOrigin } from '../../../repository/native/origins.ts';
+import { listRecords, readOrigin, toOriginLog, writeOrigin } from '../../../repository/native/origins.ts';
 import type { NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { measureBackups } from '../../../repository/native/succession.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
@@ -24,7 +24,6 @@ import type { ClassifiedOrigin } from './clusterHistories.ts';
 import { ClusterHistories } from './clusterHistories.ts';
 import { findExactCut } from './cuts.ts';
 import { dropLeftovers } from './leftovers.ts';
-import { readRecordedOrigin } from './observeRestore.ts';
 import { openCut } from './openCut.ts';
 
 /**
@@ -176,8 +175,8 @@ async function writeState(
 }
 
 /**
- * Call this before a backup. It throws `E_RESTORING` while a backup would lack logs. After a restore with
- * read-only access, it adds the record that the restore could not write.
+ * Call this before a backup. It throws `E_RESTORING` while a backup would lack logs. It also adds the record
+ * of the restore, if that had only read access or if the record was lost.
  */
 export async function prepareRestoredBackup(cluster: Cluster): Promise<void> {
   const record = await readRestoreState(cluster);
@@ -185,7 +184,10 @@ export async function prepareRestoredBackup(cluster: Cluster): Promise<void> {
   refuseIfRestoring(judgeRestore({ record, origin: 'unknown', logs: 'unknown' }));
   const { repository } = requireArchive(cluster);
   const publish = async (): Promise<void> => {
-    const origin = await readRecordedOrigin(repository, cluster.clusterId);
+    // The newest record's key shows the role, so a damaged record is written again only if the role is unchanged.
+    const [newest] = await listRecords(repository, cluster.clusterId);
+    if (newest?.kind === (record.replaces.length === 0 ? 'replacement' : 'copy')) return;
+    const origin = (newest && (await readOrigin(repository, cluster.clusterId))) ?? 'none';
     if (judgeRestore({ record, origin, logs: 'unknown' }).kind !== 'unpublished') return;
     const cut = await findExactCut(new RestorePoints(repository), record.source, record.point);
     await writeState(cluster, record, cut ? (await openCut(repository, cut)).point.logs : []);

@@ -1,10 +1,6 @@
 import { grouped } from '../../../core/compare.ts';
-import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
-import type { ClusterId, LogId } from '../../../core/ids.ts';
-import { ClusterLineage, type Restore } from '../../../core/lineage.ts';
-import { restoredPrefix } from '../../../core/restorePoint.ts';
+import type { ClusterId } from '../../../core/ids.ts';
 import { endOfPrefix, type KeyRange } from '../../../repository/keyRange.ts';
-import { dataPrefix } from '../../../repository/native/data/format.ts';
 import {
   allBatchesPrefix,
   batchesPrefix,
@@ -17,9 +13,8 @@ import { type Rank, rankMoment } from '../../../repository/native/moments/moment
 import { findArchivedMoment, newestFirst } from '../../../repository/native/moments/moments.ts';
 import type { ArchiveLocation, Period } from '../../../repository/native/moments/periods.ts';
 import { listPeriods, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
-import { listRecords, type Origin, readRecord } from '../../../repository/native/origins.ts';
+import type { Origin } from '../../../repository/native/origins.ts';
 import { sumEnds } from '../../../repository/native/succession.ts';
-import type { Repository } from '../../../repository/repository.ts';
 import { type PointRef, RestorePoints } from '../../../repository/restorePoints.ts';
 import { listRetentionKeys, readRetention } from '../../../repository/retentionPolicy.ts';
 import { viewUntrusted } from '../../../repository/signed/untrusted.ts';
@@ -223,59 +218,4 @@ async function countEntries(
   }
   const item = await new RestorePoints(location.repository).read(ref);
   return 'point' in item && item.point.engine === 'native' ? sumEnds(item.point.logs) : undefined;
-}
-
-/** A cut, as far as the ids of the loglets that were restored from it depend on it. */
-interface RestorableCut {
-  readonly id: string;
-  readonly logs: readonly { readonly logId: LogId }[];
-}
-
-/**
- * Lists the clusters that have replaced this one, if the untrusted records of their restores are true. Clusters
- * with keys of their own may share the repository, so an untrusted name alone says nothing.
- */
-export async function listUntrustedSuccessors(
-  { repository, clusterId }: ArchiveLocation,
-  trusted: readonly Restore[],
-  cut?: RestorableCut,
-): Promise<{ readonly clusterId: ClusterId; readonly restoredFrom: string | undefined }[]> {
-  const view = viewUntrusted(repository);
-  if (view === undefined) return [];
-  const claimed: Restore[] = [];
-  for (const [ref] of grouped(await listRecords(view), (one) => one.clusterId).values()) {
-    if (ref?.kind !== 'replacement') continue;
-    const origin = await ignoreDrError(() => ignorePortError(() => readRecord(view, ref), 'denied'));
-    if (origin !== undefined) claimed.push({ ...origin, ...origin.intent });
-    else if (cut !== undefined && (await hasRestoredLoglet(view, ref.clusterId, cut))) {
-      const replaces = [{ clusterId, lastAt: 0 }];
-      const point = { id: cut.id, at: 0 };
-      claimed.push({
-        clusterId: ref.clusterId,
-        source: clusterId,
-        point,
-        restoredAt: 0,
-        isFinished: true,
-        replaces,
-      });
-    }
-  }
-  const lineage = new ClusterLineage([...trusted, ...claimed]);
-  const known = new ClusterLineage(trusted).listSuccessors(clusterId);
-  return lineage
-    .listSuccessors(clusterId)
-    .filter((id) => !known.includes(id))
-    .map((id) => ({ clusterId: id, restoredFrom: lineage.findRestore(id)?.point.id }));
-}
-
-/** The id of a restored loglet shows its cut even if the cluster's objects are encrypted for other recipients. */
-async function hasRestoredLoglet(
-  view: Repository,
-  clusterId: ClusterId,
-  { id, logs: [log] }: RestorableCut,
-): Promise<boolean> {
-  if (log === undefined) return false;
-  const prefix = `${dataPrefix(clusterId, log.logId)}objects/${restoredPrefix(id, log.logId)}`;
-  const keys = await ignorePortError(() => toArray(view.list(prefix)), 'denied');
-  return keys !== undefined && keys.length > 0;
 }

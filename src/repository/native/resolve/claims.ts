@@ -141,7 +141,7 @@ class Claims {
   }
 }
 
-async function isFinishedCopy({ repository, clusterId }: ArchiveLocation): Promise<boolean> {
+export async function isFinishedCopy({ repository, clusterId }: ArchiveLocation): Promise<boolean> {
   return (await listRecords(repository, clusterId))[0]?.kind === 'copy';
 }
 

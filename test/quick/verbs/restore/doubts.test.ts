@@ -3,8 +3,13 @@ import { clusterId, logId } from '../../../../src/core/ids.ts';
 import { formatTime } from '../../../../src/core/moment.ts';
 import { DAY_MS } from '../../../../src/core/quantities.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
+import { verifyData } from '../../../../src/engines/native/backup/verifyBackups.ts';
 import { previewLatest } from '../../../../src/engines/native/load/choosePoint.ts';
 import { warnOfStaleKey } from '../../../../src/engines/native/load/doubts.ts';
+import { prepareRestoredBackup } from '../../../../src/engines/native/load/recordRestore.ts';
+import { findDamagedDocuments } from '../../../../src/repository/checks/documentProblems.ts';
+import { KnownDamage } from '../../../../src/repository/checks/knownDamage.ts';
+import { reportDamage } from '../../../../src/repository/checks/reportDamage.ts';
 import { indexKey } from '../../../../src/repository/native/moments/format.ts';
 import { pruneMoments } from '../../../../src/repository/native/moments/prune.ts';
 import { updateRetention } from '../../../../src/repository/retentionPolicy.ts';
@@ -431,4 +436,78 @@ describe('moments that the repository once had', () => {
     await updateRetention(points.repository, [site.configured], (own) => ({ ...own, keepPoints: 100 }));
     await expectNoDoubt(site, time);
   });
+});
+
+describe('if the record of the last restore cannot be read', () => {
+  async function restoreOnce(spoil: (site: RestoredSite, key: string) => Promise<void>) {
+    const site = await RestoredSite.start();
+    const original = site.configured;
+    const time = await site.archive('a');
+    await site.archive('b');
+    site.lose();
+    await site.restore(time);
+    await site.archive('n');
+    await site.compact();
+    for (const key of await toArray(site.world.repository.list('')))
+      if (/\.restore$|\/origin\.json$/.test(key)) await spoil(site, key);
+    return { site, original, time };
+  }
+
+  const ACCIDENTS = [
+    ['damaged', (site, key) => site.rot(key)],
+    ['deleted', (site, key) => site.world.repository.delete(key)],
+  ];
+
+  test.each(ACCIDENTS)('because it is %s, the earlier configuration needs a consent', async (_, spoil) => {
+    const { site, original, time } = await restoreOnce(spoil);
+    const successor = site.configured;
+    site.lose();
+    site.configured = original;
+    await expectDoubt(site, 'latest', `--from ${successor}`);
+    await expectNoDoubt(site, time);
+    expect(await site.restore('latest', { from: successor })).toBe('an');
+  });
+
+  test.each(ACCIDENTS)('because it is %s, the next backup writes it again', async (state, spoil) => {
+    const { site, original } = await restoreOnce(spoil);
+    const { cluster, archive } = site.open();
+    expect(await site.codes()).not.toContain('CLUSTER_RECREATED');
+    expect(await findDamagedDocuments(archive)).toHaveLength(state === 'damaged' ? 1 : 0);
+    await prepareRestoredBackup(cluster);
+    expect(await findDamagedDocuments(archive)).toEqual([]);
+    site.lose();
+    site.configured = original;
+    expect(await site.restore()).toBe('an');
+  });
+});
+
+test('a verification finds the damaged document of an older restore point', async () => {
+  const site = await RestoredSite.start();
+  await createPoint(site, 'a', 'audit');
+  await createPoint(site, 'b');
+  const [{ key }] = await site.open().points.list();
+  await site.rot(key);
+  expect(await findDamagedDocuments(site.open().archive)).toMatchObject([{ key }]);
+});
+
+test('a machine that lacks an identity records no damage', async () => {
+  const below = new MemoryRepository();
+  const [old, next] = [await newIdentity(), await newIdentity()];
+  const open = (identities) =>
+    new SignedRepository(new EncryptedRepository(below, ageKeys([identities[0].recipient], identities)), {
+      trusted: [OLD],
+      own: OLD,
+    });
+  const site = await RestoredSite.start(3, { repository: open([old]) });
+  await createPoint(site, 'a');
+  await createPoint(site, 'b');
+  const { cluster } = site.open();
+  const archive = cluster.archive.withRepository(open([next]));
+  await archive.repository.putIfAbsent('new', Buffer.from('It can read and write later objects.'));
+  await archive.repository.get('new');
+
+  const results = new Map();
+  expect((await verifyData(archive, LOG, { results })).problems).not.toEqual([]);
+  await reportDamage(cluster, archive, results);
+  expect((await KnownDamage.read(open([next, old]), cluster.clusterId)).problems).toEqual([]);
 });

@@ -8,7 +8,7 @@ import { isRestoredFrom, nameRenamed } from '../../../../core/restorePoint.ts';
 import { refuseIfRestoring } from '../../../../core/restoreStatus.ts';
 import { logsText } from '../../../../core/text.ts';
 import type { BackedUpCluster } from '../../../../engines/native/cluster.ts';
-import { findPointToRestore } from '../../../../engines/native/load/choosePoint.ts';
+import { findOwnPast } from '../../../../engines/native/load/choosePoint.ts';
 import { observeTiming } from '../../../../engines/native/load/cuts.ts';
 import { findPlacementProblems } from '../../../../engines/native/load/placeRestored.ts';
 import { findPointDamage } from '../../../../engines/native/load/pointDamage.ts';
@@ -20,7 +20,6 @@ import { storesOf } from '../../../../log/loglets/kinds.ts';
 import type { InventoryItem } from '../../../../log/logServer.ts';
 import { readRestoreStatus } from '../../../../log/restoreState.ts';
 import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
-import { findLastCutTime } from '../../../../repository/native/succession.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { toArray } from '../../../../system/concurrency.ts';
 import type { PointRequest } from '../point/observe.ts';
@@ -38,13 +37,12 @@ export async function observePast(cluster: BackedUpCluster, request: PastRequest
   const { clusterId, name } = cluster;
   refuseIfRestoring(await readRestoreStatus(cluster));
   const points = new RestorePoints(withSharedBatches(cluster.archive.repository));
-  // The running cluster's own past is meant, whichever cluster may have replaced it.
-  // A cut that cannot be read counts too.
-  const hasCuts = (await findLastCutTime(cluster.archive)) > 0;
-  const from = request.from ?? (hasCuts ? clusterId : undefined);
   // The trouble of another log does not matter to this one.
   const hasWholeSource = (logIds: readonly LogId[]): boolean => !logIds.includes(source);
-  const chosen = await findPointToRestore(points, wanted, clusterId, { name, from }, hasWholeSource);
+  const chosen = await findOwnPast(cluster, points, wanted, {
+    from: request.from,
+    takesIncomplete: hasWholeSource,
+  });
   const { point, repository, isArchived, doubts, incomplete = [] } = chosen;
   const log = point.logs.find((one) => one.logId === source);
   if (log === undefined)

@@ -1,0 +1,120 @@
+import { grouped } from '../../../core/compare.ts';
+import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
+import type { ClusterId, LogId } from '../../../core/ids.ts';
+import type { Restore } from '../../../core/lineage.ts';
+import { ClusterLineage } from '../../../core/lineage.ts';
+import { mayBeRestored, restoredPrefix } from '../../../core/restorePoint.ts';
+import { endOfPrefix } from '../../../repository/keyRange.ts';
+import { dataPrefix, logletOfKey } from '../../../repository/native/data/format.ts';
+import type { ArchiveLocation } from '../../../repository/native/location.ts';
+import { listRecords, readRecord } from '../../../repository/native/origins.ts';
+import type { Repository } from '../../../repository/repository.ts';
+import { unlessSigned } from '../../../repository/signed/keyless.ts';
+import { viewUntrusted } from '../../../repository/signed/untrusted.ts';
+import { toArray } from '../../../system/concurrency.ts';
+import type { UnusableCuts } from './unusableCuts.ts';
+import { listUnlinked } from './unusableCuts.ts';
+
+/** Finds the clusters that may have replaced the chosen one, although no trusted and readable record says so. */
+
+/** A cut, as far as the ids of the loglets that were restored from it depend on it. */
+interface RestorableCut {
+  readonly id: string;
+  readonly logs: readonly { readonly logId: LogId }[];
+}
+
+/**
+ * Lists the clusters that have replaced this one, if the untrusted records of their restores are true. Clusters
+ * with keys of their own may share the repository, so an untrusted name alone says nothing.
+ */
+export async function listUntrustedSuccessors(
+  { repository, clusterId }: ArchiveLocation,
+  trusted: readonly Restore[],
+  cut?: RestorableCut,
+): Promise<{ readonly clusterId: ClusterId; readonly restoredFrom: string | undefined }[]> {
+  const view = viewUntrusted(repository);
+  if (view === undefined) return [];
+  const claimed: Restore[] = [];
+  for (const [ref] of grouped(await listRecords(view), (one) => one.clusterId).values()) {
+    if (ref?.kind !== 'replacement') continue;
+    const origin = await ignoreDrError(() => ignorePortError(() => readRecord(view, ref), 'denied'));
+    if (origin !== undefined) claimed.push({ ...origin, ...origin.intent });
+    else if (cut !== undefined && (await hasRestoredLoglet(view, ref.clusterId, cut))) {
+      const replaces = [{ clusterId, lastAt: 0 }];
+      const point = { id: cut.id, at: 0 };
+      claimed.push({
+        clusterId: ref.clusterId,
+        source: clusterId,
+        point,
+        restoredAt: 0,
+        isFinished: true,
+        replaces,
+      });
+    }
+  }
+  const lineage = new ClusterLineage([...trusted, ...claimed]);
+  const known = new ClusterLineage(trusted).listSuccessors(clusterId);
+  return lineage
+    .listSuccessors(clusterId)
+    .filter((id) => !known.includes(id))
+    .map((id) => ({ clusterId: id, restoredFrom: lineage.findRestore(id)?.point.id }));
+}
+
+/** The id of a restored loglet shows its cut even if the cluster's objects are encrypted for other recipients. */
+async function hasRestoredLoglet(
+  view: Repository,
+  clusterId: ClusterId,
+  { id, logs: [log] }: RestorableCut,
+): Promise<boolean> {
+  if (log === undefined) return false;
+  const prefix = `${dataPrefix(clusterId, log.logId)}objects/${restoredPrefix(id, log.logId)}`;
+  const keys = await ignorePortError(() => toArray(view.list(prefix)), 'denied');
+  return keys !== undefined && keys.length > 0;
+}
+
+/**
+ * Lists the backups of the clusters that were restored, but whose origin cannot be read. The key of a record shows
+ * such a restore. If the records are gone too, the id of a namesake's first loglet does.
+ */
+export async function listLostLinks(
+  { repository, clusterId }: ArchiveLocation,
+  restores: readonly Restore[],
+  { namesakes, cut }: { readonly namesakes: readonly ClusterId[]; readonly cut: RestorableCut },
+): Promise<UnusableCuts[]> {
+  const known = new Set([
+    ...new ClusterLineage(restores).listFamily(clusterId),
+    ...restores.flatMap((restore) => [restore.clusterId, restore.source]),
+  ]);
+  const refs = await ignorePortError(() => unlessSigned(listRecords(repository)), 'denied');
+  const records = grouped(refs ?? [], (ref) => ref.clusterId);
+  const found: UnusableCuts[][] = [];
+  for (const id of new Set([...records.keys(), ...namesakes])) {
+    const location = { repository, clusterId: id };
+    const kind = records.get(id)?.[0]?.kind;
+    if (
+      known.has(id) ||
+      (kind === undefined ? !(await beginsWithRestoredLoglet(location, cut)) : kind !== 'replacement')
+    )
+      continue;
+    const cuts = (await ignorePortError(() => listUnlinked(location), 'denied')) ?? [];
+    // A successor may have backed up entries without any cut, which matters only to `latest`.
+    found.push(
+      cuts.length > 0 ? cuts : [{ cause: 'unlinked', clusterId: id, from: Infinity, until: Infinity }],
+    );
+  }
+  return found.flat();
+}
+
+/** A restored loglet sorts before the cluster's other ones, because its id begins with the time of its cut. */
+async function beginsWithRestoredLoglet(
+  { repository, clusterId }: ArchiveLocation,
+  { logs: [log] }: RestorableCut,
+): Promise<boolean> {
+  if (log === undefined) return false;
+  const prefix = `${dataPrefix(clusterId, log.logId)}objects/`;
+  for await (const key of repository.list(prefix, { before: endOfPrefix(prefix) })) {
+    const loglet = logletOfKey(key);
+    return loglet !== undefined && mayBeRestored(loglet.logletId);
+  }
+  return false;
+}
