@@ -2,7 +2,6 @@ import type { Decrypter } from 'age-encryption';
 import { toBuffer } from '../../core/codec/common.ts';
 import { joinBuffers } from '../../system/largeObjects.ts';
 import { decryptPayload, encryptPayload, hasNativeCipher } from './agePayload.ts';
-import { DAMAGED } from './encryptedRepository.ts';
 
 /** The functions with which one machine encrypts and decrypts objects. */
 export interface AgeKeys {
@@ -55,6 +54,8 @@ async function createDecrypter(identities: readonly AgeIdentity[]): Promise<Decr
   for (const { identity } of identities) decrypter.addIdentity(identity);
   return decrypter;
 }
+
+export const DAMAGED = 'it cannot be decrypted, because it was modified or damaged';
 
 export function ageKeys(recipients: readonly string[], identities: readonly AgeIdentity[]): AgeKeys {
   let decrypter: Decrypter | undefined;

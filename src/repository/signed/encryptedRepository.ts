@@ -2,7 +2,7 @@ import { ignorePortError, PortError } from '../../core/errors.ts';
 import { joinBuffers } from '../../system/largeObjects.ts';
 import type { KeyRange } from '../keyRange.ts';
 import type { Locks, ObjectLocation, Repository, RepositoryGuarantees } from '../repository.ts';
-import type { AgeKeys } from './age.ts';
+import { type AgeKeys, DAMAGED } from './age.ts';
 
 /** The header of every file in the age format. None of our unencrypted objects begins with it. */
 const AGE = Buffer.from('age-encryption.org/v1\n');
@@ -132,5 +132,4 @@ export class EncryptedRepository implements Repository {
   }
 }
 
-export const DAMAGED = 'it cannot be decrypted, because it was modified or damaged';
 const NO_IDENTITY = 'it is encrypted, and this machine has no identity (`repository.keys.identity`)';

@@ -1,6 +1,6 @@
 import { createHash, createPrivateKey } from 'node:crypto';
 import type { AgeKeys } from '../../../../../src/repository/signed/age.ts';
-import { DAMAGED } from '../../../../../src/repository/signed/encryptedRepository.ts';
+import { DAMAGED } from '../../../../../src/repository/signed/age.ts';
 import { PrivateKey } from '../../../../../src/repository/signed/key.ts';
 
 export interface SigningKey {
