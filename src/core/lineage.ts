@@ -63,6 +63,21 @@ export class ClusterLineage<R extends Restore = Restore> {
     return listReachable(first, listEarlier).includes(source) ? [first] : [first, source];
   }
 
+  /**
+   * Lists the clusters outside of the lines that may have been in use before a restore: the others that it replaces,
+   * and those that had replaced its source by then. The record of a copy does not say which of them it was made from.
+   */
+  listRivals(clusterId: ClusterId): ClusterId[] {
+    const restore = this.findRestore(clusterId);
+    if (restore === undefined) return [];
+    const predecessors = this.listPredecessors(clusterId);
+    const heirs = this.listSuccessors(restore.source).filter((id) => {
+      const heir = this.findRestore(id);
+      return heir?.isFinished && heir.restoredAt < restore.restoredAt && !predecessors.includes(id);
+    });
+    return [...restore.replaces.slice(1).map((one) => one.clusterId), ...heirs];
+  }
+
   /** Lists the finished restores that have replaced this cluster directly. */
   listReplacements(clusterId: ClusterId): R[] {
     return this.#listIntended(clusterId).filter(({ isFinished }) => isFinished);

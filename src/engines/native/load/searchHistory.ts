@@ -57,9 +57,9 @@ export async function searchHistory(
       follow(id, [...later, clusterId]),
     );
     const line = (await chooseLine(histories, lines, selector)) ?? own;
-    // The restore has passed over the other clusters that it replaced, but one may have been the only one in use.
-    for (const rival of selector.kind === 'point' ? [] : restore.replaces.slice(1)) {
-      const other = await follow(rival.clusterId, [...later, clusterId]);
+    // The restore has passed over its rivals, but one may have been the only one in use.
+    for (const rival of selector.kind === 'point' ? [] : lineage.listRivals(clusterId)) {
+      const other = await follow(rival, [...later, clusterId]);
       if (await hasEndedBefore(histories, line, other))
         throw await ambiguous(histories, selector.text, [line.inUse, other.inUse]);
     }

@@ -256,6 +256,22 @@ describe('after a failback from a second site', () => {
   });
 });
 
+test('a copy of an earlier cut does not pass over the cluster that was in use afterwards', async () => {
+  const { site, time } = await production();
+  site.lose();
+  await site.restore();
+  const later = await site.archive('n');
+  const second = await site.beside(STAGING);
+  await second.restore(time, { from: site.configured });
+  await second.archive('s');
+  second.lose();
+  await expect(second.plan(later)).rejects.toMatchObject({
+    message: expect.stringContaining(`--from ${site.configured}`),
+  });
+  expect((await second.plan(time)).logs).toMatchObject([{ end: 1n }]);
+  expect(await second.restore(later, { from: site.configured })).toBe('abn');
+});
+
 describe('a cluster that automation has set up with the name of a lost one', () => {
   async function provisionAgain() {
     const { site, time } = await production();
