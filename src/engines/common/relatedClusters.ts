@@ -72,6 +72,13 @@ async function listPredecessors(repository: Repository, cluster: string): Promis
   return [origin.source, origin.formerId ?? origin.source, ...replaced];
 }
 
+/** Lists the clusters in a native cluster's past. Its copies are not among them, and may have keys of their own. */
+export async function listEarlierClusters(repository: Repository, cluster: string): Promise<string[]> {
+  const found = new Set([cluster]);
+  for (const one of found) for (const earlier of await listPredecessors(repository, one)) found.add(earlier);
+  return [...found].slice(1);
+}
+
 export function listClusterPrefixes(cluster: string): string[] {
   const folders = isFingerprint(cluster)
     ? ['restate', 'restate-bases', 'restate-records']
@@ -79,15 +86,15 @@ export function listClusterPrefixes(cluster: string): string[] {
   return [...folders, 'restore-points'].map((folder) => `${folder}/${cluster}/`);
 }
 
-/** For `backups verify`. Returns one problem for each related cluster that has objects which no trusted key has signed. */
+/** For `backups verify`. Returns one problem for each of the clusters that has objects which no trusted key has signed. */
 export async function findUntrustedBackups(
   repository: Repository,
-  cluster: string,
+  listClusters: () => Promise<readonly string[]>,
 ): Promise<ObjectProblem[]> {
   const { signed } = repository;
   if (signed === undefined) return [];
   const problems: ObjectProblem[] = [];
-  for (const one of (await findRelatedClusters([repository], cluster)).clusters) {
+  for (const one of await listClusters()) {
     const listings = await Promise.all(
       listClusterPrefixes(one).map((prefix) => toArray(signed.listUntrusted(prefix))),
     );

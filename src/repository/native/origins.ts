@@ -156,7 +156,11 @@ export async function readOrigin(repository: Repository, clusterId: ClusterId): 
     if (origin === undefined) continue;
     // If the newest record is damaged, its key still says how the restore ended.
     const kind = refs[0]?.kind;
-    const replaces = kind === 'copy' ? [] : origin.intent.replaces;
+    const { pointAt: lastAt, logs } = origin.sourceHad;
+    const entries = logs?.reduce((sum, { end }) => sum + end, 0n);
+    const source = { clusterId: origin.source, lastAt, ...omitUndefined({ entries }) };
+    const wasDeclared = kind === 'replacement' && origin.intent.replaces.length === 0;
+    const replaces = kind === 'copy' ? [] : wasDeclared ? [source] : origin.intent.replaces;
     return { ...origin, intent: { ...origin.intent, replaces, isFinished: kind !== 'begun' } };
   }
   const found = await readUnlessNewer(repository, originKey(clusterId), (bytes) =>

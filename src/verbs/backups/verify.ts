@@ -6,7 +6,7 @@ import { usageError } from '../../core/errors.ts';
 import { type ClusterId, logId } from '../../core/ids.ts';
 import { listOf, plural, truncateLines } from '../../core/text.ts';
 import type { BackupsVerifyResult, LogVerdict } from '../../engines/common/backupReports.ts';
-import { findUntrustedBackups } from '../../engines/common/relatedClusters.ts';
+import { findUntrustedBackups, listEarlierClusters } from '../../engines/common/relatedClusters.ts';
 import { findSources } from '../../engines/native/backup/listBackups.ts';
 import { type ReadResults, verifyBackups } from '../../engines/native/backup/verifyBackups.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
@@ -77,7 +77,9 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const ids = [connection.cluster.clusterId, ...sources.map(({ clusterId }) => clusterId as ClusterId)];
   const problems = [
     ...(await TaskPool.each(ids, 1, (clusterId) => findDamagedDocuments({ repository, clusterId }))).flat(),
-    ...(await findUntrustedBackups(repository, connection.cluster.clusterId)),
+    ...(await findUntrustedBackups(repository, () =>
+      listEarlierClusters(repository, connection.cluster.clusterId),
+    )),
   ].map(({ key, problem }) => `${key}: ${problem}`);
   const ok =
     own.ok &&

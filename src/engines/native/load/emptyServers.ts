@@ -2,6 +2,7 @@ import { refusal } from '../../../core/errors.ts';
 import type { ServerAnswer } from '../../../core/evidence.ts';
 import { FIRST_GENERATION } from '../../../core/generation.ts';
 import type { ClusterId, ServerId, StoreId } from '../../../core/ids.ts';
+import { isReplacing } from '../../../core/lineage.ts';
 import { isEnsemble } from '../../../core/logletKinds.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
 import type { RestoreStatus } from '../../../core/restoreStatus.ts';
@@ -10,6 +11,7 @@ import type { LogServer } from '../../../log/logServer.ts';
 import { listPeriods } from '../../../repository/native/moments/periods.ts';
 import { readOrigin } from '../../../repository/native/origins.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
+import { readOrigins } from '../../../repository/native/succession.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { viewUntrusted } from '../../../repository/signed/untrusted.ts';
@@ -56,6 +58,7 @@ export async function observeEmptyServers(
   const isLost =
     (await hasBackups(repository, clusterId)) ||
     (await hasUntrustedBackups(repository, clusterId)) ||
+    (await isEarlierCluster(repository, clusterId)) ||
     (unadmitted.length === stores.length && (await readOrigin(repository, clusterId)) !== undefined);
   if (isLost) return { isLost, joining: stores, unreachable };
   // An unreachable server of a cluster that keeps its id could know a later generation.
@@ -80,6 +83,13 @@ async function hasBackups(repository: Repository, clusterId: ClusterId): Promise
 async function hasUntrustedBackups(repository: Repository, clusterId: ClusterId): Promise<boolean> {
   const untrusted = viewUntrusted(repository);
   return untrusted !== undefined && (await hasBackups(untrusted, clusterId));
+}
+
+/** The records of later restores still name a cluster whose own backups were deleted. */
+async function isEarlierCluster(repository: Repository, clusterId: ClusterId): Promise<boolean> {
+  return (await readOrigins(repository)).some(
+    ({ source, intent }) => source === clusterId || (intent !== undefined && isReplacing(intent, clusterId)),
+  );
 }
 
 /** Admits the stores to the cluster, and gives them its id. Idempotent. */

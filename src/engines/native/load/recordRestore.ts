@@ -188,6 +188,7 @@ export async function prepareRestoredBackup(cluster: Cluster): Promise<void> {
     const [newest] = await listRecords(repository, cluster.clusterId);
     if (newest?.kind === (record.replaces.length === 0 ? 'replacement' : 'copy')) return;
     const origin = (newest && (await readOrigin(repository, cluster.clusterId))) ?? 'none';
+    if (origin === 'none' && repository.signed?.lacksIdentity()) return;
     if (judgeRestore({ record, origin, logs: 'unknown' }).kind !== 'unpublished') return;
     const cut = await findExactCut(new RestorePoints(repository), record.source, record.point);
     await writeState(cluster, record, cut ? (await openCut(repository, cut)).point.logs : []);

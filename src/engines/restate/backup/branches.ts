@@ -17,7 +17,7 @@ import { digestInKey } from '../../../repository/signed/names.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
 import type { BackupsListResult, BackupsVerifyResult } from '../../common/backupReports.ts';
-import { findUntrustedBackups } from '../../common/relatedClusters.ts';
+import { findRelatedClusters, findUntrustedBackups } from '../../common/relatedClusters.ts';
 import type { BranchReport } from '../../common/restateReports.ts';
 import { describeArchive, toProblemReport } from '../archive/summary.ts';
 import type { RestateConnection } from '../connection.ts';
@@ -96,7 +96,12 @@ export async function verifyBranch(
   // The retention may leave an earlier branch without any restorable moment.
   const ofArchive = report.state === 'current' ? await requireRestorable(archive, verdict) : verdict.problems;
   const untrusted =
-    report.state === 'current' ? await findUntrustedBackups(backups.repository, String(fingerprint)) : [];
+    report.state === 'current'
+      ? await findUntrustedBackups(
+          backups.repository,
+          async () => (await findRelatedClusters([backups.repository], String(fingerprint))).clusters,
+        )
+      : [];
   return {
     ...report,
     registerSets: refs.length,

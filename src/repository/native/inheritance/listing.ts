@@ -15,14 +15,18 @@ export async function* listWithInherited(
   inheritances: Inheritances,
   prefix: string,
   range?: KeyRange,
+  inheritedBy?: readonly Inheritance[],
 ): AsyncIterable<string> {
+  // Two clusters can have inherited from each other, but two loglets cannot.
+  const wanted =
+    inheritedBy && new Set(inheritedBy.flatMap(({ loglets }) => loglets.map((one) => one.logletId)));
   // A listing that starts among the objects of a loglet has skipped its record.
   const entered = toLocation(range?.after ?? '');
   const heirs = new Map(entered && (await inheritances.find(entered)) ? [[toPrefix(entered), entered]] : []);
   const own: string[] = [];
   for await (const key of inheritances.stored.list(prefix, range)) {
     const heir = isRecordKey(key) ? toLocation(key) : undefined;
-    if (heir !== undefined) heirs.set(toPrefix(heir), heir);
+    if (heir !== undefined && wanted?.has(heir.logletId) !== false) heirs.set(toPrefix(heir), heir);
     if (heirs.size === 0) yield key;
     else own.push(key);
   }
@@ -37,7 +41,7 @@ export async function* listWithInherited(
   );
   const inherited = await TaskPool.each(listings, REQUESTS_AT_A_TIME, async (listing) =>
     toHeirKeys(
-      await toArray(listWithInherited(inheritances, listing.prefix, listing.range)),
+      await toArray(listWithInherited(inheritances, listing.prefix, listing.range, listing.inheritances)),
       listing.inheritances,
     ),
   );

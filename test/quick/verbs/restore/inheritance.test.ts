@@ -2,6 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { applyPrune, planPruneBackups } from '../../../../src/engines/native/backup/prune.ts';
 import { prepareDataBackup } from '../../../../src/engines/native/backup/repairData.ts';
 import { isInRange } from '../../../../src/repository/keyRange.ts';
+import { objectOfKey } from '../../../../src/repository/native/data/format.ts';
+import { toLocation, writeInheritance } from '../../../../src/repository/native/inheritance/record.ts';
 import { withInheritance } from '../../../../src/repository/native/inheritance/view.ts';
 import { applyPeriodPrune } from '../../../../src/repository/native/moments/prune.ts';
 import { planAllMomentsPrune } from '../../../../src/repository/native/moments/retention.ts';
@@ -141,4 +143,17 @@ test('extending the lock of an inherited object extends those of the stored obje
   const [first, second, oldest] = await toArray(view.list(`clusters/${site.configured}/data/`));
   await view.locks.extend([oldest]);
   expect(extended).toEqual([oldest, (await site.listObjects(CLUSTER_ID))[0], first, second]);
+});
+
+// Release 0.7.0 could give a restored cluster the id of a deleted predecessor.
+test('lists the objects of two clusters that have inherited from each other', async () => {
+  const site = await restoredSite();
+  await site.archive('X');
+  const { repository } = site.world;
+  const [own] = await site.listObjects();
+  const { logId, logletId } = toLocation(own);
+  const heir = { clusterId: CLUSTER_ID, logId, logletId: logletId.replace(/^.{10}/, '7ZZZZZZZZZ') };
+  await writeInheritance(repository, heir, site.configured, [{ logletId, object: objectOfKey(own) }]);
+  const keys = await toArray(withInheritance(repository).list(`clusters/${CLUSTER_ID}/data/`));
+  expect(keys).toContain(own.replace(site.configured, CLUSTER_ID).replace(logletId, heir.logletId));
 });

@@ -8,6 +8,7 @@ import { previewLatest } from '../../../../src/engines/native/load/choosePoint.t
 import { declareProduction } from '../../../../src/engines/native/load/recordRestore.ts';
 import { listRecords } from '../../../../src/repository/native/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
+import { toArray } from '../../../../src/system/concurrency.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { CLUSTER_ID, TestCluster } from '../../../support/cluster.ts';
 import { admit } from '../../../support/repairs.ts';
@@ -141,6 +142,34 @@ test('a copy can become production', async () => {
   await declareProduction(copy.open().cluster);
   site.lose();
   expect(await site.restore()).toBe('at');
+});
+
+test('a copy stays production if the record of that decision is damaged', async () => {
+  const { site, time } = await production();
+  const copy = await site.beside(STAGING);
+  await copy.restore(time);
+  await declareProduction(copy.open().cluster);
+  await copy.archive('t');
+  await site.rot((await listRecords(site.world.repository, copy.configured))[0].key);
+  site.lose();
+  expect(await site.restore()).toBe('at');
+});
+
+test('a restore never reuses the id of a cluster whose folders were deleted', async () => {
+  const { site } = await production();
+  const original = site.configured;
+  site.lose();
+  await site.restore();
+  await site.archive('n');
+  await site.compact();
+  const successor = site.configured;
+  const { repository } = site.world;
+  for (const key of await toArray(repository.list('')))
+    if (key.includes(original) && !key.endsWith('.entries')) await repository.delete(key);
+  site.lose();
+  site.configured = original;
+  expect(await site.restore()).toBe('abn');
+  expect([original, successor]).not.toContain(site.configured);
 });
 
 test('a restore with read-only access is recorded by the first backup', async () => {
