@@ -333,6 +333,9 @@ export function assertOurs(
     message:
       `${status.serverId} belongs to cluster ${status.clusterId}, ` +
       `but the configuration is for cluster ${clusterId}.`,
+    hint:
+      'Check `--config` and the addresses in it. ' +
+      `If a restore of this cluster has begun or finished, set \`cluster.id\` to ${status.clusterId}.`,
     context: { found: status.clusterId, configured: clusterId },
   });
 }
