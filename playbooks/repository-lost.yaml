@@ -106,7 +106,7 @@ steps:
     id: backup
     phase: recovery
     title: Write new snapshots of all logs
-    why: The newest version of each chain is written if it is missing or damaged.
+    why: The newest version of each chain is written if it is missing.
     command: backup
     ifItFails: The log works. Until a snapshot is written, a later recovery can prove less.
     undo: There is nothing to undo, because this step only adds snapshots.
@@ -135,7 +135,7 @@ steps:
     undo: There is nothing to undo, because this step only reads.
 afterwards:
   - when: { finding: SNAPSHOT_BROKEN }
-    text: A snapshot is still damaged. If its log requires snapshots, it cannot be reconfigured until that one is replaced.
+    text: A snapshot is still damaged. Reconfigure its log to store a new version of the chain.
   - If the repository has a new address, put it into the configuration of the follower and of every client.
   - If you also back up entries, run `vlog-dr backup --data` to write them to the new repository.
   - Run `vlog-dr backups test-restore` once a month, or use the playbook test-restore.

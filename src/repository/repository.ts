@@ -120,6 +120,13 @@ export class NotReplaced extends PortError {
   }
 }
 
+/** An object is encrypted for an identity that this machine lacks. It may be intact. */
+export class NotDecrypted extends PortError {
+  constructor(key: string, message: string) {
+    super('corrupt', { subject: `read ${key}`, message });
+  }
+}
+
 export interface Signatures {
   readonly passedOver: readonly PassedOver[];
   readonly lacksKey?: boolean;

@@ -1,7 +1,13 @@
 import { ignorePortError, PortError } from '../../core/errors.ts';
 import { joinBuffers } from '../../system/largeObjects.ts';
 import type { KeyRange } from '../keyRange.ts';
-import type { Locks, ObjectLocation, Repository, RepositoryGuarantees } from '../repository.ts';
+import {
+  type Locks,
+  NotDecrypted,
+  type ObjectLocation,
+  type Repository,
+  type RepositoryGuarantees,
+} from '../repository.ts';
 import { type AgeKeys, DAMAGED } from './age.ts';
 
 /** The header of every file in the age format. None of our unencrypted objects begins with it. */
@@ -74,8 +80,9 @@ export class EncryptedRepository implements Repository {
     }
     if (!this.#hasFailed) this.#notify(opened);
     this.#hasFailed = true;
-    if (opened !== DAMAGED && this.#forOthers.size < 2) this.#forOthers.add(key);
-    throw new PortError('corrupt', { subject: `read ${key}`, message: opened });
+    if (opened === DAMAGED) throw new PortError('corrupt', { subject: `read ${key}`, message: opened });
+    if (this.#forOthers.size < 2) this.#forOthers.add(key);
+    throw new NotDecrypted(key, opened);
   }
 
   list(prefix: string, range?: KeyRange): AsyncIterable<string> {

@@ -1,4 +1,4 @@
-import { readdir, rename, writeFile } from 'node:fs/promises';
+import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { CliSandbox } from '../../support/cli.ts';
@@ -42,11 +42,10 @@ test('the advice for a damaged snapshot ends the finding, in a log that requires
   await writeFile(join(repository, key), '{}');
 
   const { stdout, stderr } = await sandbox.must(3, 'playbook', 'run', 'repository-lost', '--yes');
-  expect(stdout).toMatch(/^Next: .*move the damaged object out of the repository/m);
+  expect(stdout).toMatch(/^Next: .*reconfigure the log to store a new version/m);
   expect(`${stdout}${stderr}`).toContain(key);
   expect(`${stdout}${stderr}`).not.toContain('Service is back');
-  await rename(join(repository, key), sandbox.file('damaged.json'));
-  await sandbox.must(0, 'backup');
   await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
+  await sandbox.must(0, 'backup');
   await sandbox.must(0, 'assess');
 });

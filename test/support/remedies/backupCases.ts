@@ -202,9 +202,7 @@ export const BACKUP_CASES: readonly NativeCase[] = [
     accident: 'the newest snapshot is damaged',
     codes: ['SNAPSHOT_BROKEN'],
     cause: async (lab) => writeFile((await lab.listObjects(/\/logs\/.*\.json$/)).at(-1), 'garbage'),
-    tasks: [
-      [/move the damaged object/, async (lab) => rm((await lab.listObjects(/\/logs\/.*\.json$/)).at(-1))],
-    ],
+    tasks: [[/to store a new version of the chain/, (lab) => lab.must('reconfigure 1 --apply')]],
   },
   {
     accident: 'an object of the newest restore point is deleted',

@@ -108,7 +108,8 @@ export const BACKUP_FINDINGS = {
     many: () => 'Some backups are damaged. Until intact ones are written, a recovery has less evidence.',
     remedy:
       'Run `vlog-dr backup`. If the finding remains, and the MetaStore is neither stale nor split, ' +
-      'move the damaged object out of the repository, keep it, and back up again.',
+      'reconfigure the log to store a new version of the chain. The backup prints the command. ' +
+      'For Restate, move the damaged object out of the repository, keep it, and back up again.',
     weighs: 'risk',
   },
   UNSIGNED_OBJECTS: {

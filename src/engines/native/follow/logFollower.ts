@@ -1,6 +1,6 @@
 import { type Chain, chainDigest, identityOf, registerState, versionsBehind } from '../../../core/chain.ts';
-import { attempt, causeOf, DrError, isPortError } from '../../../core/errors.ts';
-import { describeGeneration } from '../../../core/generation.ts';
+import { attempt, causeOf, DrError, ignoreDrError, isPortError } from '../../../core/errors.ts';
+import { compareMoments, describeGeneration } from '../../../core/generation.ts';
 import type { SnapshotDocument } from '../../../repository/native/snapshots/format.ts';
 import { describeRef } from '../../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
@@ -134,16 +134,21 @@ export class LogFollower {
     if (other === undefined && !this.#isUnsafe) this.#comparedAt = cluster.clock.now();
   }
 
-  /** Resumes from the newest snapshot. Throws if it is damaged, because its chain is then unknown. */
+  /** Resumes from the newest snapshot. Throws if it is damaged and the register has no later version. */
   async #resume(): Promise<void> {
     const { logId } = this.status;
     const { cluster, snapshots } = this.#deps;
-    const newest = await snapshots.newest(logId);
-    if (newest !== undefined && 'problem' in newest && newest.stored !== undefined) {
-      // Only parts of the snapshot are lost. They are written again if the register still holds its chain.
+    let newest = await snapshots.newest(logId);
+    if (newest !== undefined && 'problem' in newest) {
+      // The write restores the lost parts of the same version, or stores a later version.
       const register = await cluster.metaStore.get(logId);
-      if (register && chainDigest(register) === newest.stored.chainDigest)
-        await snapshots.ensureSnapshot(register);
+      if (register && compareMoments(register, newest.ref) >= 0) {
+        const options = { lower: versionsInHistory(cluster, register), fillGaps: true };
+        const write = () => snapshots.ensureSnapshot(register, options);
+        // If the chain is refused, the damage is reported below, and the next check tries again.
+        await ignoreDrError(write, 'E_CONTRADICTION', 'E_FENCED', 'E_SNAPSHOT_GAP');
+        newest = await snapshots.newest(logId);
+      }
     }
     if (newest !== undefined)
       this.status.held = 'document' in newest ? newest.document : await snapshots.read(newest.ref);
@@ -252,6 +257,10 @@ export class LogFollower {
           logId,
           `Version ${version} of log ${logId} arrived too late: ${error.message}`,
         );
+      case 'E_BAD_SNAPSHOT':
+        // The next check resumes from the newest snapshot, so that a damaged version does not block later ones.
+        this.#isResumed = false;
+        throw error;
       default:
         throw error;
     }

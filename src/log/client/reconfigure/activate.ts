@@ -1,6 +1,7 @@
 import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { DrError } from '../../../core/errors.ts';
 import { type CloseRecord, toCloseRecord } from '../../../core/logletState.ts';
+import { ignoreDamage } from '../../../repository/native/snapshots/damage.ts';
 import { describeReplies } from '../../askAll.ts';
 import { storesOf } from '../../loglets/kinds.ts';
 import type { Copy } from '../../loglets/stores.ts';
@@ -31,7 +32,10 @@ export async function completeLast(ctx: LogContext, chain: Chain): Promise<void>
   const segment = lastSegment(chain);
   const answers = await storesOf(segment, ctx.logServers).states();
   if (!(await isKnownActive(ctx, segment, answers))) {
-    await snapshotInstalled(ctx, chain, chain.snapshots.repositoryId);
+    const write = () => snapshotInstalled(ctx, chain, chain.snapshots.repositoryId);
+    // An activation mark proves that a required snapshot was stored before it was damaged.
+    const isMarked = answers.copies.some((copy) => copy.state.activatedAt !== undefined);
+    await (isMarked ? ignoreDamage(write) : write());
     await activate(ctx, chain);
   } else if (answers.copies.some((copy) => copy.state.activatedAt === undefined)) {
     // A store that missed the activation refuses entries until it is activated too.

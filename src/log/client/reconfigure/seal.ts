@@ -4,6 +4,7 @@ import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../../core/quorum.ts';
 import { assertRoom } from '../../../core/registerSize.ts';
 import { type Contradiction, contradictionText, inferTail, tailAnswer } from '../../../core/tail.ts';
+import { ignoreDamage } from '../../../repository/native/snapshots/damage.ts';
 import { describeReplies } from '../../askAll.ts';
 import { openLoglet, storesOf } from '../../loglets/kinds.ts';
 import type { Copy, Responses } from '../../loglets/stores.ts';
@@ -140,7 +141,9 @@ async function proveSnapshots(ctx: LogContext, chain: Chain): Promise<void> {
   const last = lastSegment(chain);
   const isBound = chain.snapshots.mode === 'required';
   if (!isBound && (last.snapshotRequired !== true || (await isKnownActive(ctx, last)))) return;
-  await writeRequired(ctx, chain, isBound ? chain.snapshots.repositoryId : undefined, 'Nothing was sealed.');
+  const repositoryId = isBound ? chain.snapshots.repositoryId : undefined;
+  // A damaged snapshot still occupies its key, and the successor's snapshot will hold the whole chain.
+  await ignoreDamage(() => writeRequired(ctx, chain, repositoryId, 'Nothing was sealed.'));
 }
 
 /**

@@ -1,4 +1,4 @@
-import { DrError, type Effect, NOTHING_WRITTEN } from '../../../core/errors.ts';
+import { attempt, DrError, type Effect, isPortError, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import {
   compareMoments,
   describeGeneration,
@@ -6,7 +6,8 @@ import {
   sameGeneration,
 } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
-import { listed, type Repository, readObject } from '../../repository.ts';
+import { capital } from '../../../core/text.ts';
+import { listed, NotDecrypted, type Repository } from '../../repository.ts';
 import {
   type CompactSnapshot,
   decodeLogDocument,
@@ -33,6 +34,8 @@ export type Found<Document = LogDocument> =
       readonly problem: string;
       /** Present if the object itself is intact, and only its chain cannot be assembled. */
       readonly stored?: CompactSnapshot;
+      /** Present if a machine with another identity or a newer release may be able to read the object. */
+      readonly mayBeIntact?: true;
     };
 
 export type SnapshotItem = Found<SnapshotDocument>;
@@ -40,10 +43,14 @@ export type SnapshotItem = Found<SnapshotDocument>;
 /** Returns `undefined` if no object has the key. */
 export async function findDocument(store: SnapshotStore, ref: SnapshotRef): Promise<Found | undefined> {
   const key = documentKey(store.clusterId, ref);
-  const read = () => readObject(store.repository, key, (bytes) => ({ ok: true, value: bytes }));
+  const read = () => attempt(() => store.repository.get(key), 'corrupt');
   const object = await read();
-  if (!object?.ok) return object && { ref, problem: object.problem };
-  const found = await examine(store, ref, object.value);
+  if (object === undefined) return undefined;
+  if (isPortError(object)) {
+    const problem = `${capital(object.detail)}.`;
+    return { ref, problem, ...(object instanceof NotDecrypted && { mayBeIntact: true }) };
+  }
+  const found = await examine(store, ref, object);
   // A concurrent prune may have deleted the snapshot, and then its parts.
   return 'stored' in found && (await read()) === undefined ? undefined : found;
 }
@@ -53,7 +60,8 @@ export async function findDocument(store: SnapshotStore, ref: SnapshotRef): Prom
  */
 export async function examine(store: SnapshotStore, ref: SnapshotRef, bytes: Uint8Array): Promise<Found> {
   const decoded = decodeLogDocument(bytes);
-  if (!decoded.ok) return { ref, problem: decoded.problem };
+  if (!decoded.ok)
+    return { ref, problem: decoded.problem, ...(decoded.isUnknownVersion && { mayBeIntact: true }) };
   const document = decoded.value;
   const isOurs =
     document.clusterId === store.clusterId &&

@@ -71,6 +71,7 @@ export class Snapshots {
    *   - `E_FENCED`: a recovery closed the generation.
    *   - `E_CONTRADICTION`: a different chain has that version, or the stored snapshots are of another branch.
    *   - `E_SNAPSHOT_GAP`: a lower version is missing, and `lower` does not supply it.
+   *   - `E_BAD_SNAPSHOT`: this version is damaged, or the previous document is unusable and may be a fence.
    */
   ensureSnapshot(chain: Chain, options: EnsureOptions = {}): Promise<Ensured> {
     return ensureSnapshot(this.#writer, chain, options);

@@ -8,6 +8,7 @@ import {
   type SnapshotWriter,
   sameBytes,
 } from '../../documents.ts';
+import { assertPassable, rejectUnusable } from './damage.ts';
 import {
   type CompactSnapshot,
   documentKey,
@@ -90,7 +91,9 @@ export async function ensureSnapshot(
     options.guard?.(),
   ]);
   if (there !== undefined) {
-    const document = assertHolds(writer, chain, sound(writer, await withPartsRestored(writer, chain, there)));
+    const found = await withPartsRestored(writer, chain, there);
+    if ('problem' in found) return await rejectUnusable(writer, chain, found);
+    const document = assertHolds(writer, chain, found.document);
     return { ref, outcome: 'there', added: [], gaps: [], document };
   }
   const base = await findBase(writer, chain, before);
@@ -130,7 +133,7 @@ async function findBase(
   chain: Chain,
   before: Found | undefined,
 ): Promise<'superseded' | Base> {
-  const document = before && intactObject(writer, before);
+  const document = before && ('problem' in before ? before.stored : before.document);
   if (document?.kind === 'snapshot') return { next: chain.version, previous: document };
   const all = await documentRefs(writer, chain.logId);
   const own = all.filter((ref) => sameGeneration(ref.generation, chain.generation) && ref.version > 0);
@@ -141,15 +144,19 @@ async function findBase(
   }
   const next = newest === undefined ? chain.generationStart : newest.version + 1;
   if (newest === undefined) await openGeneration(writer, chain);
-  else await assertNotFenced(writer, newest);
+  else
+    await assertNotFenced(
+      writer,
+      newest.version === before?.ref.version ? before : await findDocument(writer, newest),
+    );
   const earlier = all.filter((ref) => compareMoments(ref, refOf(chain, next)) < 0);
   return { next, previous: await findLastSnapshot(writer, earlier) };
 }
 
-async function assertNotFenced(writer: SnapshotWriter, ref: SnapshotRef): Promise<void> {
-  const found = await findDocument(writer, ref);
-  const document = found && intactObject(writer, found);
-  if (document?.kind === 'fence') throw fenced(writer, ref, document.recovery);
+async function assertNotFenced(writer: SnapshotWriter, found: Found | undefined): Promise<void> {
+  if (found === undefined) return;
+  if ('problem' in found) await assertPassable(writer, found);
+  else if (found.document.kind === 'fence') throw fenced(writer, found.ref, found.document.recovery);
 }
 
 async function openGeneration(writer: SnapshotWriter, chain: Chain): Promise<void> {

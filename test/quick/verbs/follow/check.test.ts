@@ -39,8 +39,19 @@ async function following() {
     expect(await follower.check(new AbortController().signal, options)).toBe(true);
     return alarms.all().map(({ kind }) => kind);
   };
-  return { check, chainCache, follower, clock: cluster.clock };
+  return { check, chainCache, follower, clock: cluster.clock, snapshots, metaStore };
 }
+
+test('a follower stores the versions after a damaged snapshot', async () => {
+  const { check, follower, snapshots, metaStore } = await following();
+  const [first] = chains as [Chain];
+  await metaStore.compareAndSet(LOG, undefined, first);
+  await snapshots.ensureSnapshot(first);
+  await snapshots.repository.put(snapshots.keyOf(first), Buffer.from('garbage'));
+  expect(await follower.check(new AbortController().signal)).toBe(false);
+  expect(await check(3)).toEqual([]);
+  expect(await snapshots.newest(LOG)).toMatchObject({ document: { chain: chains[2] } });
+});
 
 test('a follower caches the chain locally, and uses it to detect a MetaStore rollback', async () => {
   const { check, chainCache } = await following();
