@@ -110,3 +110,12 @@ describe('no version is stored after a snapshot that may be intact', () => {
     await expect(snapshots.ensureSnapshot(THIRD)).rejects.toMatchObject({ code: 'E_BAD_SNAPSHOT' });
   });
 });
+
+test('a damaged fence stops a writer even if its recovery had failed to claim the generation', async () => {
+  const { repository, snapshots } = await setUp();
+  await snapshots.fence(SECOND.logId, RECOVERY, []);
+  await repository.put(snapshots.keyOf(THIRD), GARBAGE);
+  await expect(snapshots.ensureSnapshot(FOURTH, { fillGaps: true })).rejects.toMatchObject({
+    message: expect.stringContaining('may be the fence'),
+  });
+});

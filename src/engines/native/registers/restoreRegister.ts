@@ -46,8 +46,6 @@ export async function fenceRepository({ cluster, plan }: RebuildInput, log: LogP
         'Its register was not changed.',
     });
   const servers = plan.servers.flatMap(({ generation }) => generation ?? []);
-  // The first attempt to claim may have failed. If a fence is damaged, only the claim still stops writers.
-  await cluster.snapshots.claimGeneration(plan.generation);
   const { newest } = await cluster.snapshots.fence(log.logId, plan.generation, servers);
   const listed = newest && 'document' in newest ? newest.document.chain : undefined;
   if (listed !== undefined && lastSegment(listed).logletId === log.segments.at(-1)?.logletId) return;

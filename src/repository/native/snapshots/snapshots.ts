@@ -203,7 +203,10 @@ export class Snapshots {
    * the register reported.
    */
   async fence(logId: LogId, recovery: Generation, seen: readonly Generation[] = []): Promise<LogFence> {
-    const claimed = await claims(this.#writer, await this.claimedNumbers());
+    const numbers = await this.claimedNumbers();
+    // The recovery's own attempt to claim may have failed. If a fence is damaged, only the claim still stops writers.
+    if (!numbers.includes(recovery.number)) await this.claimGeneration(recovery);
+    const claimed = await claims(this.#writer, numbers);
     const generations = [FIRST_GENERATION, ...claimed, ...seen].filter(
       (generation) => compareGenerations(generation, recovery) !== 0,
     );
