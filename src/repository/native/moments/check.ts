@@ -184,7 +184,12 @@ async function checkOnce(
   const checked = await TaskPool.each(periods, PERIODS_AT_A_TIME, async (period) => {
     const { changes, damage } = open.get(period) ?? (await readPeriod(location, period));
     for (const one of damage) problems.set(one.key, { ...one, state: 'damaged' });
-    return { period, ranges: groupByState(await judgeMoments(changes, resolver, problems)) };
+    const lost = damage.length > 0 ? markLostMoments(period, changes) : [];
+    return {
+      period,
+      lost,
+      ranges: groupByState([...(await judgeMoments(changes, resolver, problems)), ...lost]),
+    };
   });
   const contested = listContested(checked);
   const ranked = await TaskPool.each([...contested], PERIODS_AT_A_TIME, async (period) => {
@@ -197,7 +202,12 @@ async function checkOnce(
   const ranges = [
     ...skipped.times,
     ...checked.flatMap((one) => (contested.has(one.period) ? [] : one.ranges)),
-    ...groupByState(judgeTimes(ranked.flat())),
+    ...groupByState(
+      judgeTimes([
+        ...ranked.flat(),
+        ...checked.flatMap((one) => (contested.has(one.period) ? one.lost : [])),
+      ]),
+    ),
   ];
   return { histories: [], restorable: joinRanges(ranges), problems: [...problems.values()] };
 }
@@ -218,6 +228,15 @@ const PERIODS_AT_A_TIME = 8;
 
 type JudgedTime = { readonly at: number; readonly isBroken: boolean };
 type JudgedRange = { readonly from: number; until: number; readonly isBroken: boolean };
+
+/** Stands for the moments that damage has cost a period. A restore to their times needs a consent, so no range bridges them. */
+function markLostMoments(
+  { firstAt, lastAt, rank }: Period,
+  readable: readonly MomentChange[],
+): (JudgedTime & { readonly rank: Rank })[] {
+  const at = Math.max(firstAt, (readable.at(-1)?.at ?? 0) + 1);
+  return at <= lastAt ? [{ at, isBroken: true, rank }] : [];
+}
 
 /** Finds the periods in which broken and intact moments are close in time, as those of two followers can be. */
 function listContested(checked: readonly { period: Period; ranges: readonly JudgedRange[] }[]): Set<Period> {
