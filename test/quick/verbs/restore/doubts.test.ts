@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { clusterId, logId } from '../../../../src/core/ids.ts';
 import { formatTime } from '../../../../src/core/moment.ts';
 import { DAY_MS } from '../../../../src/core/quantities.ts';
+import { Archiver } from '../../../../src/engines/native/archive/archiver.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import { verifyData } from '../../../../src/engines/native/backup/verifyBackups.ts';
 import { previewLatest } from '../../../../src/engines/native/load/choosePoint.ts';
@@ -10,6 +11,7 @@ import { prepareRestoredBackup } from '../../../../src/engines/native/load/recor
 import { findDamagedDocuments } from '../../../../src/repository/checks/documentProblems.ts';
 import { KnownDamage } from '../../../../src/repository/checks/knownDamage.ts';
 import { reportDamage } from '../../../../src/repository/checks/reportDamage.ts';
+import { reportArchive } from '../../../../src/repository/native/moments/check.ts';
 import { indexKey } from '../../../../src/repository/native/moments/format.ts';
 import { pruneMoments } from '../../../../src/repository/native/moments/prune.ts';
 import { updateRetention } from '../../../../src/repository/retentionPolicy.ts';
@@ -510,4 +512,29 @@ test('a machine that lacks an identity records no damage', async () => {
   expect((await verifyData(archive, LOG, { results })).problems).not.toEqual([]);
   await reportDamage(cluster, archive, results);
   expect((await KnownDamage.read(open([next, old]), cluster.clusterId)).problems).toEqual([]);
+});
+
+test('no restorable range bridges the moments of a damaged batch', async () => {
+  const site = await RestoredSite.start();
+  const { clock } = site.world;
+  const archive = async (entry: string) => {
+    const archiver = new Archiver(site.open());
+    await archiver.runRound();
+    await site.log().append(payloads(entry));
+    await clock.sleep(1_000);
+    await archiver.runRound({ isLast: true });
+    archiver.abandon();
+    await clock.sleep(1_000);
+    return clock.now() - 500;
+  };
+  const time = await archive('a');
+  const batches = (await site.listArchiveKeys(site.configured)).filter((key) => key.endsWith('.batch'));
+  await archive('b');
+  const isListed = async () =>
+    (await reportArchive(site.open().archive)).archive.restorable.some(
+      ({ from, until }) => from <= time && time <= until,
+    );
+  expect(await isListed()).toBe(true);
+  await site.rot(batches.at(-1));
+  expect(await isListed()).toBe(false);
 });
