@@ -7,7 +7,8 @@ import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts
 import { EncryptedRepository } from '../../../src/repository/signed/encryptedRepository.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { aChain, chainVersions } from '../../support/chains.ts';
-import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
+import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';
+import { around } from '../../support/faults.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { fixedParts } from '../../support/snapshots.ts';
 
@@ -76,6 +77,30 @@ test('a log that requires snapshots is reconfigured although its newest snapshot
   expect(await cluster.client().reconfigure()).toMatchObject({ outcome: 'installed' });
   await cluster.client().append(payloads('b'));
   expect(await texts(cluster.client())).toEqual(['a', 'b']);
+});
+
+test.each([
+  ['is not activated if no store has its activation mark', 0, false],
+  ['is activated if one store has its activation mark', 1, true],
+])('a loglet whose required snapshot is damaged %s', async (_, marks, isActivated) => {
+  const cluster = await TestCluster.start({ snapshots: 'required' });
+  await cluster.client().append(payloads('a'));
+  let left = marks;
+  const logServers = seenThrough(cluster.servers, (server) =>
+    around(server, (name, call) =>
+      name === 'activate' && left-- <= 0
+        ? Promise.reject(new PortError('unavailable', { subject: name, message: 'no answer' }))
+        : call(),
+    ),
+  );
+  await expect(cluster.client({ logServers }).reconfigure()).rejects.toMatchObject({ code: 'E_UNREACHABLE' });
+  const chain = (await cluster.metaStore.get(LOG)) as Chain;
+  await cluster.repository.put(documentKey(chain.clusterId, chain), GARBAGE);
+  const tail = await cluster
+    .client()
+    .checkTail({ finish: true })
+    .catch((error: unknown) => error);
+  expect(tail).toMatchObject(isActivated ? { kind: 'acknowledged', tail: 1n } : { code: expect.any(String) });
 });
 
 test('a damaged fence still closes its generation', async () => {
