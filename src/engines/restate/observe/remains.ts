@@ -78,7 +78,7 @@ async function examineNode(search: Search, observed: NodeEvidence): Promise<Node
       name: cached.clusterName,
       mayHaveOldRecords:
         (marker !== 'none' && marker?.fingerprint === backedUp.fingerprint) ||
-        (isLogServer && (await mayHaveOldRecords(search, observed))),
+        (isLogServer && (await mayHaveOldRecords(search, address, cached.fingerprint))),
       ...(ownName !== undefined && ownName !== head.name && { renamedTo: ownName }),
     };
     return { ...head, holds: 'another cluster', other };
@@ -147,14 +147,15 @@ function listOldLoglets({ registers }: BackedUp): bigint[] {
  * Both clusters derive their loglet ids in the same way. A loglet is therefore old if the new cluster's
  * chains do not name it, or if its first record was written before the old cluster's newest backup.
  */
-async function mayHaveOldRecords(
-  { cluster, backedUp }: Search,
-  { address, answer }: NodeEvidence,
-): Promise<boolean> {
-  if (answer.kind !== 'answered') return true;
-  const current = new Set(logletsIn([decodeSet('cache', address, answer.caches).set]));
+async function mayHaveOldRecords(search: Search, address: string, fingerprint: bigint): Promise<boolean> {
+  const { cluster, backedUp } = search;
   const isOld = await attempt(async () => {
-    for (const copy of (await cluster.copies(address, listOldLoglets(backedUp))).filter(showsExistence)) {
+    const copies = (await cluster.copies(address, listOldLoglets(backedUp))).filter(showsExistence);
+    if (copies.length === 0) return false;
+    // A new cluster is still creating loglets, and the node that creates one is the first to know of it.
+    // The chains are therefore read after the copies, and from every node.
+    const current = await listKnownLoglets(search, fingerprint);
+    for (const copy of copies) {
       const { logletId, trimPoint, localTail } = copy;
       if (!current.has(logletId)) return true;
       if (localTail <= trimPoint + 1n) continue;
@@ -165,4 +166,14 @@ async function mayHaveOldRecords(
     return false;
   });
   return isOld !== false;
+}
+
+async function listKnownLoglets(search: Search, fingerprint: bigint): Promise<Set<bigint>> {
+  const members = (await observeAllNodes(search)).filter(
+    (node) => cachedNodes(node)?.fingerprint === fingerprint,
+  );
+  const sets = members.flatMap(({ address, answer }) =>
+    answer.kind === 'answered' ? [decodeSet('cache', address, answer.caches).set] : [],
+  );
+  return new Set(logletsIn(sets));
 }

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { compareWithBackups } from '../../../../src/core/restate/rebuild/backedUp.ts';
 import { rebuildSet } from '../../../../src/core/restate/rebuild/rebuildSet.ts';
+import { CHAINS } from '../../../../src/core/restate/values.ts';
 import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
@@ -260,6 +261,25 @@ describe('empty-nodes', () => {
   ])('says that the nodes may hold the only copy if %s', async (_, cluster) => {
     const { decision, problems } = await plan(await depsFor(cluster));
     expect([decision, problems]).toEqual(['apply', [expect.stringContaining('ONLY COPY')]]);
+  });
+
+  test('does not take the first loglets of a new cluster for old records while its nodes learn of them', async () => {
+    const running = provisioned();
+    const registers = new Map([...clusterRegisters(NEW_FINGERPRINT)].filter(([key]) => key !== CHAINS));
+    const withoutLogs = runningCluster(registers);
+    let hasLogs = false;
+    const starting: RestateCluster = {
+      ...running,
+      observe: () => (hasLogs ? running : withoutLogs).observe(),
+      copies: (address, ids) => {
+        hasLogs = true;
+        return running.copies(address, ids);
+      },
+    };
+    const { nodes } = await plan(await depsFor(starting));
+    expect(nodes.map(({ mayHoldOldRecords }) => mayHoldOldRecords)).toEqual([false, false, false]);
+    const unnamed = await plan(await depsFor(withoutLogs));
+    expect(unnamed.nodes.map(({ mayHoldOldRecords }) => mayHoldOldRecords)).toEqual([true, true, true]);
   });
 
   test.each<[string, () => Promise<RestateContext>]>([
