@@ -130,23 +130,29 @@ export function lineReporter(terminal: Terminal): Reporter {
   };
 }
 
-/** Shows a spinner during each stage. The caller loads `ora` only if there is a terminal. */
+/**
+ * Shows a spinner during each stage. Stages may overlap, but a terminal has room for one spinner, which shows the
+ * newest stage. The caller loads `ora` only if there is a terminal.
+ */
 export function spinnerReporter(terminal: Terminal, ora: (text: string) => Ora): Reporter {
   const lines = lineReporter(terminal);
-  let current: Ora | undefined;
+  const running: Ora[] = [];
   const between = (print: () => void) => {
     // Clear the spinner first, or its next frame would overwrite the printed line.
-    current?.clear();
+    running.at(-1)?.clear();
     print();
-    current?.render();
+    running.at(-1)?.render();
   };
   return {
     stage: (title) => {
+      running.at(-1)?.stop();
       const spinner = ora(title).start();
-      current = spinner;
+      running.push(spinner);
       const end = (how: 'succeed' | 'fail') => (detail?: string) => {
+        running.at(-1)?.stop();
+        if (running.includes(spinner)) running.splice(running.indexOf(spinner), 1);
         spinner[how](withDetail(title, detail));
-        if (current === spinner) current = undefined;
+        running.at(-1)?.start();
       };
       return {
         update: (detail) => {

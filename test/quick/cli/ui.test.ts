@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { failureDocument, failureText } from '../../../src/cli/terminal/failure.ts';
-import { lineReporter } from '../../../src/cli/terminal/output.ts';
+import { lineReporter, spinnerReporter } from '../../../src/cli/terminal/output.ts';
 import { createPrompter } from '../../../src/cli/terminal/prompter.ts';
 import { textTable, wantsColour, wantsMotion } from '../../../src/cli/terminal/terminal.ts';
 import { typedIn } from '../../../src/cli/typed.ts';
@@ -120,6 +120,22 @@ test('without a terminal, prints one line when a stage starts and one when it en
   stage.done('3 of 3');
   reporter.warn('s4 is silent');
   expect(lines).toEqual(['… sealing\n', '✓ sealing: 3 of 3\n', '! s4 is silent\n']);
+});
+
+test('shows one spinner at a time if stages overlap', () => {
+  const spinning = new Set<string>();
+  const ora = (text: string) => {
+    const stop = () => spinning.delete(text);
+    const spinner = { stop, succeed: stop, start: () => spinning.add(text) && spinner };
+    return spinner;
+  };
+  const reporter = spinnerReporter({ columns: 80 }, ora);
+  const [outer, inner] = [reporter.stage('pausing'), reporter.stage('copying')];
+  expect([...spinning]).toEqual(['copying']);
+  inner.done();
+  expect([...spinning]).toEqual(['pausing']);
+  outer.done();
+  expect([...spinning]).toEqual([]);
 });
 
 test('on a terminal, wraps a note but not the commands in it', () => {
