@@ -50,9 +50,8 @@ function describeKeys(invocations: readonly NamedInvocation[]): string {
   const keys = [...new Set(invocations.flatMap(({ key }) => key ?? []))].sort();
   if (keys.length === 0) return '';
   const more = keys.length > KEYS_SHOWN ? ` and ${keys.length - KEYS_SHOWN} more` : '';
-  return (
-    `, with ${inflect(keys.length, 'key')} ` + `${keys.slice(0, KEYS_SHOWN).map(printable).join(', ')}${more}`
-  );
+  const shown = keys.slice(0, KEYS_SHOWN).map((key) => printable(key));
+  return `, with ${inflect(keys.length, 'key')} ${shown.join(', ')}${more}`;
 }
 
 export function describeApplication(result: ApplicationResult): string[] {
