@@ -213,6 +213,10 @@ export interface RestateCluster {
 
   /** Runs a SQL query on the application's tables, such as `sys_invocation_status`, through the admin API. */
   queryApplication(query: string): Promise<readonly Readonly<Record<string, Value>>[]>;
+  /** The source and the sink of a Kafka subscription, and the address of the admin API that reported them. */
+  describeSubscription(
+    id: string,
+  ): Promise<{ readonly admin: string; readonly source: string; readonly sink: string }>;
 
   /** Sends one request to the admin API at an advertised address. Throws if no response arrives in time. */
   requestAdmin(address: string, call: HttpCall): Promise<{ readonly status: number; readonly text: string }>;

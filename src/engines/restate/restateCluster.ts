@@ -18,7 +18,7 @@ import type { RegisterStore } from '../../log/registerStore.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { systemClock } from '../../system/machine.ts';
 import { withMethods } from '../../system/ports.ts';
-import { adminAddresses, checkAdmins, queryAdmin } from './client/adminApi.ts';
+import { adminAddresses, checkAdmins, queryAdmin, readSubscription } from './client/adminApi.ts';
 import { readApplicationSettings } from './client/applicationSettings.ts';
 import { RestateClient, type RestateClientOptions } from './client/client.ts';
 import { Fabric } from './client/fabric/fabric.ts';
@@ -233,6 +233,10 @@ export class GrpcRestateCluster implements RestateCluster {
 
   async queryApplication(query: string): ReturnType<RestateCluster['queryApplication']> {
     return await queryAdmin(this.client.dialer, await this.admins(), query);
+  }
+
+  async describeSubscription(id: string): ReturnType<RestateCluster['describeSubscription']> {
+    return await readSubscription(this.client.dialer, await this.admins(), id);
   }
 
   requestAdmin(

@@ -35,12 +35,14 @@ export interface FaultyBroker {
   /** How many replies were changed since the last call of `inject`. */
   readonly hits: () => number;
   readonly inject: (fault: Fault | undefined) => void;
+  /** Makes new connections reach another broker. */
+  readonly forwardTo: (broker: string) => void;
   readonly stop: () => Promise<unknown>;
 }
 
 /** Puts a proxy before a broker with the topic `orders`. It changes only the replies to vlog-dr. */
 export async function startFaultyBroker(broker: string): Promise<FaultyBroker> {
-  const brokerPort = Number(broker.split(':')[1]);
+  let brokerPort = Number(broker.split(':')[1]);
   const server = createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void server.close());
@@ -67,6 +69,9 @@ export async function startFaultyBroker(broker: string): Promise<FaultyBroker> {
   return {
     brokers: `127.0.0.1:${port}`,
     hits: () => hits,
+    forwardTo: (other) => {
+      brokerPort = Number(other.split(':')[1]);
+    },
     stop: () => once(server.close(), 'close'),
     inject: (next) => {
       fault = next;

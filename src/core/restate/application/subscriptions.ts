@@ -7,7 +7,7 @@ import { listOf } from '../../text.ts';
 /**
  * Kafka subscriptions after a cluster has gone back in time. Each partition of Restate drops every event whose
  * offset is not above the highest that it has received. An offset that is too low is therefore harmless, but
- * an event that is skipped once can never be delivered.
+ * an event that is skipped once can never be delivered. Nor can the first events of a topic that was created again.
  */
 
 const offsetsSchema = z.array(z.strictObject({ partition: z.number().int().min(0), offset: positionSchema }));
@@ -22,17 +22,26 @@ export const subscriptionSchema = z.strictObject({
   brokers: z.string().exactOptional(),
   /** The first event that the cluster may lack, for each partition of which an event is known. */
   offsets: offsetsSchema,
+  /** The cluster has received no event since this moment. Absent if an earlier release paused the subscription. */
+  pausedAt: z.number().exactOptional(),
 });
 export type Subscription = Frozen<z.infer<typeof subscriptionSchema>>;
 
 export const pausedSubscriptionSchema = subscriptionSchema.extend({
   /**
    * - `rewound`: Kafka reports no offset beyond the wanted one.
-   * - `ahead`: the group would skip events.
+   * - `ahead`: the group would skip events, or Restate would drop them.
    * - `unchecked`: `reason` says why neither is known.
    */
   position: z.enum(['rewound', 'ahead', 'unchecked']),
   reason: z.string().exactOptional(),
+  /**
+   * - `replaced`: the topic lacks events that the cluster has received, so rewinding does not help.
+   * - `expired`: the topic no longer has some events that the cluster may lack.
+   */
+  topicState: z.enum(['replaced', 'expired']).exactOptional(),
+  /** For a replaced topic: the admin API, and what it needs to create the subscription again. */
+  recreate: z.strictObject({ admin: z.string(), source: z.string(), sink: z.string() }).exactOptional(),
   isResumed: z.boolean(),
 });
 export type PausedSubscription = Frozen<z.infer<typeof pausedSubscriptionSchema>>;
@@ -44,7 +53,7 @@ export interface KafkaEvent {
 }
 
 /** An event is assumed to reach its log within this time of the events that follow it in Kafka. */
-const IN_FLIGHT_MS = 60_000;
+export const IN_FLIGHT_MS = 60_000;
 
 interface Stream {
   /** The highest offset before the cut in each log. */
@@ -112,31 +121,6 @@ export function lowestOffsets(offsets: Offsets): Offsets {
     .sort((a, b) => a.partition - b.partition);
 }
 
-/** Compares the wanted offsets with those that the group has committed. */
-export function judgeGroup(
-  wanted: Offsets,
-  committed: Offsets,
-): Pick<PausedSubscription, 'position' | 'reason'> {
-  const find = (offsets: Offsets, partition: number): bigint | undefined =>
-    offsets.find((one) => one.partition === partition)?.offset;
-  // Without a committed offset, a consumer starts at the end of the topic by default.
-  const ahead = wanted.filter(
-    ({ partition, offset }) => (find(committed, partition) ?? offset + 1n) > offset,
-  );
-  const unknown = committed.filter(
-    ({ partition, offset }) => offset > 0n && find(wanted, partition) === undefined,
-  );
-  const list = (offsets: Offsets): string => offsets.map(({ partition }) => partition).join(', ');
-  const reason = listOf(
-    ahead.length > 0 && `The group would skip events of these partitions: ${list(ahead)}.`,
-    unknown.length > 0 &&
-      `The cluster knows no event of these partitions, from which the group has consumed: ${list(unknown)}. ` +
-        'Reset them to the offset at which the subscription began.',
-  ).join(' ');
-  if (reason === '') return { position: 'rewound' };
-  return { position: ahead.length > 0 ? 'ahead' : 'unchecked', reason };
-}
-
 /** Names a subscription, and gives the commands that rewind its group with Kafka's own tool. */
 export function describeRewind({ id, group, topic, brokers, offsets }: Subscription): string[] {
   const title = `  Subscription ${id}, topic ${topic}, consumer group ${group}:`;
@@ -184,10 +168,31 @@ export function describeSubscriptions(subscriptions: readonly PausedSubscription
       .filter(({ isResumed }) => isResumed)
       .map(({ id, group }) => `Subscription ${id} (consumer group ${group}) resumes within ten seconds.`),
     paused.length > 0 && 'PAUSED: these Kafka subscriptions deliver no events until you resume them.',
-    ...paused.flatMap((one) =>
-      one.position === 'rewound'
-        ? [`  Subscription ${one.id}: the consumer group ${one.group} is rewound.`]
-        : [...describeRewind(one), `    # ${one.reason}`],
-    ),
+    ...paused.flatMap(describePaused),
   );
+}
+
+function describePaused(subscription: PausedSubscription): string[] {
+  const { id, group, position, reason, topicState } = subscription;
+  if (position === 'rewound') return [`  Subscription ${id}: the consumer group ${group} is rewound.`];
+  return topicState === 'replaced'
+    ? describeRecreation(subscription)
+    : [...describeRewind(subscription), `    # ${reason}`];
+}
+
+/** Restate remembers offsets by subscription, so a new one receives every event of the topic. */
+function describeRecreation({ id, topic, reason, recreate }: PausedSubscription): string[] {
+  const advice =
+    `  Subscription ${id}, topic ${topic}: ${reason} Rewinding does not help. Replace the subscription with a new ` +
+    'one that starts at the earliest offset, and give it any other options that the old one has. It delivers ' +
+    'every event that the topic holds, even one that the cluster has already received.';
+  if (recreate === undefined) return [advice];
+  const { admin, source, sink } = recreate;
+  const url = `${admin.replace(/\/$/, '')}/subscriptions`;
+  const body = JSON.stringify({ source, sink, options: { 'auto.offset.reset': 'earliest' } });
+  return [
+    advice,
+    `    curl ${shellText(['-f', url, '-H', 'content-type: application/json', '-d', body])}`,
+    `    curl ${shellText(['-f', '-X', 'DELETE', `${url}/${id}`])}`,
+  ];
 }

@@ -1,8 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hostName, normalAddress, socketPath } from '../../../config/restateAddresses.ts';
 import { ignorePortError, messageOf, PortError } from '../../../core/errors.ts';
-import type { Value } from '../../../core/restate/values.ts';
-import type { AdminStatus } from '../cluster.ts';
+import type { AdminStatus, RestateCluster } from '../cluster.ts';
 import { type Fields, listOf, parseJson, recordIn } from '../format/flexbuffers.ts';
 import type { RestateClient } from './client.ts';
 import type { Dialer } from './dialer.ts';
@@ -94,23 +93,49 @@ export function describeUnusable(admins: readonly AdminStatus[]): string {
  * Queries the application's tables, such as `sys_invocation_status`, which only the admin API serves. Throws
  * `PortError`.
  */
-export async function queryAdmin(
+export function queryAdmin(
   dialer: Dialer,
   admins: readonly AdminStatus[],
   query: string,
 ): Promise<readonly Fields[]> {
+  const request = { method: 'POST', path: '/query', body: JSON.stringify({ query }) } as const;
+  return askAdmins(dialer, admins, request, ({ rows }) =>
+    Array.isArray(rows) ? listOf(rows).map(recordIn) : undefined,
+  );
+}
+
+/** Throws `PortError`. */
+export function readSubscription(
+  dialer: Dialer,
+  admins: readonly AdminStatus[],
+  id: string,
+): ReturnType<RestateCluster['describeSubscription']> {
+  return askAdmins(
+    dialer,
+    admins,
+    { method: 'GET', path: `/subscriptions/${id}` },
+    ({ source, sink }, admin) =>
+      typeof source === 'string' && typeof sink === 'string' ? { admin, source, sink } : undefined,
+  );
+}
+
+/** Asks one admin API after another, until `decode` accepts a reply. */
+async function askAdmins<T>(
+  dialer: Dialer,
+  admins: readonly AdminStatus[],
+  request: { readonly method: 'GET' | 'POST'; readonly path: string; readonly body?: string },
+  decode: (reply: Fields, admin: string) => T | undefined,
+): Promise<T> {
   let message = describeUnusable(admins);
   for (const admin of usableAdmins(admins)) {
     try {
       const { status, text } = await dialer.request(admin, {
-        method: 'POST',
-        path: '/query',
+        ...request,
         headers: { 'content-type': 'application/json', accept: 'application/json' },
-        body: JSON.stringify({ query }),
         timeoutMs: QUERY_MS,
       });
-      const rows: Value | undefined = status === 200 ? recordIn(parseJson(text)).rows : undefined;
-      if (Array.isArray(rows)) return listOf(rows).map(recordIn);
+      const decoded = status === 200 ? decode(recordIn(parseJson(text)), admin) : undefined;
+      if (decoded !== undefined) return decoded;
       message = `${admin} answered ${status}: ${text.slice(0, 200)}`;
     } catch (error) {
       message = `${admin}: ${messageOf(error)}`;

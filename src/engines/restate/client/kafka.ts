@@ -4,13 +4,15 @@ import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { type ISocketFactory, Kafka, type KafkaConfig, logLevel, type SASLOptions } from 'kafkajs';
 import { omitUndefined } from '../../../core/compare.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
+import type { KafkaState } from '../../../core/restate/application/kafkaPosition.ts';
 import type { Offsets } from '../../../core/restate/application/subscriptions.ts';
+import { IN_FLIGHT_MS } from '../../../core/restate/application/subscriptions.ts';
 import { systemClock } from '../../../system/machine.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { backOffMs, retry, type Schedule } from '../../../system/retry.ts';
 import { explainFailure, type Security } from './kafkaFailures.ts';
 
-/** Reads the offsets that a consumer group has committed. It changes nothing, and does not join the group. */
+/** Reads the offsets of a topic and of a consumer group. It changes nothing, and does not join the group. */
 
 /** The options that Restate passes to librdkafka. They may contain secrets. */
 type Properties = Readonly<Record<string, string>>;
@@ -20,6 +22,7 @@ interface Group {
   readonly brokers: string;
   readonly group: string;
   readonly topic: string;
+  readonly pausedAt?: number | undefined;
 }
 
 const TIMEOUT_MS = 5_000;
@@ -30,11 +33,11 @@ const RETRYING: Schedule = {
 };
 
 /** Retries the errors that Kafka calls retriable. Throws `PortError` if no broker gives a complete answer. */
-export async function readCommittedOffsets(
+export async function readKafkaState(
   group: Group,
   properties: Properties = {},
   clock: Clock = systemClock,
-): Promise<Offsets> {
+): Promise<KafkaState> {
   const subject = `Kafka at ${group.brokers}`;
   const security = await readSecurity(properties).catch((error: unknown) => {
     throw new PortError('unavailable', { subject, message: messageOf(error), isTransient: false });
@@ -48,7 +51,10 @@ export async function readCommittedOffsets(
   return await retry(clock, RETRYING, fetchOnce, (error) => isPortError(error) && error.isTransient);
 }
 
-async function fetchOffsets({ brokers, group, topic }: Group, security: Security): Promise<Offsets> {
+async function fetchOffsets(
+  { brokers, group, topic, pausedAt }: Group,
+  security: Security,
+): Promise<KafkaState> {
   const addresses = parseBrokers(brokers);
   // The library reports why it found no coordinator only in its debug log.
   let coordinatorError: unknown;
@@ -78,16 +84,29 @@ async function fetchOffsets({ brokers, group, topic }: Group, security: Security
     // Kafka reports -1 for a partition without a committed offset.
     const invalid = partitions.find(({ offset }) => BigInt(offset) < -1n);
     if (invalid !== undefined) throw new Error(`the reply has the invalid offset ${invalid.offset}`);
-    return partitions
-      .map(({ partition, offset }) => ({ partition, offset: BigInt(offset) }))
-      .filter(({ offset }) => offset >= 0n)
-      .sort((a, b) => a.partition - b.partition);
+    const ends = await admin.fetchTopicOffsets(topic);
+    const afterPause =
+      pausedAt === undefined
+        ? ends
+        : await admin.fetchTopicOffsetsByTimestamp(topic, pausedAt + IN_FLIGHT_MS);
+    return {
+      committed: toOffsets(partitions),
+      first: toOffsets(ends.map(({ partition, low }) => ({ partition, offset: low }))),
+      afterPause: toOffsets(afterPause),
+    };
   } catch (error) {
     const hasNoCoordinator = messageOf(error) === 'Failed to find group coordinator';
     throw hasNoCoordinator ? (coordinatorError ?? error) : error;
   } finally {
     await admin.disconnect();
   }
+}
+
+function toOffsets(partitions: readonly { readonly partition: number; readonly offset: string }[]): Offsets {
+  return partitions
+    .map(({ partition, offset }) => ({ partition, offset: BigInt(offset) }))
+    .filter(({ offset }) => offset >= 0n)
+    .sort((a, b) => a.partition - b.partition);
 }
 
 /** The library splits an address at its first colon, so this replaces the colons within an IPv6 address. */

@@ -11,7 +11,7 @@ import { decodeSchema, encodeSchema } from './schemaRegister.ts';
  * cluster's name. It keeps its id, on which the deduplication depends, and is backed up like any other.
  */
 const PAUSED = 'paused-by-vlog-dr.';
-/** The option of a paused subscription that holds its offsets, as in `0:8,1:15`. */
+/** The option of a paused subscription that holds its offsets and the time of the pause, as in `0:8,1:15@1700000000000`. */
 const OFFSETS = 'vlog-dr.offsets';
 
 export interface StoredSubscription {
@@ -33,6 +33,7 @@ export function listSubscriptions(register: Uint8Array): StoredSubscription[] | 
       .find(({ name }) => name === withoutPrefix(cluster));
     const options = { ...recordIn(definition?.properties), ...recordIn(metadata) };
     const brokers = options['bootstrap.servers'] ?? options['metadata.broker.list'];
+    const [, pausedAt] = /@(\d+)$/.exec(String(options[OFFSETS])) ?? [];
     return {
       subscription: {
         id: String(id),
@@ -40,6 +41,7 @@ export function listSubscriptions(register: Uint8Array): StoredSubscription[] | 
         topic: String(topic),
         ...(typeof brokers === 'string' && { brokers }),
         offsets: parseOffsets(options[OFFSETS]),
+        ...(pausedAt !== undefined && { pausedAt: Number(pausedAt) }),
       },
       isPaused: String(cluster).startsWith(PAUSED),
       properties: Object.fromEntries(Object.entries(options).map(([name, value]) => [name, String(value)])),
@@ -49,7 +51,7 @@ export function listSubscriptions(register: Uint8Array): StoredSubscription[] | 
 
 /** Idempotent. */
 export function withPaused(register: Uint8Array, subscriptions: readonly Subscription[]): Uint8Array {
-  return rewrite(register, new Map(subscriptions.map(({ id, offsets }) => [id, offsets])));
+  return rewrite(register, new Map(subscriptions.map((one) => [one.id, formatPause(one)])));
 }
 
 /** Idempotent. */
@@ -57,8 +59,13 @@ export function withResumed(register: Uint8Array, ids: readonly string[]): Uint8
   return rewrite(register, new Map(ids.map((id) => [id, undefined])));
 }
 
-/** A subscription with offsets is paused, and one without is resumed. */
-function rewrite(register: Uint8Array, changes: ReadonlyMap<string, Offsets | undefined>): Uint8Array {
+function formatPause({ offsets, pausedAt }: Subscription): string {
+  const text = offsets.map(({ partition, offset }) => `${partition}:${offset}`).join();
+  return pausedAt === undefined ? text : `${text}@${pausedAt}`;
+}
+
+/** A subscription with a value for `OFFSETS` is paused, and one without is resumed. */
+function rewrite(register: Uint8Array, changes: ReadonlyMap<string, string | undefined>): Uint8Array {
   const schema = decodeSchema(register);
   if (schema === undefined) throw new RangeError('the subscriptions are in an unknown encoding');
   const subscriptions = listOf(schema.subscriptions).map((entry): Value => {
@@ -68,15 +75,21 @@ function rewrite(register: Uint8Array, changes: ReadonlyMap<string, Offsets | un
   return encodeSchema({ ...schema, subscriptions });
 }
 
-function change(subscription: Fields, offsets: Offsets | undefined): Fields {
+function change(subscription: Fields, text: string | undefined): Fields {
   const kafka = recordIn(recordIn(subscription.source).Kafka);
   const { [OFFSETS]: _, ...metadata } = recordIn(subscription.metadata);
-  const text = offsets?.map(({ partition, offset }) => `${partition}:${offset}`).join();
   return {
     ...subscription,
-    source: { Kafka: { ...kafka, cluster: `${offsets ? PAUSED : ''}${withoutPrefix(kafka.cluster)}` } },
+    source: {
+      Kafka: { ...kafka, cluster: `${text === undefined ? '' : PAUSED}${withoutPrefix(kafka.cluster)}` },
+    },
     metadata: text === undefined ? metadata : { ...metadata, [OFFSETS]: text },
   };
+}
+
+/** Turns the source of a paused subscription, as the admin API shows it, into the original one. */
+export function withoutPause(source: string): string {
+  return source.replace(`//${PAUSED}`, '//');
 }
 
 function withoutPrefix(cluster: Value | undefined): string {

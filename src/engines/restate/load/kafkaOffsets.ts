@@ -55,8 +55,9 @@ export async function planSubscriptions(
         else ledger.addLost(logId, event);
       }
   });
-  // A subscription that was still paused at the cut keeps the offsets that it has.
+  // A subscription that was still paused at the cut keeps the time and the offsets that it has.
   return stored.map(({ subscription }) => ({
+    pausedAt: cut.at,
     ...subscription,
     offsets: lowestOffsets([...subscription.offsets, ...ledger.findOffsets(subscription.id)]),
   }));
@@ -108,20 +109,18 @@ const BLANKS = 16;
 const CALLS_AT_A_TIME = 16;
 
 /**
- * Adds the offsets of the Kafka partitions that had no event near the cut. It asks every leader for the last
- * event that it has received, so the subscription must have been paused since the cut. `knownPartitions` are
- * partitions that are known to exist. Throws `PortError` if a leader does not answer.
+ * Returns the offset after the highest that the cluster has received, for each Kafka partition of which it has an
+ * event. `knownPartitions` are partitions that are known to exist. Throws `PortError` if a leader does not answer.
  */
-export async function completeOffsets(
+export async function readNextOffsets(
   context: RestateContext,
   subscription: Subscription,
   knownPartitions: readonly number[],
 ): Promise<Offsets> {
   const leaders = await findLeaders(context);
-  const offsets = [...subscription.offsets];
+  const offsets: Offsets[number][] = [];
   const last = (): number => Math.max(-1, ...knownPartitions, ...offsets.map(({ partition }) => partition));
   for (let partition = 0; partition <= last() + BLANKS; partition += 1) {
-    if (offsets.some((one) => one.partition === partition)) continue;
     const producer = await computeProducerId(subscription, partition);
     const received = await TaskPool.each(leaders, CALLS_AT_A_TIME, ({ address, partitionId }) =>
       context.cluster.records.askLastReceived(address, partitionId, producer),
@@ -129,7 +128,7 @@ export async function completeOffsets(
     const highest = received.reduce<bigint>((most, one) => largest(most, one ?? -1n), -1n);
     if (highest >= 0n) offsets.push({ partition, offset: highest + 1n });
   }
-  return lowestOffsets(offsets);
+  return offsets;
 }
 
 async function findLeaders({ cluster }: RestateContext): Promise<{ address: string; partitionId: number }[]> {

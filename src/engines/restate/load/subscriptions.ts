@@ -1,8 +1,9 @@
-import { attempt, causeOf, isPortError, PortError } from '../../../core/errors.ts';
+import { attempt, causeOf, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
+import type { KafkaState } from '../../../core/restate/application/kafkaPosition.ts';
+import { judgePosition } from '../../../core/restate/application/kafkaPosition.ts';
 import {
-  judgeGroup,
-  type Offsets,
+  lowestOffsets,
   type PausedSubscription,
   type Subscription,
 } from '../../../core/restate/application/subscriptions.ts';
@@ -14,11 +15,12 @@ import { withSchemaVersion } from '../format/schemaRegister.ts';
 import {
   listSubscriptions,
   type StoredSubscription,
+  withoutPause,
   withPaused,
   withResumed,
 } from '../format/subscriptions.ts';
 import { patchRegister, RETRYING } from '../registers/patch.ts';
-import { completeOffsets } from './kafkaOffsets.ts';
+import { readNextOffsets } from './kafkaOffsets.ts';
 
 /** Keeps the Kafka subscriptions of a restored or promoted cluster off until their groups are rewound. */
 
@@ -51,34 +53,46 @@ const ASKING_LEADERS = { forMs: 10_000, everyMs: 500 };
 
 async function inspect(context: RestateContext, stored: StoredSubscription): Promise<PausedSubscription> {
   const { subscription } = stored;
-  const committed = await askKafka(stored);
-  const partitions = typeof committed === 'string' ? [] : committed.map(({ partition }) => partition);
-  const completed = await attempt(() =>
-    retry(context.clock, ASKING_LEADERS, () => completeOffsets(context, subscription, partitions)),
+  const kafka = await askKafka(stored);
+  const known = [...subscription.offsets, ...(typeof kafka === 'string' ? [] : kafka.first)];
+  const partitions = known.map(({ partition }) => partition);
+  const received = await attempt(() =>
+    retry(context.clock, ASKING_LEADERS, () => readNextOffsets(context, subscription, partitions)),
   );
-  const offsets = isPortError(completed) ? subscription.offsets : completed;
-  const head = { ...subscription, offsets, isResumed: false };
-  const { position, reason } =
-    typeof committed === 'string'
-      ? ({ position: 'unchecked', reason: committed } as const)
-      : judgeGroup(offsets, committed);
-  if (!isPortError(completed)) return { ...head, position, ...(reason !== undefined && { reason }) };
+  const next = isPortError(received) ? [] : received;
+  // The partitions that had no event near the cut continue after the last one that was received.
+  const offsets = lowestOffsets([...subscription.offsets, ...next]);
+  const verdict =
+    typeof kafka === 'string'
+      ? ({ position: 'unchecked', reason: kafka, offsets } as const)
+      : judgePosition(offsets, next, kafka);
+  const paused: PausedSubscription = { ...subscription, ...verdict, isResumed: false };
+  if (paused.topicState === 'replaced') return await withRecreation(context, paused);
+  if (!isPortError(received)) return paused;
   // The group may skip events of a Kafka partition whose offset is missing.
   return {
-    ...head,
-    position: position === 'ahead' ? 'ahead' : 'unchecked',
-    reason: listOf(reason, `The offsets may be incomplete: ${causeOf(completed)}`).join(' '),
+    ...paused,
+    position: paused.position === 'ahead' ? 'ahead' : 'unchecked',
+    reason: listOf(paused.reason, `The offsets may be incomplete: ${causeOf(received)}`).join(' '),
   };
 }
 
-/** Returns the reason if the group's offsets cannot be read. */
-async function askKafka({ subscription, properties }: StoredSubscription): Promise<Offsets | string> {
-  const { brokers, group, topic } = subscription;
+async function withRecreation(
+  { cluster }: RestateContext,
+  paused: PausedSubscription,
+): Promise<PausedSubscription> {
+  const found = await ignorePortError(() => cluster.describeSubscription(paused.id));
+  return found ? { ...paused, recreate: { ...found, source: withoutPause(found.source) } } : paused;
+}
+
+/** Returns the reason if the offsets cannot be read. */
+async function askKafka({ subscription, properties }: StoredSubscription): Promise<KafkaState | string> {
+  const { brokers } = subscription;
   const unchecked = 'The offsets of the group were not checked';
   if (brokers === undefined) return `${unchecked}, because only the nodes know the brokers.`;
-  const { readCommittedOffsets } = await import('../client/kafka.ts');
-  const committed = await attempt(() => readCommittedOffsets({ brokers, group, topic }, properties));
-  return isPortError(committed) ? `${unchecked}: ${causeOf(committed)}` : committed;
+  const { readKafkaState } = await import('../client/kafka.ts');
+  const state = await attempt(() => readKafkaState({ ...subscription, brokers }, properties));
+  return isPortError(state) ? `${unchecked}: ${causeOf(state)}` : state;
 }
 
 /** Resumes the chosen subscriptions, and returns all of them. Idempotent. */

@@ -11,7 +11,6 @@ import {
   type PausedSubscription,
   pausedSubscriptionSchema,
 } from '../../../core/restate/application/subscriptions.ts';
-import { listOf } from '../../../core/text.ts';
 import { takeSet } from '../../../engines/restate/backup/registerSets.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
 import { inspectSubscriptions, resumeSubscriptions } from '../../../engines/restate/load/subscriptions.ts';
@@ -50,28 +49,40 @@ export async function resumePausedSubscriptions(
   return EXIT.done;
 }
 
+const REFUSALS = {
+  replaced: {
+    problem: 'The topics of these consumer groups were replaced, and Restate would drop their new events',
+    remedy: 'Replace their subscriptions as shown above',
+  },
+  expired: {
+    problem: 'The topics of these consumer groups no longer have some events that the cluster may lack',
+    remedy: 'Rewind the groups as shown above, so that no other event is lost',
+  },
+  ahead: {
+    problem: 'These consumer groups are not rewound, and would lose events permanently',
+    remedy: 'Rewind the groups and repeat the command',
+  },
+  unchecked: {
+    problem:
+      'These consumer groups could not be checked, and would lose events permanently unless they are rewound',
+    remedy:
+      'Rewind the groups and repeat the command. If the check cannot succeed, compare their offsets with ' +
+      '`kafka-consumer-groups.sh --describe`',
+  },
+} as const;
+
 /** A group that could not be checked may be ahead, so it needs the same consent as one that is. */
 function assertRewound(subscriptions: readonly PausedSubscription[]): void {
-  const listGroups = (wanted: PausedSubscription['position']): string[] => [
-    ...new Set(subscriptions.filter(({ position }) => position === wanted).map(({ group }) => group)),
-  ];
-  const ahead = listGroups('ahead');
-  const unchecked = listGroups('unchecked').filter((group) => !ahead.includes(group));
-  const needs = [...ahead, ...unchecked].map((subject) => encodeConsent({ kind: 'accept-loss', subject }));
+  const found = Object.entries(REFUSALS).flatMap(([kind, texts]) => {
+    const own = subscriptions.filter(({ topicState, position }) => (topicState ?? position) === kind);
+    return own.length === 0 ? [] : { ...texts, groups: [...new Set(own.map(({ group }) => group))] };
+  });
+  const groups = new Set(found.flatMap((one) => one.groups));
+  const needs = [...groups].map((subject) => encodeConsent({ kind: 'accept-loss', subject }));
   if (needs.length === 0) return;
   throw refusal('E_CONSENT_MISSING', {
-    message: listOf(
-      ahead.length > 0 &&
-        `These consumer groups are not rewound, and would lose events permanently: ${ahead.join(', ')}.`,
-      unchecked.length > 0 &&
-        'These consumer groups could not be checked, and would lose events permanently unless they are ' +
-          `rewound: ${unchecked.join(', ')}.`,
-    ).join(' '),
-    hint:
-      unchecked.length === 0
-        ? `Rewind them and repeat the command, or give up the events with ${needs.join(' ')}.`
-        : 'Rewind them and repeat the command. If the check cannot succeed, compare their offsets with ' +
-          `\`kafka-consumer-groups.sh --describe\`, and accept the risk with ${needs.join(' ')}.`,
+    message: found.map(({ problem, groups }) => `${problem}: ${groups.join(', ')}.`).join(' '),
+    hint: `${found.map(({ remedy }) => `${remedy}.`).join(' ')} To give up those events, add ${needs.join(' ')}.`,
     context: { needs },
   });
 }

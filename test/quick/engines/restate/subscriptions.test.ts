@@ -1,12 +1,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import {
-  describeRewind,
-  judgeGroup,
-  OffsetLedger,
-} from '../../../../src/core/restate/application/subscriptions.ts';
-import { readCommittedOffsets } from '../../../../src/engines/restate/client/kafka.ts';
+import { judgePosition } from '../../../../src/core/restate/application/kafkaPosition.ts';
+import { describeRewind, OffsetLedger } from '../../../../src/core/restate/application/subscriptions.ts';
+import { readKafkaState } from '../../../../src/engines/restate/client/kafka.ts';
 import { decodeValue, encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import {
   listSubscriptions,
@@ -40,6 +37,8 @@ test.each([
   ['is the first lost event if none is restored', { lost: '0:9 1:8' }, 8n],
 ])('the offset %s', (_, events, offset) => expect(findOffset(events)).toBe(offset));
 
+const TOPIC = { first: at(0, 0), afterPause: at(100, 100) };
+
 test.each([
   ['rewound', at(8, 3), at(8, 0)],
   ['rewound', at(), at()],
@@ -47,8 +46,37 @@ test.each([
   ['ahead', at(8, 3), at(8)],
   ['unchecked', at(8), at(8, 4)],
 ])('a group is %s (case %#)', (position, wanted, committed) =>
-  expect(judgeGroup(wanted, committed).position).toBe(position),
+  expect(judgePosition(wanted, wanted, { ...TOPIC, committed }).position).toBe(position),
 );
+
+test.each([
+  ['is new and empty', { afterPause: at(0, 0) }],
+  ['ends below the highest received event, but above the wanted one', { afterPause: at(9, 100) }],
+  ['has lost a partition', { first: at(0), afterPause: at(100) }],
+])('a topic counts as replaced if it %s', (_, topic) => {
+  const verdict = judgePosition(at(8, 3), at(10, 3), { ...TOPIC, committed: at(0, 0), ...topic });
+  expect(verdict).toMatchObject({ position: 'ahead', topicState: 'replaced' });
+});
+
+test('a topic that ends exactly after the highest received event is intact', () => {
+  const kafka = { committed: at(8, 3), first: at(8, 3), afterPause: at(10, 3) };
+  expect(judgePosition(at(8, 3), at(10, 3), kafka).position).toBe('rewound');
+});
+
+test('a group is rewound only to the oldest event that the topic has, and the expired ones are named', () => {
+  const judge = (committed) => judgePosition(at(8, 3), at(8, 3), { ...TOPIC, first: at(20, 0), committed });
+  const expired = { position: 'ahead', topicState: 'expired', offsets: at(20, 3) };
+  expect(judge(at(8, 3))).toEqual({
+    ...expired,
+    reason: expect.stringMatching(/8 to 19 of partition 0.*would skip/),
+  });
+  expect(judge(at(20, 3))).toEqual({ ...expired, reason: expect.stringMatching(/as far as possible/) });
+});
+
+test('a group whose offset has expired would skip events, although that offset is low', () => {
+  const kafka = { ...TOPIC, first: at(5, 0), committed: at(0, 0) };
+  expect(judgePosition(at(8, 3), at(8, 3), kafka).position).toBe('ahead');
+});
 
 const SUBSCRIPTION = {
   id: 'sub_1',
@@ -56,6 +84,7 @@ const SUBSCRIPTION = {
   topic: 'orders',
   brokers: 'k:9092',
   offsets: at(8, 3),
+  pausedAt: 1_700_000_000_000,
 };
 
 function encodeSchema(properties: Record<string, string> = {}): Uint8Array {
@@ -99,7 +128,7 @@ test.each(['', 'HTTP/1.1 400 Bad Request\r\n\r\n', '\0\0\0\x08\0\0\0\x01\0\0\0\0
     onTestFinished(() => void server.close());
     await once(server, 'listening');
     const brokers = `PLAINTEXT://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const reading = readCommittedOffsets({ ...SUBSCRIPTION, brokers }, {}, hurriedClock());
+    const reading = readKafkaState({ ...SUBSCRIPTION, brokers }, {}, hurriedClock());
     await expect(reading).rejects.toThrow('Kafka at');
   },
 );

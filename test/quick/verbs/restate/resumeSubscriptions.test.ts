@@ -1,7 +1,7 @@
 import { beforeEach, expect, test, vi } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
 import { SCHEMA } from '../../../../src/core/restate/values.ts';
-import { readCommittedOffsets } from '../../../../src/engines/restate/client/kafka.ts';
+import { readKafkaState } from '../../../../src/engines/restate/client/kafka.ts';
 import { encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { listSubscriptions, withPaused } from '../../../../src/engines/restate/format/subscriptions.ts';
 import { resumeRewound } from '../../../../src/engines/restate/load/subscriptions.ts';
@@ -15,10 +15,15 @@ vi.mock('../../../../src/engines/restate/client/kafka.ts');
 
 const ID = 'sub_13ags9XuELjm1a5OfGOJkHf';
 const at = (...offsets: bigint[]) => offsets.map((offset, partition) => ({ partition, offset }));
+const withGroupAt = (...offsets: bigint[]) => ({
+  committed: at(...offsets),
+  first: at(0n),
+  afterPause: at(50n),
+});
 const fail = (message: string) => Promise.reject(new PortError('unavailable', { subject: 'test', message }));
 
 beforeEach(() => {
-  vi.mocked(readCommittedOffsets).mockResolvedValue(at(8n));
+  vi.mocked(readKafkaState).mockResolvedValue(withGroupAt(8n));
 });
 
 function encodePaused(hasBrokers = true): Uint8Array {
@@ -69,10 +74,14 @@ test('resumes a rewound group without consent', async () => {
 test.each([
   ['Kafka fails', { kafka: () => fail('the login failed') }, 'the login failed'],
   ['only the nodes know the brokers', { bytes: encodePaused(false) }, 'only the nodes know'],
-  ['the group has consumed an unknown partition', { kafka: async () => at(8n, 4n) }, 'knows no event'],
+  [
+    'the group has consumed an unknown partition',
+    { kafka: async () => withGroupAt(8n, 4n) },
+    'knows no event',
+  ],
   ['a leader does not answer', { askLastReceived: () => fail('no leader') }, 'no leader'],
 ])('needs consent to resume a subscription if %s', async (_, situation, reason) => {
-  if ('kafka' in situation) vi.mocked(readCommittedOffsets).mockImplementation(situation.kafka);
+  if ('kafka' in situation) vi.mocked(readKafkaState).mockImplementation(situation.kafka);
   const { connection, resume, isPaused, printed } = restoredCluster(situation);
   expect(await resumeRewound(connection)).toMatchObject([{ position: 'unchecked', isResumed: false }]);
   await expect(resume()).rejects.toMatchObject({
@@ -92,4 +101,13 @@ test('asks a leader again if it fails once', async () => {
 
 test('does not claim that no subscription is paused if it cannot decode them', async () => {
   await expect(restoredCluster({ bytes: Uint8Array.of(8, 1) }).resume()).rejects.toThrow('unknown encoding');
+});
+
+test('needs consent if the cluster has received events beyond the end of the topic', async () => {
+  // The leaders know a higher offset than the one to which the group must be rewound.
+  const highest = vi.fn(async () => undefined).mockResolvedValueOnce(60n);
+  const { connection, resume, printed } = restoredCluster({ askLastReceived: highest });
+  connection.cluster.describeSubscription = () => fail('the admin API is unreachable');
+  await expect(resume()).rejects.toMatchObject({ context: { needs: ['--accept-loss billing'] } });
+  expect(printed.join()).toContain('Rewinding does not help');
 });

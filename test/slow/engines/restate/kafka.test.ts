@@ -1,9 +1,17 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { readCommittedOffsets } from '../../../../src/engines/restate/client/kafka.ts';
+import { readKafkaState } from '../../../../src/engines/restate/client/kafka.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
-import { completeOffsets } from '../../../../src/engines/restate/load/kafkaOffsets.ts';
+import { readNextOffsets } from '../../../../src/engines/restate/load/kafkaOffsets.ts';
 import { GrpcRestateCluster } from '../../../../src/engines/restate/restateCluster.ts';
-import { readItems, rewindAsPrinted, startSubscribed } from '../../../support/restate/subscribedShop.ts';
+import {
+  readItems,
+  rewindAsPrinted,
+  sendEvents,
+  startBroker,
+  startSubscribed,
+} from '../../../support/restate/subscribedShop.ts';
 import { eventually } from '../../../support/restate.ts';
 
 const APPLY = ['--apply', '--yes'];
@@ -18,7 +26,7 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
   await send(0, 'a2', 'b2');
   await send(1, 'c2');
   await awaitDelivery();
-  await eventually('the commits', async () => (await readCommittedOffsets(group)).at(0)?.offset === 5n);
+  await eventually('the commits', async () => (await readKafkaState(group)).committed.at(0)?.offset === 5n);
   await shop.awaitArchived();
   await shop.loseDisk();
   await send(0, 'a3');
@@ -33,7 +41,7 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
   const cluster = new GrpcRestateCluster({ addresses: [shop.address], requestTimeoutMs: 10_000 });
   onTestFinished(() => cluster.close());
   const subscription = { ...restored.subscriptions[0], offsets: [] };
-  expect(await completeOffsets({ cluster } as unknown as RestateContext, subscription, [])).toEqual([
+  expect(await readNextOffsets({ cluster } as unknown as RestateContext, subscription, [])).toEqual([
     { partition: 0, offset: 3n },
     { partition: 2, offset: 1n },
   ]);
@@ -65,5 +73,27 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
   });
   await awaitDelivery();
   expect(await readItems(shop)).toEqual(sent.sort());
+  expect(await shop.json(0, 'restore', '--resume-subscriptions')).toMatchObject({ subscriptions: [] });
+});
+
+test('a subscription whose topic was lost too stays paused, and the printed commands deliver the new events', async () => {
+  const { shop, proxy, send, awaitDelivery } = await startSubscribed();
+  await shop.follow();
+  await send(0, 'a1', 'b1', 'c1');
+  await awaitDelivery();
+  await shop.awaitArchived();
+  await shop.loseDisk();
+  const brokers = await startBroker();
+  proxy.forwardTo(brokers);
+  await sendEvents(brokers, 0, 'a2', 'b2');
+
+  expect(await shop.json(3, 'restore', '--to', 'latest', ...APPLY)).toMatchObject({
+    pausedSubscriptions: [{ position: 'ahead', topicState: 'replaced', isResumed: false }],
+  });
+  const { stderr } = await shop.must(4, 'restore', '--resume-subscriptions', ...APPLY);
+  expect(stderr).toMatch(/Replace their subscriptions.*--accept-loss billing/s);
+  const { stdout } = await shop.must(3, 'restore', '--resume-subscriptions');
+  for (const command of stdout.match(/curl .*/g)) await promisify(execFile)('sh', ['-c', command]);
+  await expect.poll(() => readItems(shop), { timeout: 60_000 }).toEqual(['a1', 'a2', 'b1', 'b2', 'c1']);
   expect(await shop.json(0, 'restore', '--resume-subscriptions')).toMatchObject({ subscriptions: [] });
 });

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { readCommittedOffsets } from '../../../../src/engines/restate/client/kafka.ts';
+import { readKafkaState } from '../../../../src/engines/restate/client/kafka.ts';
 import { makeCertificates } from '../../../support/etcdTls.ts';
 import { type Fault, hurriedClock, startFaultyBroker } from '../../../support/restate/faultyBroker.ts';
 import { secureBroker } from '../../../support/restate/securedBroker.ts';
@@ -12,7 +12,7 @@ import { commitOffsets, startBroker } from '../../../support/restate/subscribedS
 const GROUP = { group: 'billing', topic: 'orders' };
 
 const read = (brokers: string, properties = {}) =>
-  readCommittedOffsets({ ...GROUP, brokers }, properties, hurriedClock());
+  readKafkaState({ ...GROUP, brokers }, properties, hurriedClock()).then(({ committed }) => committed);
 
 async function makeDirectory(): Promise<string> {
   const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-kafka-'));
