@@ -7,13 +7,13 @@ import {
   listEmptyNodes,
 } from '../../../core/restate/restore/target.ts';
 import type { StandbyCut } from '../../../core/restate/standby/standby.ts';
-import { PARTITIONS } from '../../../core/restate/values.ts';
+import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import type { Base } from '../../../repository/restate/bases/format.ts';
 import type { HistoryTail } from '../../../repository/restate/records/historyTail.ts';
 import { listUncheckedSnapshots } from '../../../repository/restate/records/moments.ts';
-import { decodePartitionTable } from '../format/decode.ts';
+import { decodeChains, decodedOrUndefined, decodePartitionTable } from '../format/decode.ts';
 import { decodeOwner } from '../format/partitionSnapshots.ts';
 import { assertOwnDestination, withDestination } from '../load/destination.ts';
 import { Loader } from '../load/loader.ts';
@@ -35,13 +35,18 @@ import { enterPhase, readRegister, type StoredState, saveServices, writeState } 
  * is idempotent.
  */
 
-/** Chooses the newest usable base of production, copies its snapshots, and provisions the nodes. */
-export async function beginSeeding(standby: Standby): Promise<StoredState> {
+/**
+ * Chooses the newest usable base of production, copies its snapshots, and provisions the nodes. `begun` is the
+ * state of an earlier attempt, which has already provisioned them.
+ */
+export async function beginSeeding(standby: Standby, begun?: StoredState): Promise<StoredState> {
   const { backups, reporter } = standby;
-  const fingerprint = await findCurrentCluster(backups, standby.configured);
+  const fingerprint = begun
+    ? BigInt(begun.source.fingerprint)
+    : await findCurrentCluster(backups, standby.configured);
   for await (const { source, tail } of listContinuedSources(backups.repository, fingerprint)) {
     try {
-      const state = await seedFrom(standby, source, tail);
+      const state = await seedFrom(standby, source, tail, begun);
       if (state !== undefined) return state;
     } catch (error) {
       if (!(error instanceof SnapshotDamage)) throw error;
@@ -60,11 +65,12 @@ async function seedFrom(
   standby: Standby,
   source: Source,
   tail: HistoryTail,
+  begun: StoredState | undefined,
 ): Promise<StoredState | undefined> {
   const { cluster, reporter } = standby;
   const { base } = source;
   const loader = await openLoader(standby, source);
-  const nodes = await checkNodes(standby, base);
+  const nodes = begun ? [] : await checkNodes(standby, base);
   loader.assertCompatible(nodes);
   const finder = CutFinder.fromBase(tail, base);
   let cut: StandbyCut | undefined;
@@ -77,10 +83,11 @@ async function seedFrom(
       'The standby assumes that no rollback discarded records in the snapshots of these logs: ' +
         `${unchecked.join(', ')}.`,
     );
-  const fingerprint = await loader.prepare(nodes);
+  if (begun) await loader.copySnapshots();
+  const fingerprint = begun?.fingerprint ?? (await loader.prepare(nodes));
   await saveServices(standby, finder.services);
   return await writeState(cluster, {
-    version: 0,
+    version: begun?.version ?? 0,
     schemaVersion: 1,
     phase: 'seeding',
     fingerprint: String(fingerprint),
@@ -136,8 +143,25 @@ async function checkNodes(standby: Standby, base: Base): Promise<EmptyNode[]> {
 /** Stores the records up to the first cut, and starts the partitions without leaders. */
 export async function finishSeeding(standby: Standby, state: StoredState): Promise<StoredState> {
   const { partitions } = await readRegister(standby.cluster, PARTITIONS, decodePartitionTable);
-  if (partitions.length === 0) await startPartitions(standby, state);
+  if (partitions.length === 0) await startPartitions(standby, await withStoredBase(standby, state));
   return await enterPhase(standby, 'following');
+}
+
+/** Starts again from a newer base if a prune has removed the one with which the seeding began. */
+async function withStoredBase(standby: Standby, state: StoredState): Promise<StoredState> {
+  const { fingerprint, base } = state.source;
+  const stored = await new Bases(standby.backups.repository, BigInt(fingerprint)).list();
+  if (stored.some(({ id }) => id === base.id)) return state;
+  const gone = `The repository no longer has base ${base.id}, with which the seeding began.`;
+  const chains = decodedOrUndefined(await standby.cluster.registers.get(CHAINS), decodeChains);
+  // The logs of the standby begin at the snapshots of that base.
+  if (chains !== undefined && chains.logs.size > 0)
+    throw refusal('E_STANDBY', {
+      message: `${gone} The nodes already hold its logs.`,
+      hint: 'Run `vlog-dr empty-nodes` with the configuration of the standby, and then this command again.',
+    });
+  standby.reporter.note(gone);
+  return await beginSeeding(standby, state);
 }
 
 async function startPartitions(standby: Standby, state: StoredState): Promise<void> {

@@ -1,9 +1,11 @@
+import { readFile, writeFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import { CHAINS, EPOCH_PREFIX, lastReplicated } from '../../../../src/core/restate/values.ts';
 import { decodeChains, decodeEpoch } from '../../../../src/engines/restate/format/decode.ts';
 import { encodeEpoch } from '../../../../src/engines/restate/format/encode.ts';
 import { readRegister } from '../../../../src/engines/restate/standby/state.ts';
 import { urlOf } from '../../../../src/lab/sandbox/layout.ts';
+import { nodeConfigPath } from '../../../../src/lab/sandbox/restate/members.ts';
 import { startCli } from '../../../support/cli.ts';
 import { describeWith } from '../../../support/programs.ts';
 import { recordEffects } from '../../../support/restate/production.ts';
@@ -291,4 +293,27 @@ describeWith('s3', 'a standby of three nodes', () => {
     sandbox.state = west.state;
     await sandbox.check();
   });
+});
+
+test('a seeding whose base was pruned meanwhile starts again from a newer base', async () => {
+  const { sandbox, east, west } = await upTwoSites(1);
+  await east.archive().until('base');
+  const file = nodeConfigPath(west.cli.dir, west.names[0]);
+  const settings = await readFile(file, 'utf8');
+  const restartWith = async (text: string) => {
+    await west.nodes('kill');
+    await writeFile(file, text);
+    await west.nodes('start');
+  };
+  await restartWith(settings.replace(/\[worker\.snapshots\].*/s, ''));
+  expect((await west.cli.run(['standby', 'follow'])).stderr).toContain('no snapshot destination');
+  for (const _ of [1, 2]) {
+    await sandbox.until(sandbox.startLoad({ isPaced: false }), 5);
+    await sandbox.applied();
+    await east.cli.must(0, 'restore-point', 'create');
+  }
+  await east.cli.must(0, 'backups', 'prune', '--keep', '1', '--apply', '--yes');
+  await restartWith(settings);
+  await west.follow().until('following');
+  await west.caughtUp();
 });
