@@ -1,3 +1,4 @@
+import { normalAddress } from '../../../config/restateAddresses.ts';
 import { digestOf } from '../../../core/canonical.ts';
 import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
@@ -10,7 +11,7 @@ import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import { pickPoint } from '../../../repository/restorePoints.ts';
 import { retry } from '../../../system/retry.ts';
-import type { NodeLocation } from '../cluster.ts';
+import type { NodeLocation, RestateCluster } from '../cluster.ts';
 import type { RestateConnection } from '../connection.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
@@ -45,7 +46,7 @@ export async function observeTarget(
   content?: string,
 ): Promise<Target> {
   const { cluster } = context;
-  const observed = await observeAllNodes(context);
+  const observed = await withOldNodes(cluster, await observeAllNodes(context), old);
   const store = await attempt(() => cluster.registers.readAll());
   const stored = isPortError(store) ? undefined : decodeSet('store', 'the store', store).set;
   // A new run can continue an interrupted restore only while the cluster has neither logs nor partitions.
@@ -63,6 +64,25 @@ export async function observeTarget(
   if (isBare && (await holdsOtherRestore(context, { nodes, old, content })))
     problems.push(CLAIMED_BY_ANOTHER);
   return { nodes, problems };
+}
+
+/**
+ * A configuration need not list every node, because a running cluster reports the others. Empty nodes cannot, so
+ * a restore at the old addresses also looks at those that only the backup lists.
+ */
+async function withOldNodes(
+  cluster: RestateCluster,
+  configured: readonly NodeEvidence[],
+  old: FoundSet,
+): Promise<readonly NodeEvidence[]> {
+  const addresses = (old.nodes?.nodes ?? []).map(({ address }) => normalAddress(address));
+  const isOld = ({ address }: NodeEvidence): boolean => addresses.some((one) => sameAddress(one, address));
+  if (!configured.every(isOld)) return configured;
+  const unlisted = addresses.filter((one) => !configured.some(({ address }) => sameAddress(one, address)));
+  const others = await Promise.all(unlisted.map((address) => cluster.observeNode(address)));
+  const isNamesake = ({ answer }: NodeEvidence): boolean =>
+    answer.kind === 'answered' && answer.ident.clusterName === old.nodes?.clusterName;
+  return [...configured, ...others.filter(isNamesake)];
 }
 
 /** The restores of earlier releases left no claim, so their records are looked for too. */

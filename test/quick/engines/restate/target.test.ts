@@ -62,3 +62,18 @@ test.each([
   const remains = await observeRemains({ ...context, backedUp: await readBackedUp(context) });
   expect(remains.nodes[0]).toMatchObject({ holds });
 });
+
+test.each([
+  ['uses the empty nodes that only the backup lists', 'http://n1/', 3],
+  ['leaves the old addresses alone if the configuration has other ones', 'http://new/', 1],
+])('a restore %s', async (_, address, count) => {
+  const waiting = waitingNodes({ 1: 0n, 2: 0n, 3: 0n });
+  const observe = async () => [{ ...(await waiting.observeNode('http://n1/')), address }];
+  const cluster = { ...waiting, observe, copies: async () => [], capabilities: async () => undefined };
+  const { set } = decodeSet('backup', 'the backup', clusterRegisters(FINGERPRINT));
+  const { nodes } = await observeTarget(
+    { cluster, clock: hurriedClock(), processControl: { locations: [] } },
+    set,
+  );
+  expect(nodes.map(({ state }) => state)).toEqual(Array(count).fill('empty'));
+});
