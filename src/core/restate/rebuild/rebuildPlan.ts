@@ -46,10 +46,16 @@ export const restateLogSchema = z.strictObject({
   }),
   /**
    * The LSNs [from, to) that are copied from this history of the record archive into a new loglet, and so are
-   * not lost.
+   * not lost. `surviving` lists the records on the surviving nodes that are copied after them, as offsets of their
+   * loglets.
    */
   archived: z
-    .strictObject({ logletId: z.string(), history: z.number().int(), ...spanSchema.shape })
+    .strictObject({
+      logletId: z.string(),
+      history: z.number().int(),
+      ...spanSchema.shape,
+      surviving: z.array(z.strictObject({ logletId: z.string(), ...spanSchema.shape })).exactOptional(),
+    })
     .exactOptional(),
   /**
    * The loglet of filler records in a shortened log. The fillers use up the sequence numbers that other

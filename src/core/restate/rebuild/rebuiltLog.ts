@@ -1,3 +1,4 @@
+import type { Span } from '../../archive.ts';
 import { ascending, largest, smallest } from '../../compare.ts';
 import { isWithin, type Verdict } from '../../evidence.ts';
 import type { Interval, Position, ServerId } from '../../ids.ts';
@@ -41,13 +42,18 @@ export interface RebuiltSegment {
    *
    *   - `register`: a register lists it.
    *   - `loglets`: it was found on the log-servers, and its base is the sum of the preceding tails.
-   *   - `archive`: the recovery copies its records from the record archive.
+   *   - `archive`: the recovery copies its records from the record archive and from the surviving nodes.
    *   - `fillers`: the recovery writes it.
    */
   readonly from: 'register' | 'loglets' | 'archive' | 'fillers';
   readonly observed?: LogletStatus;
   /** Present if no register and no node reported the segment's sequencer. */
   readonly isSequencerGuessed?: true;
+}
+
+/** The offsets [from, to) of one loglet. */
+export interface LogletSpan extends Span {
+  readonly logletId: bigint;
 }
 
 export interface RebuiltLog {
@@ -70,9 +76,10 @@ export interface RebuiltLog {
   readonly application?: ApplicationLoss;
   /**
    * The LSNs [from, to) that the surviving nodes lack. `history` is the history of the record archive that
-   * supplies them, and `logletId` is the new loglet that receives them.
+   * supplies them, and `logletId` is the new loglet that receives them. The records in `surviving` continue the
+   * log from `to`, and are copied into that loglet too.
    */
-  readonly archived?: ArchivedTail & { readonly logletId: bigint };
+  readonly archived?: ArchivedTail & { readonly logletId: bigint; readonly surviving: readonly LogletSpan[] };
   /**
    * The loglet after the cut: `count` records that use up sequence numbers, then one probe for each
    * partition.

@@ -1,9 +1,10 @@
+import type { Span } from '../../archive.ts';
 import { union } from '../../archive.ts';
 import { largest, smallest } from '../../compare.ts';
 import { decideVerdict } from '../../evidence.ts';
 import { makeLogletId, showsExistence, splitLogletId } from '../logs/loglets.ts';
 import type { ClusterNode, Loglet, Problem, Replication } from '../values.ts';
-import type { RebuiltLog, RebuiltSegment } from './rebuiltLog.ts';
+import type { LogletSpan, RebuiltLog, RebuiltSegment } from './rebuiltLog.ts';
 import { heldSpans, type SetEvidence, type StoredLoglet } from './setEvidence.ts';
 
 /** A cluster that continues without some of its nodes. */
@@ -22,8 +23,9 @@ export interface Survivors {
 }
 
 /**
- * Ends a log where its partition can read no further. A loglet of archived records follows if the archive
- * continues the log from there, then a loglet of fillers, and then the segment for new records.
+ * Ends a log where its partition can read no further. If the archive continues the log from there, a loglet
+ * follows with the archived records, and with the surviving records after those. Then comes a loglet of fillers,
+ * and then the segment for new records.
  */
 export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
   const { evidence, left, lost, nodes, replication, probes } = survivors;
@@ -33,7 +35,8 @@ export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
   const cut = readableUntil(log, applied + 1n, stored);
   const tail = evidence.archived?.get(logId);
   const archived = tail?.from === cut ? tail : undefined;
-  const end = archived?.to ?? cut;
+  const end = archived === undefined ? cut : readableUntil(log, archived.to, stored);
+  const surviving = archived === undefined ? [] : locateRecords(log, { from: archived.to, to: end });
   const retained = log.segments.filter(({ segment }) => segment.kind !== 'sealed' && segment.base < cut);
   const firstUnused =
     Math.max(-1, ...log.segments.map(({ segment }) => segment.index), ...existing(stored)) + 1;
@@ -77,12 +80,21 @@ export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
     segments,
     last: 'active',
     lost: [{ from: end }],
-    ...(archived && { archived: { ...archived, logletId: makeLogletId(logId, firstUnused) } }),
+    ...(archived && { archived: { ...archived, logletId: makeLogletId(logId, firstUnused), surviving } }),
     ...(surveyed !== undefined && { application: surveyed.application }),
     ...(count !== undefined && { fillers: { logletId: makeLogletId(logId, unused), count } }),
     problems,
     verdict: decideVerdict(problems),
   };
+}
+
+/** Translates a span of LSNs into offsets of the loglets that hold it. */
+function locateRecords({ segments }: RebuiltLog, span: Span): LogletSpan[] {
+  return segments.flatMap(({ segment, end = span.to }) => {
+    const [from, to] = [largest(span.from, segment.base), smallest(span.to, end)];
+    if (segment.kind !== 'replicated' || from >= to) return [];
+    return { logletId: segment.logletId, from: from - segment.base + 1n, to: to - segment.base + 1n };
+  });
 }
 
 function describeCut(survivors: Survivors, logId: number, end: bigint): Problem {

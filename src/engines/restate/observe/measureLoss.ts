@@ -60,11 +60,13 @@ export async function observeLoss(
   if (evidence.stated.lost === undefined || evidence.replicas === undefined || partitions === undefined)
     return undefined;
   const rebuilt = rebuildSet(evidence);
-  const ends = new Map(
-    withoutLost(rebuilt, evidence).logs.flatMap((log) =>
-      rebuilt.logs.includes(log) ? [] : log.lost.map(({ from }) => [log.logId, from] as const),
-    ),
-  );
+  const findEnds = (given: SetEvidence): Map<number, bigint> =>
+    new Map(
+      withoutLost(rebuilt, given).logs.flatMap((log) =>
+        rebuilt.logs.includes(log) ? [] : log.lost.map(({ from }) => [log.logId, from] as const),
+      ),
+    );
+  const ends = findEnds(evidence);
   if (ends.size === 0) return undefined;
   const found = { records: cluster.records, stored: evidence.stored, logs: rebuilt.logs, ends };
   const archived = archive
@@ -72,8 +74,8 @@ export async function observeLoss(
     : { tails: new Map(), problems: [] };
   // An inspection writes no fillers, so it needs only the ends of the logs.
   if (isInspection) return { losses: new Map(), failures: [], archived };
-  for (const [logId, { to }] of archived.tails) ends.set(logId, to);
-  return { ...(await measureLoss({ ...found, partitions, archived })), archived };
+  const filled = findEnds({ ...evidence, archived: archived.tails });
+  return { ...(await measureLoss({ ...found, ends: filled, partitions, archived })), archived };
 }
 
 /** Reads the records that survive around the cuts. Changes nothing. */

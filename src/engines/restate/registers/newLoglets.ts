@@ -1,6 +1,10 @@
-import { chunked } from '../../../core/compare.ts';
-import { isPortError, PortError } from '../../../core/errors.ts';
+import type { Span } from '../../../core/archive.ts';
+import { chunked, smallest } from '../../../core/compare.ts';
+import { ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import { logletNamed } from '../../../core/restate/logs/loglets.ts';
+import type { StoredRecord } from '../../../core/restate/logs/records.ts';
+import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import { CHAINS, type Chains, type Loglet, PARTITIONS, toServerId } from '../../../core/restate/values.ts';
 import type { HistoryReader } from '../../../repository/restate/records/historyReader.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
@@ -57,9 +61,9 @@ async function storeAndSeal<T>(
 const BATCH = 2_000;
 
 /**
- * Copies archived records into a new loglet of each shortened log, on every surviving log-server, and seals
- * it. No chain names the loglet yet. The records keep their LSNs, because the segment begins where the
- * surviving records end.
+ * Copies the archived records, and the surviving ones that follow them, into a new loglet of each shortened log.
+ * The loglet is stored on every surviving log-server and sealed, and no chain names it yet. The records keep their
+ * LSNs, because its segment begins at the first hole.
  */
 export async function storeArchived(input: SavedSet): Promise<void> {
   const { plan, backups, cluster } = input;
@@ -80,6 +84,7 @@ export async function storeArchived(input: SavedSet): Promise<void> {
       logletId: archived.logletId,
       batches: async function* () {
         for await (const all of history.read(Number(logId), archived)) yield* chunked(all, BATCH);
+        for (const span of archived.surviving ?? []) yield* readSurviving(input, span);
       },
       store: (address, loglet, { firstOffset, records }) =>
         cluster.records.storeEncoded(address, loglet, {
@@ -87,6 +92,34 @@ export async function storeArchived(input: SavedSet): Promise<void> {
           encoded: encodeStoredRecords(records),
         }),
     });
+  }
+}
+
+/** Each record is on some surviving node, but no node need have all of them. */
+async function* readSurviving(
+  { plan, cluster, clock }: SavedSet,
+  { logletId, from, to }: Span & { readonly logletId: string },
+): AsyncIterable<Omit<ArchivedRecord, 'lsn'>[]> {
+  const readFrom = async (next: bigint): Promise<StoredRecord[]> => {
+    const range = {
+      logletId: logletNamed(logletId),
+      from: next,
+      to: smallest(to, next + BigInt(BATCH)) - 1n,
+    };
+    for (const { address } of liveNodes(plan)) {
+      const { records = [] } = (await ignorePortError(() => cluster.records.read(address, range))) ?? {};
+      const consecutive = records.filter(({ offset }, index) => offset === next + BigInt(index));
+      if (consecutive.length > 0) return consecutive;
+    }
+    throw new PortError('unavailable', {
+      subject: `read loglet ${logletId}`,
+      message: `no surviving node has returned offset ${next}`,
+    });
+  };
+  for (let next = from; next < to; ) {
+    const records = await retry(clock, RETRYING, () => readFrom(next));
+    yield records.map(({ createdAtNs, keys, body }) => ({ createdAt: createdAtNs, keys, body }));
+    next += BigInt(records.length);
   }
 }
 

@@ -163,7 +163,7 @@ function describeArchived({ logs }: Draft<RegistersPlan>): string | undefined {
   if (ranges.length === 0) return undefined;
   return (
     `Copy records ${ranges.join(', ')} from the record archive to the surviving nodes, ` +
-    'so that they are not lost.'
+    'so that neither they nor the surviving records after them are lost.'
   );
 }
 

@@ -103,7 +103,7 @@ export function describeLog(log: RebuiltLog, registers: readonly PlannedRegister
       possiblyLost: log.atRisk === undefined ? [] : [log.atRisk],
       ...(log.application && { application: log.application }),
     },
-    ...(log.archived && { archived: { ...log.archived, logletId: logletName(log.archived.logletId) } }),
+    ...(log.archived && { archived: describeArchived(log.archived) }),
     ...(log.fillers && { fillers: { logletId: logletName(log.fillers.logletId), count: log.fillers.count } }),
     problems: log.problems.map(({ message }) => message),
     wouldSettle: distinctSets(log.problems.flatMap(({ wouldSettle }) => (wouldSettle ?? []) as ServerId[][])),
@@ -111,10 +111,19 @@ export function describeLog(log: RebuiltLog, registers: readonly PlannedRegister
   };
 }
 
+function describeArchived({
+  logletId,
+  surviving,
+  ...span
+}: NonNullable<RebuiltLog['archived']>): NonNullable<RestateLogPlan['archived']> {
+  const named = surviving.map((one) => ({ ...one, logletId: logletName(one.logletId) }));
+  return { ...span, logletId: logletName(logletId), ...(named.length > 0 && { surviving: named }) };
+}
+
 const ORIGINS: Readonly<Record<RebuiltSegment['from'], string>> = {
   register: 'listed in a register',
   loglets: 'found on the log-servers',
-  archive: 'copied by this recovery from the record archive',
+  archive: 'copied by this recovery from the record archive and the surviving nodes',
   fillers: 'written by this recovery to advance sequence numbers',
 };
 

@@ -67,6 +67,22 @@ describe('when two of three nodes are permanently lost', () => {
     expect(copied).toMatchObject(from === 17n ? [{ segment: { index: 2, base: 17n }, end: 40n }] : []);
   });
 
+  test('the archive fills a hole, and the surviving records after its end are kept up to the next hole', () => {
+    const stored = [held(0, 'sealed 11/11', [1n, 4n], [6n, 11n]), held(1, 'open 9/9', [1n, 6n], [7n, 9n])];
+    const archived = new Map([[0, { history: 1, from: 4n, to: 8n }]]);
+    const { set } = goneOn(stored, { archived, replicas: [applied(2n)] });
+    expect(boundsIn(set)).toEqual(['0@1..4', '2@4..16', '3@16..']);
+    expect(set.logs[0]).toMatchObject({
+      lost: [{ from: 16n }],
+      archived: {
+        surviving: [
+          { logletId: makeLogletId(0, 0), from: 8n, to: 11n },
+          { logletId: makeLogletId(0, 1), from: 1n, to: 6n },
+        ],
+      },
+    });
+  });
+
   test('the log continues on the remaining node, after the records known to be acknowledged', () => {
     const { last, set } = goneOn([WHOLE, held(1, 'open 9/7', [1n, 9n])]);
     expect(last).toMatchObject({ base: 17n, index: 2, nodeset: [1], replication: { node: 1 } });
