@@ -137,7 +137,7 @@ steps:
       This checks that the log-servers have every segment's records, that every node has the new metadata, and that every
       partition has a leader.
     command: verify
-    exits: [0, 3]
+    exits: [0, 3, 4]
     ifItFails: Nothing was changed. The output names the segments and nodes that disagree.
     undo: There is nothing to undo, because this step only reads.
   - do: run

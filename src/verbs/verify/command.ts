@@ -1,7 +1,7 @@
 import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
 import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
-import { sumBy } from '../../core/compare.ts';
+import { largest, sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
@@ -117,11 +117,14 @@ export async function verifyRestate(request: RestateVerifyRequest): Promise<Veri
   // belong.
   const { set: known } = decodeSet('store', 'the store', (await readRegisters(cluster)).set);
   const nodes = located(known.nodes?.nodes ?? [], assessment);
+  const replicas = ((await cluster.replicas()) ?? []).filter(({ broken }) => broken === undefined);
+  const findApplied = (logId: number): bigint =>
+    replicas.flatMap((one) => (one.partitionId === logId ? one.appliedLsn : [])).reduce(largest, 0n);
   // A probe seals a log and briefly delays its calls, so logs are probed one at a time.
   const logs = await TaskPool.each(
     [...(known.chains?.logs ?? [])],
     probe ? 1 : LOGS_AT_A_TIME,
-    ([logId, segments]) => verifyLog({ cluster, logId, segments, nodes, probe }),
+    ([logId, segments]) => verifyLog({ cluster, logId, segments, nodes, applied: findApplied(logId), probe }),
   );
   const problems = heaviestFirst([
     // Backups are not read here. `assess` reports on them.

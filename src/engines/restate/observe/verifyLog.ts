@@ -17,6 +17,8 @@ interface LogRequest {
   readonly logId: number;
   readonly segments: readonly Segment[];
   readonly nodes: readonly LocatedNode[];
+  /** The last LSN that a working replica of the log's partition has applied, or 0. */
+  readonly applied: bigint;
   readonly probe: boolean;
 }
 
@@ -37,7 +39,8 @@ export async function verifyLog(request: LogRequest) {
     if (segment.kind !== 'replicated' || end === undefined) continue;
     const found = await checkRecords(cluster, segment, end, nodes);
     checked.push(found);
-    problems.push(...findProblems(found, logletName(segment.logletId)).map((one) => ({ ...one, logId })));
+    const own = findProblems(found, logletName(segment.logletId), request.applied);
+    problems.push(...own.map((one) => ({ ...one, logId })));
   }
   const last = lastReplicated(segments);
   if (request.probe && last !== undefined)
@@ -51,7 +54,11 @@ export async function verifyLog(request: LogRequest) {
   return { segments: checked, problems };
 }
 
-function findProblems({ missing, thin, silent }: RecordCheck, logletId: string): VerifyProblem[] {
+function findProblems(
+  { missing, thin, silent }: RecordCheck,
+  logletId: string,
+  applied: bigint,
+): VerifyProblem[] {
   const about = { logletId, next: null };
   const problems: VerifyProblem[] = [];
   if (missing.length > 0 && silent.length > 0)
@@ -64,6 +71,17 @@ function findProblems({ missing, thin, silent }: RecordCheck, logletId: string):
       message:
         `Some records of loglet ${logletId} are not on any reachable node. ` +
         `Do not delete the data of ${listed(silent)}, which may hold them.`,
+    });
+  else if (missing.length > 0 && missing.every(({ to }) => to <= applied + 1n))
+    problems.push({
+      ...about,
+      weighs: 'risk',
+      kind: 'too few copies',
+      next: nextCommand('repair'),
+      positions: missing,
+      message:
+        `Some records of loglet ${logletId} are not on any node. No work is lost, because their partition has ` +
+        'applied them, but a new replica cannot replay them.',
     });
   else if (missing.length > 0)
     problems.push({

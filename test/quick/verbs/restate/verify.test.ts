@@ -38,14 +38,18 @@ describe('verify of records 1 to 9 with {node: 2} on three nodes', () => {
     });
   });
 
-  test('reports a loss when some records are on no node', async () => {
-    const held = { 1: [exists(1n, 5n)], 2: [exists(1n, 5n), exists(8n, 9n)], 3: [exists(8n, 9n)] };
-    expect(await verify({ held, tail })).toEqual({
-      verdict: 'loss',
-      missing: [{ from: 6n, to: 8n }],
-      thin: [],
-    });
-  });
+  test.each([
+    ['a loss', 'has not applied', 6n, { verdict: 'loss', missing: [{ from: 6n, to: 8n }], thin: [] }],
+    ['a risk', 'has applied', 7n, { verdict: 'risk', missing: [], thin: [{ from: 6n, to: 8n }] }],
+  ])(
+    'reports %s when no node has some records that the partition %s',
+    async (_, __, appliedLsn, expected) => {
+      const held = { 1: [exists(1n, 5n)], 2: [exists(1n, 5n), exists(8n, 9n)], 3: [exists(8n, 9n)] };
+      const all = await standingCluster({ held, tail }).replicas();
+      const replicas = async () => all.map((replica) => ({ ...replica, appliedLsn }));
+      expect(await verify({ held, tail }, { replicas })).toEqual(expected);
+    },
+  );
 
   test('reports too few copies when the second copy can only be on an unreachable node', async () => {
     expect(await verify({ held: { 1: [exists(1n, 9n)], 2: [exists(1n, 5n)] }, tail })).toMatchObject({
