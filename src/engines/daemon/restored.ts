@@ -5,24 +5,39 @@ import type { ClusterId } from '../../core/ids.ts';
 import { HOUR_MS } from '../../core/quantities.ts';
 import { readRestoreState } from '../../log/restoreState.ts';
 import { listFormerIds } from '../../repository/native/origins.ts';
+import { listLineage } from '../../repository/restate/bases/origins.ts';
 import { rest } from '../../system/retry.ts';
 import type { Drivers } from '../clusters/drivers.ts';
 import type { Alarms } from '../common/follow/alarms.ts';
 import type { Cluster } from '../native/cluster.ts';
+import type { RestateContext } from '../restate/context.ts';
 
-/** Whether a restore has given the native cluster of `before` the id in `after`. It may still be running. */
+/** Whether a restore has given the cluster of `before` the id in `after`. It may still be running. */
 export async function isRestored(
   drivers: Pick<Drivers, 'reconnect'>,
   before: AnyConfig,
   after: AnyConfig,
 ): Promise<boolean> {
-  if (before.driver !== 'native' || after.driver !== 'native') return false;
+  if (before.driver !== after.driver) return false;
   const { connection, disconnect } = await drivers.reconnect(after);
   try {
-    return connection.engine === 'native' && (await hadId(connection.cluster, before.cluster.id));
+    if (connection.engine === 'restate')
+      return before.driver === 'restate' && (await hasReplaced(connection, before.cluster.fingerprint));
+    return before.driver === 'native' && (await hadId(connection.cluster, before.cluster.id));
   } finally {
     await disconnect();
   }
+}
+
+/** A copy records no origin, so a follower never switches to one. */
+async function hasReplaced(
+  { backups, fingerprint }: RestateContext,
+  former: bigint | undefined,
+): Promise<boolean> {
+  if (backups === undefined || fingerprint === undefined) return false;
+  for await (const ancestor of listLineage(backups.repository, fingerprint))
+    if (ancestor.fingerprint === former) return true;
+  return false;
 }
 
 async function hadId(cluster: Cluster, formerId: ClusterId): Promise<boolean> {

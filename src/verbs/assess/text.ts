@@ -122,10 +122,7 @@ export function nextAfterAssess(assessment: Assessment): string {
   const { next, verdict, cluster, findings } = assessment;
   const exportLater = findings.find(({ code }) => code === 'LATER_ENTRIES_NOT_EXPORTED')?.next;
   if (verdict === 'ok' && exportLater) return `\`${exportLater}\``;
-  if (verdict === 'ok')
-    return findings.some(({ code }) => code === 'ARCHIVE_MISSING')
-      ? 'unless this cluster is only a copy, start `vlog-dr backup --follow --data`.'
-      : 'nothing to do.';
+  if (verdict === 'ok') return 'nothing to do.';
   if (isRestateRestoring(assessment)) return adviseOnRestateRestore(assessment);
   if (next === null && findings.some(({ code }) => code === 'CLUSTER_REPLACED'))
     return 'use the configuration of the promoted cluster.';

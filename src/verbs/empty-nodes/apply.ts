@@ -1,5 +1,11 @@
-import { DrError, ignorePortError, refusal } from '../../core/errors.ts';
+import { attempt, DrError, ignorePortError, isPortError, reasonOf, refusal } from '../../core/errors.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
+import { listJoined } from '../../core/restate/evidence.ts';
+import { plural } from '../../core/text.ts';
+import { archiveSurvivors } from '../../engines/restate/archive/survivors.ts';
+import { saveSet, takeSet } from '../../engines/restate/backup/registerSets.ts';
+import type { RestateConnection } from '../../engines/restate/connection.ts';
+import { requireBackups } from '../../engines/restate/connection.ts';
 import { setDataAsideStep, startNodeStep, stopNodeStep } from '../../engines/restate/nodes/steps.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
@@ -10,12 +16,13 @@ import type { RestateApplying } from '../planTarget.ts';
 import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode } from './draft.ts';
 import { observeForEmptying } from './observe.ts';
 
-type Emptying = RestateApplying<EmptyNodesPlan>;
+type Emptying = RestateApplying<EmptyNodesPlan> & RestateConnection;
 
 /**
  * All nodes are stopped before any is emptied. Otherwise an emptied node would join the ones that still run.
  */
-export function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): Procedure<Emptying, string> {
+export function emptyNodesSteps(plan: Draft<EmptyNodesPlan>): Procedure<Emptying, string> {
+  const { nodes, startsNodes, missing } = plan;
   const all = nodes.map(({ name }) => name).join(', ');
   const moving = (name: string) => `Move all data of ${name} into a subdirectory, without deleting it.`;
   return {
@@ -25,6 +32,11 @@ export function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): 
         describe: 'Continue only if the nodes hold nothing that this plan does not state.',
         isReadOnly: true,
         run: assertUnchanged,
+      },
+      missing !== undefined && {
+        name: 'save the survivors',
+        describe: `Back up the metadata and the newest records of ${all}, and flush the partition state to disk.`,
+        run: saveSurvivors,
       },
       ...summarized(
         `Stop ${all}.`,
@@ -61,6 +73,35 @@ async function assertUnchanged(input: Emptying): Promise<void> {
     message: 'The contents of the nodes have changed since the plan was made.',
     hint: 'Plan again.',
   });
+}
+
+/**
+ * The registers and the partitions' newest state may exist only in the memory of the survivors. Saving them keeps
+ * a rebuild possible if the data is moved back. The restore needs none of this, and a recovery account often may
+ * only read the repository, so a failure is only a warning.
+ */
+async function saveSurvivors(input: Emptying): Promise<void> {
+  const { cluster, plan, reporter } = input;
+  const context = {
+    ...requireBackups(input),
+    expected: { name: input.name, fingerprint: BigInt(plan.cluster.id) },
+  };
+  const survivors = listJoined(await cluster.observe());
+  const tryTo = async (what: string, act: () => Promise<unknown>): Promise<void> => {
+    const failure = await attempt(act);
+    if (isPortError(failure)) reporter.warn(`Could not ${what}: ${reasonOf(failure)}`);
+  };
+  if (survivors.length === 0)
+    return reporter.warn('No surviving node has joined the cluster, so their records cannot be archived.');
+  await tryTo('back up the metadata', async () => saveSet(context, await takeSet(cluster, context.expected)));
+  await tryTo('archive the surviving records', async () =>
+    reporter.note(
+      `The surviving nodes added ${plural(await archiveSurvivors(context), 'record')} to the archive.`,
+    ),
+  );
+  for (const { address, ident } of survivors)
+    if (ident.roles.includes('worker'))
+      await tryTo(`flush the partitions at ${address}`, () => cluster.flushPartitions(address));
 }
 
 /** A node with `auto-provision = true` provisions a cluster as soon as it has started. */

@@ -3,10 +3,11 @@ import { type Frozen, fingerprintSchema } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { planConsents } from '../../core/consent.ts';
 import { holdsData, judgeRemains, type NodeContents } from '../../core/restate/nodes/remains.ts';
-import { listed, listOf, momentText } from '../../core/text.ts';
+import { inflect, listed, listOf, momentText } from '../../core/text.ts';
 import { type Draft, plannedResult } from '../../plans/plan.ts';
 import { restateHead } from '../restatePlanHead.ts';
 import type { EmptyingState } from './observe.ts';
+import type { StuckCluster } from './stuck.ts';
 
 const nodeSchema = z.strictObject({
   name: z.string(),
@@ -41,6 +42,13 @@ export const emptyNodesPlanSchema = z.strictObject({
    * Present if the nodes are a standby, or were replaced by one. They are then seeded instead of restored.
    */
   isForStandby: z.literal(true).exactOptional(),
+  /**
+   * Present if the nodes are the survivors of a lost majority: the names of the missing nodes. The survivors first
+   * add their records to the archive.
+   */
+  missing: z.array(z.string()).exactOptional(),
+  /** The moment to restore, if later ones would stop a partition again. */
+  restoreTo: z.number().exactOptional(),
 });
 export type EmptyNodesPlan = Frozen<z.infer<typeof emptyNodesPlanSchema>>;
 
@@ -53,7 +61,8 @@ export const emptyNodesResultSchema = plannedResult(emptyNodesPlanSchema.shape, 
  * Plans to empty every node that holds data, because a single one that is left prevents the restore. Pure.
  */
 export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<string>): Draft<EmptyNodesPlan> {
-  const { backedUp, remains } = state;
+  const { backedUp, remains, stuck } = state;
+  const missing = stuck?.lostMajority?.missing;
   const occupied = remains.nodes.filter(holdsData);
   const nodes = occupied.map((node) => planNode(node, state));
   const obstacles = nodes.length === 0 ? [] : findObstacles(state, occupied);
@@ -71,6 +80,7 @@ export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<str
     nodes,
     startsNodes: state.storeKind === 'builtin',
     ...((state.isReplaced || state.isStandby) && { isForStandby: true }),
+    ...omitUndefined({ missing, restoreTo: stuck?.restoreTo }),
     needs,
     given,
     decision: nodes.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
@@ -78,6 +88,7 @@ export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<str
     assumptions: listOf(
       nodes.length > 0 && 'The nodes have `auto-provision = false` when they start again.',
       unheard.length > 0 && `${listed(unheard)} could not be examined, and will not be changed.`,
+      missing !== undefined && `${listed(missing)} will never be started with the old data.`,
     ),
   };
 }
@@ -97,15 +108,16 @@ function planNode(
 }
 
 function findObstacles(state: EmptyingState, occupied: readonly NodeContents[]): string[] {
-  const { backedUp, remains } = state;
+  const { backedUp, remains, stuck } = state;
   const own = occupied.filter(({ other }) => other === undefined).map(({ name }) => name);
+  const couldKeepData = own.length > 0 && !state.isReplaced && judgeRemains(remains) === undefined;
   return listOf(
     backedUp.dataUntil === undefined &&
       `The repository has no snapshots or records of cluster ${backedUp.fingerprint}, ` +
         'so there is nothing to restore onto empty nodes.',
-    own.length > 0 &&
-      !state.isReplaced &&
-      judgeRemains(remains) === undefined &&
+    couldKeepData && stuck?.obstacle,
+    couldKeepData &&
+      stuck === undefined &&
       `There is data of this cluster on ${listed(own)}, and nothing shows that the repository has more. ` +
         '`vlog-dr assess` says how to recover with that data.',
     ...occupied.map((node) => findNodeObstacle(state, node)),
@@ -139,8 +151,23 @@ function findNodeObstacle(
   );
 }
 
+function describeStuck({ lostMajority, stoppedPartitions, restoreTo }: StuckCluster): string {
+  if (lostMajority !== undefined)
+    return listOf(
+      `The logs cannot continue without ${listed(lostMajority.missing)}. ` +
+        'If you can start the missing nodes with their data, do that instead, and nothing is lost.',
+      lostMajority.archivedUntil === undefined &&
+        'The archive is not known to be current, so `vlog-dr rebuild-metastore --without-silent` may keep more work.',
+    ).join(' ');
+  const stopped = `${inflect(stoppedPartitions.length, 'partition')} ${listed(stoppedPartitions.map(String))}`;
+  return restoreTo === undefined
+    ? `No replica of ${stopped} works. If a record has stopped them, restore a moment before that record.`
+    : `No replica of ${stopped} works. The restore returns to ${momentText(restoreTo)}, ` +
+        'before nodes were given up, and loses ALL WORK since then.';
+}
+
 function listRisks(
-  { backedUp, provisionsItself, halfRestored }: EmptyingState,
+  { backedUp, provisionsItself, halfRestored, stuck }: EmptyingState,
   nodes: readonly PlannedNode[],
 ): string[] {
   const old = nodes.filter((node) => node.mayHoldOldRecords).map(({ name }) => name);
@@ -149,9 +176,13 @@ function listRisks(
     nodes.some(({ fingerprint }) => fingerprint === String(halfRestored)) &&
       'The nodes hold a part of a restore that has not finished, and have served no call. ' +
         'This plan abandons that restore. If it is still running on another machine, stop it first.',
+    stuck && describeStuck(stuck),
     old.length > 0 &&
       `${listed(old)} may hold the ONLY COPY of work after ${momentText(backedUp.dataUntil ?? 0)}, ` +
-        'where the repository ends. The restored cluster will not have that work.',
+        'where the repository ends. ' +
+        (stuck?.lostMajority
+          ? 'The later records are archived first, but the restore uses only those that it can prove consistent.'
+          : 'The restored cluster will not have that work.'),
     used.length > 0 &&
       `${listed(used)} may hold the ONLY COPY of calls that the new cluster has accepted. ` +
         'The restored cluster will not have those calls.',

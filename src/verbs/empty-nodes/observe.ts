@@ -3,7 +3,7 @@ import type { StoreKind } from '../../core/restate/evidence.ts';
 import type { Remains } from '../../core/restate/nodes/remains.ts';
 import { hasReached } from '../../core/restate/standby/standby.ts';
 import type { NodeControl } from '../../engines/restate/cluster.ts';
-import type { RestateContext } from '../../engines/restate/context.ts';
+import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { findHalfRestored } from '../../engines/restate/load/claim.ts';
 import { identAt } from '../../engines/restate/nodes/nodeControl.ts';
 import { type BackedUp, readBackedUp } from '../../engines/restate/observe/backedUp.ts';
@@ -11,6 +11,8 @@ import { detectStoreKind } from '../../engines/restate/observe/observe.ts';
 import { observeRemains } from '../../engines/restate/observe/remains.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
 import { readPromotion } from '../../repository/restate/bases/promotions.ts';
+import type { StuckCluster } from './stuck.ts';
+import { observeStuck } from './stuck.ts';
 
 export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locations'> {
   readonly backedUp: Pick<BackedUp, 'fingerprint' | 'dataUntil'>;
@@ -25,9 +27,10 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
   readonly isStandby?: boolean;
   /** The fingerprint of a cluster whose restore has not finished. */
   readonly halfRestored?: bigint | undefined;
+  readonly stuck?: StuckCluster | undefined;
 }
 
-export async function observeForEmptying(context: RestateContext): Promise<EmptyingState> {
+export async function observeForEmptying(context: RestateConnection): Promise<EmptyingState> {
   const backedUp = await readBackedUp(context);
   if (backedUp === undefined)
     throw refusal('E_CONFIG', {
@@ -56,7 +59,10 @@ export async function observeForEmptying(context: RestateContext): Promise<Empty
     if (!isAbandoned || String(other.fingerprint) !== standby.fingerprint) return node;
     return { ...node, other: { ...other, isInUse: false, mayHaveWork: false } };
   });
+  const hasOwnData = nodes.some(({ holds }) => holds === 'this cluster');
+  const mayBeStuck = hasOwnData && promotion === undefined && backedUp.dataUntil !== undefined;
   return {
+    stuck: mayBeStuck ? await observeStuck(context, backedUp.fingerprint) : undefined,
     isReplaced: promotion !== undefined,
     isStandby: standby !== undefined && (isAbandoned || !hasReached(standby, 'final')),
     halfRestored,

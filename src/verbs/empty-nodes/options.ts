@@ -5,9 +5,10 @@ export const emptyNodes = [
     path: 'empty-nodes',
     summary: 'move the data of Restate nodes aside, so that a restore can use them',
     description:
-      'A restore from the repository needs empty nodes, but nodes that return with new disks may ' +
-      'provision themselves. This command stops such nodes, moves their data into a subdirectory, ' +
-      'and starts them again. It deletes nothing, and refuses a cluster that has not lost data. ' +
+      'A restore from the repository needs empty nodes. This command stops the nodes, moves their data into a ' +
+      'subdirectory, and starts them again. It deletes nothing. It is meant for nodes that have provisioned ' +
+      'themselves on new disks, for the survivors of a lost majority, and for a cluster with a stopped partition. ' +
+      'It refuses any other cluster that has its data. ' +
       'Without --apply, it only prints the plan, which says what each node holds.',
     examples: ['vlog-dr empty-nodes', 'vlog-dr empty-nodes --set-aside n1 --apply'],
     options: [

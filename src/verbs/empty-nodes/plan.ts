@@ -1,7 +1,9 @@
 import { nextCommand } from '../../core/commandLine.ts';
 import { missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { listed, listOf, momentText } from '../../core/text.ts';
+import { formatTime } from '../../core/moment.ts';
+import type { Advice } from '../../core/text.ts';
+import { adviceText, listed, listOf, momentText } from '../../core/text.ts';
 import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import { planner, runProcedure } from '../../plans/steps.ts';
 import { actionsText, titleOf } from '../../plans/text.ts';
@@ -12,6 +14,16 @@ import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode } from './draft.
 export const planEmptyNodes = planner(draftEmptyNodes, emptyNodesSteps);
 
 const RESTORE = nextCommand('restore', '--to', 'latest');
+
+function adviseRestore({ restoreTo, missing }: EmptyNodesPlan): Advice {
+  if (restoreTo !== undefined)
+    return nextCommand('restore', '--to', formatTime(restoreTo), '--nearest-proven');
+  if (missing === undefined) return RESTORE;
+  return (
+    `start empty nodes in place of ${listed(missing)} if you can, so that the new cluster has as many copies as the old one. ` +
+    `Then run ${adviceText(nextCommand('restore', '--to', 'latest', '--nearest-proven'))}.`
+  );
+}
 
 function describeNode({ cluster }: EmptyNodesPlan, node: PlannedNode): string {
   const { name, address, fingerprint, mayHoldNewWork, mayHoldOldRecords } = node;
@@ -53,7 +65,7 @@ export const emptyNodesKind: RestatePlanKind<EmptyNodesPlan> = {
           (missing) => `Add ${missing.join(' ')}.`,
         ),
   apply: async (plan, context) => {
-    const setAsideAs = await runProcedure(emptyNodesSteps(plan), { ...context, plan });
+    const setAsideAs = await runProcedure(emptyNodesSteps(plan), { ...context.connection, ...context, plan });
     const names = listed(plan.nodes.map(({ name }) => name));
     return {
       results: { setAsideAs },
@@ -66,7 +78,7 @@ export const emptyNodesKind: RestatePlanKind<EmptyNodesPlan> = {
           'The nodes are stopped. ' +
             'Give them an empty metadata store and `auto-provision = false`, and start them.',
       ).join('\n'),
-      next: plan.isForStandby ? nextCommand('standby follow') : RESTORE,
+      next: plan.isForStandby ? nextCommand('standby follow') : adviseRestore(plan),
       exit: plan.startsNodes ? EXIT.done : EXIT.attention,
     };
   },

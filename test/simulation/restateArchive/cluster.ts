@@ -23,6 +23,10 @@ export class ModelCluster {
   destination = new MemoryRepository('snapshots');
   /** The log whose sequencer is between two segments, so that its tail is unknown. */
   stalled: number | undefined;
+  /** Present while only one node runs. It lacks the records with the ids in `holes`, and may have sealed its loglets. */
+  survivor:
+    | { readonly id: number; readonly holes: ReadonlySet<number>; readonly isSealed: boolean }
+    | undefined;
   readonly #truth: Truth;
   readonly #time: TrueTime;
   #cached: { readonly signature: string; readonly registers: RegisterSet } | undefined;
@@ -52,7 +56,7 @@ export class ModelCluster {
       observe: call(() => IDS.map((id) => this.#observe(node(id).address))),
       observeNode: call((address: string) => this.#observe(address)),
       identify: call((address: string) => this.#identify(address)),
-      copies: call(() => []),
+      copies: call(this.#copies),
       readTime: call(readTime),
       findTail: call((logId: number) => ({ state: 'open', lsn: tailOf(this.#truth.log(logId)) })),
       applicationSettings: call(() => [{ nodeId: 1, values: { 'default-journal-retention': '1d' } }]),
@@ -130,7 +134,12 @@ export class ModelCluster {
   readonly #readTime = (address: string): number =>
     this.#time.now + (this.#truth.nodeSkews[toId(address) - 1] ?? 0);
 
+  #isDown(address: string): boolean {
+    return toId(address) !== (this.survivor?.id ?? toId(address));
+  }
+
   #identify(address: string): NodeIdent {
+    if (this.#isDown(address)) throw new PortError('unavailable', { subject: address, message: 'refused' });
     return {
       status: 'ALIVE',
       clusterName: 'lab',
@@ -142,6 +151,7 @@ export class ModelCluster {
   }
 
   #observe(address: string): NodeEvidence {
+    if (this.#isDown(address)) return { address, answer: { kind: 'silent', reason: 'refused' } };
     return {
       address,
       answer: { kind: 'answered', ident: this.#identify(address), caches: this.registers() },
@@ -161,8 +171,18 @@ export class ModelCluster {
 
   readonly #askSequencer = (_address: string, logletId: bigint): { tail: bigint; sealed: boolean } => {
     const { logId, base, end, isLast } = this.#locate(logletId);
-    return { tail: BigInt(end - base + 1), sealed: !isLast || logId === this.stalled };
+    return {
+      tail: BigInt(end - base + 1),
+      sealed: !isLast || logId === this.stalled || this.survivor?.isSealed === true,
+    };
   };
+
+  /** Only a survivor is asked, because a sequencer answers otherwise. */
+  readonly #copies = (address: string, logletIds: readonly bigint[]) =>
+    (this.survivor === undefined ? [] : logletIds).map((logletId) => {
+      const { tail, sealed } = this.#askSequencer(address, logletId);
+      return { logletId, localTail: tail, knownGlobalTail: tail, sealed, trimPoint: 0n };
+    });
 
   readonly #read = (
     _address: string,
@@ -178,7 +198,8 @@ export class ModelCluster {
       body,
     }));
     const trimmedTo = BigInt(log.first - base);
-    return { records, next: to + 1n, ...(from <= trimmedTo && { trimmedTo }) };
+    const held = records.filter(({ keys }) => !this.survivor?.holes.has(Number(keys.toString())));
+    return { records: held, next: to + 1n, ...(from <= trimmedTo && { trimmedTo }) };
   };
 }
 

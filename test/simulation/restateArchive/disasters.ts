@@ -1,11 +1,14 @@
 import { DrError } from '../../../src/core/errors.ts';
 import { writeOrigin } from '../../../src/repository/restate/bases/origins.ts';
+import { RecordArchive } from '../../../src/repository/restate/records/recordArchive.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { keysWith } from '../../support/restateRecords.ts';
 import { assertBest, drawMoment } from './checks.ts';
 import { checkRestore } from './oracle.ts';
+import { saveSurvivors } from './processes.ts';
 import { last } from './truth.ts';
 import type { World } from './world.ts';
+import { Violation } from './world.ts';
 
 /** Deletes an object of the repository, or overwrites it. */
 export async function damageObject(world: World): Promise<string> {
@@ -24,6 +27,40 @@ export async function damageObject(world: World): Promise<string> {
   await repository.put(key, Buffer.from('damaged'));
   assertBest(world, await checkRestore(world, { at: Infinity }), best, `after damage to ${key}`);
   return `overwrote ${key}`;
+}
+
+/**
+ * Two nodes are lost, and the survivor adds to the archive what it can. The oracle checks the cut that results,
+ * which must not have lost a record.
+ */
+export async function loseZone(world: World, process: Process): Promise<string> {
+  const { rng, truth, cluster } = world;
+  const archive = new RecordArchive(world.repository, truth.line.fingerprint);
+  const listEnds = async () =>
+    (await archive.summarize()).histories.map(({ logs }) => logs.map(({ next }) => next));
+  const latest = { at: Infinity, nearestProven: true };
+  const [before, endsBefore] = [await checkRestore(world, latest), await listEnds()];
+  const rate = rng.pick([0, 0.05, 0.3]);
+  const holes = truth.line.logs.flatMap(({ records }) =>
+    records.filter(() => rng.chance(rate)).map(({ id }) => id),
+  );
+  cluster.survivor = { id: rng.between(1, 3), holes: new Set(holes), isSealed: rng.chance(0.5) };
+  const wasBusy = world.isBusy;
+  world.isBusy = false;
+  const result = await saveSurvivors(world, process);
+  world.isBusy = wasBusy;
+  cluster.survivor = undefined;
+  const [after, ends] = [await checkRestore(world, latest), await listEnds()];
+  if (ends.length !== endsBefore.length) throw new Violation('survivors', 'they began a history');
+  if (before instanceof DrError) return result;
+  if (after instanceof DrError)
+    throw new Violation('survivors', `\`latest\` is now refused: ${after.message}`);
+  const gains = after.logs.map(({ length }, logId) => length - (before.logs[logId]?.length ?? 0));
+  if (gains.some((gain) => gain < 0) && after.selection.at <= before.selection.at)
+    throw new Violation('survivors', `\`latest\` has lost records: ${gains.join()}`);
+  if (gains.some((gain) => gain > 0))
+    world.count(`survivors: added work ${holes.length > 0 ? 'up to' : 'without'} a hole`);
+  return `${holes.length} holes, ${result}`;
 }
 
 /** Replaces the cluster by a restored one. Returns `undefined` if the restore is refused. */

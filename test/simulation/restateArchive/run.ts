@@ -1,6 +1,6 @@
 import type { Repository } from '../../../src/repository/repository.ts';
 import { checkCaughtUp, checkMoments, checkRetention } from './checks.ts';
-import { damageObject, restoreCluster } from './disasters.ts';
+import { damageObject, loseZone, restoreCluster } from './disasters.ts';
 import { rewriteInFirstFormat } from './firstFormat.ts';
 import { backUpOnce, createPoint, type Follower, startFollower } from './processes.ts';
 import { checkStaleRestore, pruneWithStaleKey, rotateKey } from './staleKeys.ts';
@@ -71,6 +71,7 @@ class Run {
       [rng.chance(0.35) ? 3 : 0, 'damage', () => damageObject(world)],
       [sometimes(1), 'outage', () => this.#outlastRetention()],
       [sometimes(2), 'restore', () => this.#restore()],
+      [sometimes(3), 'lose a zone', () => this.#loseZone()],
       [sometimes(2), 'rotate a key, or use the old one', () => this.#useStaleKey()],
     ];
     world.writesFirstFormat = rng.chance(0.25);
@@ -211,6 +212,15 @@ class Run {
     if (rng.chance(0.5)) this.#image = undefined;
     if (rng.chance(0.5)) this.#work();
     return 'rolled back';
+  }
+
+  /** The followers die a little before the nodes. Then the cluster is restored, or the nodes return after all. */
+  async #loseZone(): Promise<string> {
+    const { world } = this;
+    this.#killAll();
+    this.#work();
+    const saved = await loseZone(world, this.#spawnCommand());
+    return `${saved}; ${world.rng.chance(0.5) ? await this.#restore() : `the nodes return, ${this.#follow()}`}`;
   }
 
   async #restore(): Promise<string> {

@@ -2,12 +2,14 @@ import { readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { expect } from 'vitest';
 import { parse } from 'yaml';
+import { shellWords } from '../../../src/core/commandLine.ts';
 import { withheld } from '../../../src/core/restate/rebuild/atPoint.ts';
 import { CHAINS, SCHEMA } from '../../../src/core/restate/values.ts';
 import { emptySchema, SERVICE_CODECS } from '../../../src/engines/restate/format/schemaRegister.ts';
 import { METADATA_DIRECTORY } from '../../../src/engines/restate/nodes/dataLayout.ts';
 import { skipWrites } from '../etcdSkippedWrites.ts';
-import { eventually } from '../restate.ts';
+import { restatectl, runRestatectl } from '../restate/restatectl.ts';
+import { eventually, isDone } from '../restate.ts';
 import type { RestateCase, RestateLab } from './restateLab.ts';
 
 const SET_ASIDE = /rename its directory `replicated-metadata-server`/;
@@ -54,6 +56,31 @@ export const METADATA_CASES: readonly RestateCase[] = [
     accident: 'a restore point is interrupted while the logs are paused',
     codes: ['SEGMENTS_WITHHELD'],
     cause: (lab) => lab.sandbox.cluster.setReplication({ log: withheld({ node: 1 }) }),
+  },
+  {
+    accident: 'two of three metadata servers were put on standby',
+    codes: ['METASTORE_TOO_SMALL'],
+    nodes: 3,
+    cause: async (lab) => {
+      for (const id of ['N2', 'N3'])
+        await eventually(`the removal of ${id}`, () =>
+          isDone(restatectl(lab.sandbox.address('n1'), 'metadata-server', 'remove-node', id)),
+        );
+      await lab.awaitProblem('METASTORE_TOO_SMALL');
+    },
+    tasks: [
+      [
+        /Add members to the metadata store/,
+        async (lab, screen) => {
+          const [, printed] = /`restatectl ([^`]+)`/.exec(screen.replaceAll(/\s+/g, ' '));
+          await runRestatectl('--yes', ...shellWords(printed));
+          await eventually(
+            'the members',
+            async () => !(await lab.listProblems()).includes('METASTORE_TOO_SMALL'),
+          );
+        },
+      ],
+    ],
   },
   {
     accident: 'an etcd member loses its disk',

@@ -51,9 +51,45 @@ const STOPPED_NODE: RestateCase = {
   tasks: [[/start the nodes/, (lab) => lab.start('n1')]],
 };
 
+export const LOST_ZONE: RestateCase = {
+  accident: 'two of three nodes are destroyed after the follower has died',
+  codes: ['RESTORE_ADVISED', 'ARCHIVE_MISSING'],
+  nodes: 3,
+  programs: ['s3'],
+  cause: async (lab) => {
+    await lab.follow();
+    // The survivor lacks these payments, and the archive lacks the later ones.
+    await lab.must('sandbox kill n1');
+    await lab.pay();
+    await lab.start('n1');
+    await lab.awaitRestorable();
+    await lab.killFollower();
+    const at = Date.now();
+    await lab.pay();
+    await lab.must('sandbox wipe n2 n3');
+    lab.allowance = { restorePoint: { at, until: Date.now(), newestAt: Date.now() } };
+  },
+  tasks: [
+    [
+      /^Next: start n2 and n3 with their data.*If that is impossible.*playbook restate-most-nodes-lost/,
+      async (lab) => {
+        const answers = { logs: 'gone', way: 'restore', 'empty.set-aside': 'set-aside n1', nodes: 'now' };
+        const playbook = 'restate-most-nodes-lost';
+        await writeFile(lab.file('answers.yaml'), JSON.stringify({ schemaVersion: 1, playbook, answers }));
+        const { stderr } = await lab.must(
+          `playbook run ${playbook} --answers ${lab.file('answers.yaml')} --yes`,
+        );
+        expect(stderr).toMatch(/The surviving nodes added [1-9]\d* records/);
+        await lab.awaitServing();
+      },
+    ],
+  ],
+};
+
 /** Accidents of the nodes, and of the way to them. */
 export const NODE_CASES: readonly RestateCase[] = [
   STOPPED_NODE,
+  LOST_ZONE,
   {
     accident: 'the configuration has https for a node without TLS',
     codes: ['TLS_FAILED'],

@@ -6,7 +6,11 @@ import { promisify } from 'node:util';
 const manifest = `@restatedev/restatectl-${process.platform}-${process.arch}/package.json`;
 
 /** Runs Restate's own tool against the node at `address`. */
-export async function restatectl(address: string, ...args: string[]): Promise<string> {
+export function restatectl(address: string, ...args: string[]): Promise<string> {
+  return runRestatectl('--yes', '--address', address, ...args);
+}
+
+export async function runRestatectl(...args: string[]): Promise<string> {
   const program = join(dirname(createRequire(import.meta.url).resolve(manifest)), 'bin', 'restatectl');
-  return (await promisify(execFile)(program, ['--yes', '--address', address, ...args])).stdout;
+  return (await promisify(execFile)(program, args)).stdout;
 }

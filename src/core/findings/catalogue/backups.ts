@@ -42,8 +42,7 @@ export const BACKUP_FINDINGS = {
     severity: 'warning',
     engines: ['restate'],
     meaning:
-      'Restate: a promoted or restored cluster has no archive, although its predecessor had one. ' +
-      'After a restore this is only a note, because the cluster may be a copy.',
+      'Restate: no follower archives a promoted or restored cluster, although its predecessor was archived.',
     summary: 'Nothing archives the records of this cluster.',
     remedy: ARCHIVE,
   },

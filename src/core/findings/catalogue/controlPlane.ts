@@ -133,6 +133,16 @@ export const CONTROL_PLANE_FINDINGS = {
     doNot: 'Do not delete their data.',
     remedy: 'Move the data of the nodes aside with `vlog-dr empty-nodes`.',
   },
+  RESTORE_ADVISED: {
+    severity: 'critical',
+    engines: ['restate'],
+    meaning:
+      'The logs cannot continue without nodes that are unreachable or empty, and the archive is current. ' +
+      'If the data of those nodes is lost, a restore is safer than a rebuild.',
+    summary: 'The logs cannot continue without the missing nodes.',
+    doNot: 'Do not restart a running node, and do not run `restatectl provision`.',
+    remedy: 'Start the missing nodes with their data. If it is lost, run `vlog-dr empty-nodes`, and restore.',
+  },
   METASTORE_STARTED_EMPTY: {
     severity: 'critical',
     engines: ['native'],

@@ -383,4 +383,12 @@ export const SERVER_FINDINGS = {
     remedy:
       'Start the missing members with their data, or replace them one at a time. Give every observer a vote.',
   },
+  METASTORE_TOO_SMALL: {
+    severity: 'warning',
+    engines: ['restate'],
+    meaning:
+      'Restate: the built-in metadata store has so few members that it tolerates fewer losses than the logs.',
+    summary: 'The metadata store tolerates fewer losses than the logs.',
+    remedy: 'Add members to the metadata store, as the finding describes.',
+  },
 } satisfies Readonly<Record<string, Explanation>>;

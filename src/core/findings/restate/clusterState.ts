@@ -1,6 +1,7 @@
 import type { AccessFailure } from '../../evidence.ts';
 import type { IgnoredRegister } from '../../restate/application/recoveredServices.ts';
 import type { StalledReplica } from '../../restate/logs/workingCopies.ts';
+import type { LostMajority } from '../../restate/nodes/lostMajority.ts';
 import type { MovedNode } from '../../restate/rebuild/movedNodes.ts';
 import type { RebuiltSet } from '../../restate/rebuild/rebuildSet.ts';
 import type { SetEvidence } from '../../restate/rebuild/setEvidence.ts';
@@ -14,8 +15,13 @@ export interface RestateState
     CopyInfo {
   readonly partitions: NonNullable<Assessment['partitions']>;
   readonly saved: RegistersBackupState;
-  /** Present if the cluster has no archive, but has replaced one that had. */
-  readonly archivedPredecessor?: { readonly fingerprint: string; readonly wasStandby: boolean } | undefined;
+  /** For a staging copy: the fingerprint of the original. */
+  readonly copyOf?: bigint | undefined;
+  /** If nothing archives the cluster, but it has replaced one that was archived: the fingerprint of that one. */
+  readonly archivedPredecessor?: string | undefined;
+  readonly lostMajority?: LostMajority | undefined;
+  /** See `findMomentBeforeRollback`. It is looked for only if a partition has stopped. */
+  readonly beforeRollback?: number | undefined;
   /** Present if etcd refused this machine. Its contents are then unknown, not lost. */
   readonly storeAccessFailure: AccessFailure | undefined;
   /** The configuration file of the standby. */
@@ -115,4 +121,9 @@ export interface SnapshotDefect {
 export interface ForeignSnapshot {
   readonly partitionId: number;
   readonly owner: bigint;
+}
+
+/** Whether all replicas of a partition are on running nodes, and none of them works. */
+export function hasStopped({ working, unreachable, stalled }: PartitionCopies): boolean {
+  return working === 0 && unreachable === 0 && stalled.length > 0;
 }

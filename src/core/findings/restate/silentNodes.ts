@@ -44,6 +44,7 @@ export function withTaskFirst({ next, metaStore, findings }: Assessment, command
     return adviseStartingFirst(['etcd'], command);
   const listServers = (wanted: FindingCode) =>
     findings.flatMap(({ code, servers = [] }) => (code === wanted ? servers : []));
+  if (because === 'RESTORE_ADVISED') return adviseStartingFirst(listServers(because), command);
   const full = listServers('STORAGE_FAILED').find((name) => next?.command.args.includes(name));
   if (full !== undefined) return `free or repair the disk of ${full}, and then restart the node: ${command}`;
   // Restate stops a node that is marked as having lost its data.

@@ -107,6 +107,11 @@ export function isFollowed({ followedAt = -1 }: Progress, histories: readonly Pr
   return followedAt > Math.max(-1, ...histories.map(({ stoppedAfter = -1 }) => stoppedAfter));
 }
 
+/** Whether a follower has ever written to the history, or the operator has declared that none will. */
+export function hasHadFollower({ followedAt, stoppedAfter }: Progress): boolean {
+  return followedAt !== undefined || stoppedAfter !== undefined;
+}
+
 /** Combines two states of the same history. */
 export function mergeProgress(one: Progress, other: Progress): Progress {
   const logs = new Map(one.logs.map((log) => [log.logId, log]));

@@ -62,7 +62,7 @@ export function findTargetObstacles({ nodes, problems }: Target, clusterName: st
     return listOf(
       `These nodes are not empty: ${occupied}. A restore from the repository never overwrites a node. ` +
         'Start nodes with empty data directories. ' +
-        'If these nodes lost their disks and provisioned themselves, `vlog-dr empty-nodes` empties them.',
+        'If the cluster cannot continue on these nodes, `vlog-dr empty-nodes` moves their data aside.',
       PROVISIONING_ADVICE,
     );
   const usable = nodes.filter(({ state }) => state !== 'silent');
@@ -96,3 +96,15 @@ export const copyMappingSchema = z.strictObject({
   kafkaClusters: z.array(mappedSchema),
 });
 export type CopyMapping = Frozen<z.infer<typeof copyMappingSchema>>;
+
+/** Whether a restore of these logs begins with snapshots, although there is no destination to copy them to. */
+export function lacksDestination(
+  { logs }: { readonly logs: readonly { readonly from: bigint }[] },
+  destination: string | undefined,
+): boolean {
+  return destination === undefined && logs.some(({ from }) => from > 1n);
+}
+
+export const NO_DESTINATION: string =
+  'The new nodes load the snapshots from their snapshot destination. Set `worker.snapshots.destination` ' +
+  'in Restate’s configuration, and the same location as `partitionSnapshots` in ours.';

@@ -3,6 +3,7 @@ import { ignorePortError } from '../../../core/errors.ts';
 import type { Assessment } from '../../../core/findings/assessment.ts';
 import { isFull } from '../../../core/findings/metaStore.ts';
 import { isStoreHidden } from '../../../core/findings/restate/checks/metaStore.ts';
+import { hasStopped } from '../../../core/findings/restate/clusterState.ts';
 import { judgeCluster, reportFindings, runRestateChecks } from '../../../core/findings/restate/findings.ts';
 import { assessLog, assessPartitions } from '../../../core/findings/restate/report.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
@@ -15,19 +16,28 @@ import { CHAINS, EPOCH_PREFIX, type Problem, SCHEMA } from '../../../core/restat
 import type { RestateContext } from '../../restate/context.ts';
 import { listDeployments } from '../../restate/format/services.ts';
 import { findIgnoredRegisters } from '../../restate/observe/ignoredServices.ts';
+import { observeLostMajority } from '../../restate/observe/lostMajority.ts';
 import { observeRestate, type RestateObservation } from '../../restate/observe/observe.ts';
+import { findMomentBeforeRollback } from '../../restate/observe/rollback.ts';
 import { outdatedStore } from '../../restate/registers/cached.ts';
 import { lastTestRestore, newestPoint } from '../backups.ts';
 import { WatchedReads } from '../failedReads.ts';
 import { withRepository } from './clusterLost.ts';
 import { assessCopies } from './copies.ts';
-import { findArchivedPredecessor, findSealedProduction, findUnfinishedRestore } from './moves.ts';
+import {
+  findArchivedPredecessor,
+  findSealedProduction,
+  findStagingCopy,
+  findUnfinishedRestore,
+} from './moves.ts';
 import { assessNodes } from './nodes.ts';
 import { assessArchive, assessBackup } from './repository.ts';
 import { describeStandby, findStandby } from './standby.ts';
 
+/** `copyOf` is set if the cluster is a staging copy of the one with that fingerprint. */
 export async function assessOnce(
   given: RestateContext,
+  copyOf?: bigint,
 ): Promise<{ assessment: Assessment; observation: RestateObservation }> {
   const reads = given.backups && new WatchedReads(given.backups.repository, String(given.fingerprint ?? ''));
   const context =
@@ -46,6 +56,11 @@ export async function assessOnce(
     (await findSealedProduction(context, observation));
   if (notServing !== undefined)
     return { observation, assessment: describeStandby(context, observation, notServing) };
+  const copy = await findStagingCopy(context, observation);
+  if (copy !== undefined) {
+    const { backups: _, ...withoutBackups } = given;
+    return await assessOnce({ ...withoutBackups, fingerprint: copy }, given.fingerprint);
+  }
   const answering = listAnswered(observation.nodes).map(({ address }) => address);
   const rebuilt = rebuildSet(evidence);
   const fingerprint = rebuilt.identity?.fingerprint;
@@ -79,10 +94,15 @@ export async function assessOnce(
     ...nodeInfo,
     ...copyInfo,
     saved,
+    copyOf,
     archivedPredecessor:
-      state.archive || saved.problem
+      state.archive?.histories.some(({ isFollowed }) => isFollowed) || saved.problem
         ? undefined
         : await findArchivedPredecessor(context, observation, fingerprint),
+    lostMajority: await observeLostMajority(context, evidence),
+    beforeRollback: copyInfo.partitionCopies.some(hasStopped)
+      ? await findMomentBeforeRollback(cluster, evidence, rebuilt)
+      : undefined,
     standbyConfig: context.standbyConfig,
     storeAccessFailure: store.accessFailure,
     evidence,

@@ -7,16 +7,19 @@ import {
   reportUnfinishedReplacement,
 } from '../../../core/findings/restate/checks/standby.ts';
 import type { RestateState } from '../../../core/findings/restate/clusterState.ts';
+import { hasHadFollower, isFollowed } from '../../../core/restate/restore/history.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { isStopped } from '../../../core/restate/standby/standby.ts';
 import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
-import { readOrigin } from '../../../repository/restate/bases/origins.ts';
+import { listLineage, readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import { decodedOrUndefined, decodePartitionTable } from '../../restate/format/decode.ts';
 import { findHalfRestored } from '../../restate/load/claim.ts';
-import { orUnreadable } from '../../restate/observe/backedUp.ts';
+import { readUnlisted, wasSeededAsStandby } from '../../restate/moments/unlisted.ts';
+import { orUnreadable, readNewestRegisters } from '../../restate/observe/backedUp.ts';
+import { cachedNodes } from '../../restate/observe/identity.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
 import { readState } from '../../restate/standby/state.ts';
 import { readMark } from '../../restate/standby/switchoverMark.ts';
@@ -77,21 +80,54 @@ async function findRecord({ backups, fingerprint }: RestateContext) {
   return value;
 }
 
-/** For a cluster without an archive: finds the cluster that it has replaced, if that one had an archive. */
+/**
+ * For a cluster that no follower archives: finds the cluster that it has replaced, if that one was archived better.
+ * The operator can end this with `--stop-following`.
+ */
 export async function findArchivedPredecessor(
-  { cluster, backups }: RestateContext,
+  { cluster, backups, name }: RestateContext,
   { store }: RestateObservation,
   fingerprint: bigint | undefined,
 ): Promise<RestateState['archivedPredecessor']> {
   if (backups === undefined || fingerprint === undefined || store.state !== 'serves') return undefined;
+  const { repository } = backups;
+  const listHistories = async (one: bigint) =>
+    (await new RecordArchive(repository, one).summarize()).histories;
   const { value } = await orUnreadable(async () => {
     const state = await readState(cluster);
-    if (state?.fingerprint === String(fingerprint))
-      return { fingerprint: state.source.fingerprint, wasStandby: true };
-    const { replaces } = (await readOrigin(backups.repository, fingerprint)) ?? {};
-    if (replaces === undefined || (await new RecordArchive(backups.repository, BigInt(replaces)).isEmpty()))
-      return undefined;
-    return { fingerprint: replaces, wasStandby: false };
+    const promotedFrom = state?.fingerprint === String(fingerprint) ? state.source.fingerprint : undefined;
+    const replaces = promotedFrom ?? (await readOrigin(repository, fingerprint))?.replaces;
+    if (replaces === undefined) return undefined;
+    const own = await listHistories(fingerprint);
+    if (own.some(hasHadFollower)) return undefined;
+    if (promotedFrom !== undefined) return promotedFrom;
+    // A cluster with another name is a rehearsal, and a copy records no origin at all.
+    const { nodes } = (await readNewestRegisters(backups, BigInt(replaces))) ?? {};
+    if ((nodes?.clusterName ?? name) !== name) return undefined;
+    for await (const ancestor of listLineage(repository, BigInt(replaces))) {
+      const histories = await listHistories(ancestor.fingerprint);
+      if (own.length === 0 && histories.length > 0) return replaces;
+      if (histories.some(hasHadFollower))
+        return histories.some((history) => isFollowed(history, histories)) ? replaces : undefined;
+    }
+    return undefined;
   });
   return value;
+}
+
+/** The configuration of a staging copy names production. Returns the copy's fingerprint if the nodes are such a copy. */
+export async function findStagingCopy(
+  { fingerprint, backups, partitionSnapshots: destination }: RestateContext,
+  { nodes }: RestateObservation,
+): Promise<bigint | undefined> {
+  const [own, ...others] = new Set(nodes.flatMap((node) => cachedNodes(node)?.fingerprint ?? []));
+  if (destination === undefined || own === undefined || own === (fingerprint ?? own) || others.length > 0)
+    return undefined;
+  const { value } = await orUnreadable(
+    async () =>
+      (await readUnlisted(destination, own)) !== undefined &&
+      !(await wasSeededAsStandby(destination, own)) &&
+      (await readOrigin(backups?.repository ?? destination, own)) === undefined,
+  );
+  return value ? own : undefined;
 }

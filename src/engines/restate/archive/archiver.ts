@@ -354,7 +354,7 @@ function skipGap(view: ClusterView, { before, ...step }: Outcome, isBacklog: boo
  * The end of a history of the first format is derived from its last round, so an incomplete round must store
  * it.
  */
-function keepEnd(history: History): Pick<History, 'recordsUntil'> {
+export function keepEnd(history: History): Pick<History, 'recordsUntil'> {
   const isFirstFormat = history.clockEpoch === undefined && history.completeUntil !== undefined;
   return isFirstFormat ? { recordsUntil: Math.max(0, findEndByRecords(history)) } : {};
 }

@@ -138,10 +138,10 @@ export class LogTailer {
   /**
    * Finds an LSN below which every record is committed. The tail of a sealed loglet counts only once the
    * chain states it, because a seal that loses the race for the chain may have raised the tail on the
-   * log-servers.
+   * log-servers. In a final view it counts at once, as it does in a rebuild.
    */
   async #findTail(
-    { reachable }: ClusterView,
+    { reachable, isFinal }: ClusterView,
     segments: readonly Segment[],
   ): Promise<{ readonly committed: bigint; readonly isExact: boolean }> {
     const { cluster, clock } = this.#context;
@@ -152,12 +152,15 @@ export class LogTailer {
       waitAtMost(clock, SEQUENCER_MS, ignorePortError(call, 'unavailable'));
     const address = reachable.get(sequencer.id);
     const state = address && (await ask(() => cluster.records.askSequencer(address, logletId)));
-    if (state) return { committed: state.sealed ? base : base + state.tail - 1n, isExact: !state.sealed };
+    const toLsn = (tail: bigint, isSealed: boolean): bigint =>
+      isSealed && !isFinal ? base : base + tail - 1n;
+    if (state) return { committed: toLsn(state.tail, state.sealed), isExact: !state.sealed };
     const holders = nodeset.flatMap((id) => reachable.get(id) ?? []);
     const answers = await Promise.all(holders.map((holder) => ask(() => cluster.copies(holder, [logletId]))));
     const copies = answers.flatMap((answer) => answer ?? []);
     const reported = copies.map(({ knownGlobalTail }) => knownGlobalTail).reduce(largest, 1n);
-    return { committed: copies.some(({ sealed }) => sealed) ? base : base + reported - 1n, isExact: false };
+    const isSealed = copies.some(({ sealed }) => sealed);
+    return { committed: toLsn(reported, isSealed), isExact: false };
   }
 
   /**

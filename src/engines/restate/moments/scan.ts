@@ -21,6 +21,8 @@ export interface Cut {
   /** For an unproven cut, how many sequence numbers each partition must use up. */
   readonly fillers?: ReadonlyMap<number, bigint>;
   readonly inForce: InForce;
+  /** Set if the cut may also have records that were created after `at`: the time of the newest one. */
+  readonly mayReach?: number;
 }
 
 export interface Cuts {
@@ -62,6 +64,7 @@ export class Scan {
   /** The cut at the wanted moment, and the ends of all records that were read. */
   readonly #ends = new Map<number, bigint>();
   readonly #readTo = new Map<number, bigint>();
+  #newestAt = 0;
 
   constructor(source: Source, request: ScanRequest) {
     this.#source = source;
@@ -94,9 +97,8 @@ export class Scan {
     if (ends === undefined || [...this.#ends].some(([logId, end]) => (ends.get(logId) ?? 0n) < end))
       return undefined;
     try {
-      return {
-        cut: { at: this.#request.at, ends, proof: 'messages', inForce: await this.#findInForce(ends) },
-      };
+      const inForce = await this.#findInForce(ends);
+      return { cut: { at: this.#request.at, ends, proof: 'messages', inForce, mayReach: this.#newestAt } };
     } catch (error) {
       toDamage(error);
       return undefined;
@@ -223,6 +225,7 @@ export class Scan {
       else this.#ends.set(logId, lsn);
     }
     if (reach !== 'archive' && this.#ends.has(logId)) return false;
+    this.#newestAt = Math.max(this.#newestAt, createdAt);
     const content = decodeFacts(record.body);
     const place = { logId, lsn, createdAt };
     this.#messages.add(logId, place, content);

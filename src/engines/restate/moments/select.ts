@@ -5,7 +5,7 @@ import { formatTime, parseSelector } from '../../../core/moment.ts';
 import type { Selection } from '../../../core/restate/objects/selection.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
-import { durationText } from '../../../core/text.ts';
+import { durationText, listOf } from '../../../core/text.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { listUncheckedSnapshots } from '../../../repository/restate/records/moments.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
@@ -153,7 +153,13 @@ async function selectCut(
   const { nearestProven = false } = options;
   const { backups } = requireBackups(connection);
   const { cut, proven } = found;
-  if (cut.proof !== undefined) return await toSelected(backups, found, { warnings });
+  const { mayReach = cut.at } = cut;
+  const later =
+    mayReach - cut.at > NEGLIGIBLE_MS &&
+    `The cut also has some of the work between this moment and ${formatTime(mayReach)}. ` +
+      'Check before you repeat a call of that period.';
+  if (cut.proof !== undefined)
+    return await toSelected(backups, found, { warnings: listOf(later, ...warnings) });
   const isClose = wanted === Infinity && cut.at - (proven?.at ?? 0) <= NEGLIGIBLE_MS;
   if (proven !== undefined && (nearestProven || isClose))
     return await toSelected(backups, { ...found, cut: proven }, { warnings });

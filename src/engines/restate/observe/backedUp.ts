@@ -1,5 +1,4 @@
 import { DrError, isPortError } from '../../../core/errors.ts';
-import type { IgnoredRegister } from '../../../core/restate/application/recoveredServices.ts';
 import type { BackedUpEnd } from '../../../core/restate/rebuild/backedUp.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
@@ -12,8 +11,6 @@ import { findSuccession } from '../../../repository/restate/succession.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
-import { findIgnoredRegisters } from './ignoredServices.ts';
-import { observeRestate, type RestateObservation } from './observe.ts';
 
 /**
  * A summary of one cluster's backups. It is read from a few documents, and does not verify the objects that
@@ -152,25 +149,4 @@ async function readPointEnds({ repository }: SetBackups, fingerprint: bigint): P
     const last = chains?.logs.get(Number(logId))?.at(-1);
     return last === undefined ? [] : { logId: Number(logId), end, segmentIndex: last.index };
   });
-}
-
-export interface RebuildObservation extends RestateObservation {
-  /** Absent if the repository holds nothing of the cluster, or could not be read. */
-  readonly backedUp?: BackedUp;
-  readonly ignoredRegisters?: readonly IgnoredRegister[];
-}
-
-/**
- * Reads how far the backed-up logs reach, and then observes the cluster. `compareWithBackups` depends on that
- * order.
- */
-export async function observeForRebuild(
-  ...[deps, extra, remains]: Parameters<typeof observeRestate>
-): Promise<RebuildObservation> {
-  const { value: backedUp, problem } = await orUnreadable(() => readBackedUp(deps));
-  const observed = await observeRestate(deps, extra, remains);
-  const observation = { ...observed, ignoredRegisters: await findIgnoredRegisters(deps.cluster, observed) };
-  if (problem === undefined) return { ...observation, ...(backedUp && { backedUp }) };
-  const unread = `The logs were not compared with the repository, which could not be read: ${problem}`;
-  return { ...observation, damaged: [...observation.damaged, unread] };
 }

@@ -1,4 +1,4 @@
-import { type History, isFollowed } from '../../../core/restate/restore/history.ts';
+import { type History, hasHadFollower, isFollowed } from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
 import { type ArchiveProblem, encodeCheckpoint, toProblem } from './format.ts';
@@ -123,7 +123,8 @@ export class RecordArchive {
   async stopFollowing(writerId: string): Promise<void> {
     const { histories } = await this.summarize();
     const newest = histories.at(-1);
-    if (newest === undefined || !histories.some((history) => isFollowed(history, histories))) return;
+    const isStopped = histories.some(hasHadFollower) && !histories.some((one) => isFollowed(one, histories));
+    if (newest === undefined || isStopped) return;
     const stoppedAfter = Math.max(...histories.map(({ followedAt = 0 }) => followedAt));
     await (await this.resume(newest.number, writerId))?.append([], { stoppedAfter, logs: [] });
   }

@@ -22,7 +22,7 @@ import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
-import { observeForRebuild } from '../../../engines/restate/observe/backedUp.ts';
+import { observeForRebuild } from '../../../engines/restate/observe/forRebuild.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { finishPlan, nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { recapLoss } from '../../../plans/recap.ts';
@@ -126,6 +126,7 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
   next: adviseAfterPlan,
   wayWithoutLoss: (plan, { command }) =>
     (plan.newEtcd && adviseKeepingData(plan.newEtcd, listGiven(plan, command), command)) ??
+    adviseRestoring(plan) ??
     adviseBringingBack(plan),
   refuseUnlessApplicable,
   apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
@@ -163,6 +164,15 @@ function adviseAfterPlan(plan: RegistersPlan, typed: Typed): Advice | undefined 
 function listGiven({ given }: RegistersPlan, { args }: NextCommand): readonly ConsentFlag[] {
   const flag = encodeConsent({ kind: 'old-metastore-destroyed' });
   return args.includes(flag) ? [...given, flag] : given;
+}
+
+function adviseRestoring({ restoreAdvised, nodes }: RegistersPlan): Advice | undefined {
+  if (restoreAdvised === undefined) return undefined;
+  const silent = nodes.filter(({ state }) => state === 'silent').map(({ name }) => name);
+  return adviseStartingFirst(
+    silent,
+    `restore the cluster, beginning with ${adviceText(nextCommand('empty-nodes'))}`,
+  );
 }
 
 /** Names the unreachable nodes whose return would make a consent unnecessary, unless they were declared lost. */

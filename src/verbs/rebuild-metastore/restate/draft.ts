@@ -4,6 +4,7 @@ import { hasConsent, planConsents } from '../../../core/consent.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { logletName } from '../../../core/restate/logs/loglets.ts';
 import { findHeldLogs } from '../../../core/restate/nodes/inspection.ts';
+import { compareRecoveries } from '../../../core/restate/nodes/lostMajority.ts';
 import { compareWithBackups } from '../../../core/restate/rebuild/backedUp.ts';
 import { registersForInspection, withoutLost } from '../../../core/restate/rebuild/giveUp.ts';
 import type { PlannedRegister } from '../../../core/restate/rebuild/rebuildPlan.ts';
@@ -25,7 +26,7 @@ import {
 import { listHostAssumptions, listMissingCopies } from '../../../engines/metastore/newCluster/problems.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
-import type { RebuildObservation } from '../../../engines/restate/observe/backedUp.ts';
+import type { RebuildObservation } from '../../../engines/restate/observe/forRebuild.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
@@ -56,6 +57,7 @@ interface PlannedSet {
 export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const { observation, command, consent, stated, newEtcd } = input;
   const { evidence, backedUp, ignoredRegisters = [] } = observation;
+  const { missing = [], archivedUntil } = observation.lostMajority ?? {};
   const whole = rebuildSet(evidence);
   const rebuilt = compareWithBackups(withoutLost(whole, evidence), evidence, backedUp?.ends ?? []);
   const repositoryAhead = rebuilt.shortLogs.length > 0 && {
@@ -96,6 +98,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     ...(guessed.length > 0 && { guessedSequencers: guessed.map(logletName) }),
     ...planExtraSteps(rebuilt, observation),
     ...(repositoryAhead && { repositoryAhead }),
+    ...(archivedUntil !== undefined && { restoreAdvised: { archivedUntil } }),
     ignoredRegisters,
     unknowns: rebuilt.unknowns,
     stated: planned(stated),
@@ -107,6 +110,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const decision = decide(body);
   const problems = [
     ...describeRepositoryAhead(body),
+    ...(archivedUntil === undefined ? [] : [compareRecoveries({ missing, archivedUntil })]),
     ...findProblems(rebuilt, observation, decision, newEtcd),
     ...(newEtcd === undefined ? [] : problemsOfMaking(newEtcd, given)),
   ];

@@ -7,7 +7,7 @@ import { listOf } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
 import { observeEtcd } from '../../../engines/metastore/restateRemains.ts';
 import type { RegisterKeep } from '../../../engines/restate/cluster.ts';
-import { observeForRebuild } from '../../../engines/restate/observe/backedUp.ts';
+import { observeForRebuild } from '../../../engines/restate/observe/forRebuild.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
 import { withPlanId } from '../../../plans/plan.ts';
 import type { StepResult } from '../../../runs/step.ts';

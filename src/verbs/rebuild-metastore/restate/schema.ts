@@ -84,6 +84,8 @@ export const registersPlanSchema = z.strictObject({
   repositoryAhead: z
     .strictObject({ logs: z.array(z.number().int().min(0)), dataUntil: z.number().exactOptional() })
     .exactOptional(),
+  /** Present if nodes are given up although the archive is current, so that a restore would be safer. */
+  restoreAdvised: z.strictObject({ archivedUntil: z.number() }).exactOptional(),
   /** An interrupted recovery left logs held, and this plan releases them. */
   releasesHeldLogs: z.literal(true).exactOptional(),
   /**

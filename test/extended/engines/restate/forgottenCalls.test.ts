@@ -1,3 +1,4 @@
+import { mkdir, rename, rm } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { describeApplication } from '../../../../src/core/restate/application/applicationText.ts';
 import { place } from '../../../support/restate/placement.ts';
@@ -9,7 +10,7 @@ const ORDERS = ['a', 'b', 'c', 'd', 'e', 'f'];
 
 /** Rolls some workflows back to before a call that is still waiting in the other partition. */
 async function rollBackCallers() {
-  const sandbox = await RestateSandbox.up('etcd', '--logs', '2');
+  const sandbox = await RestateSandbox.up('etcd', '--logs', '2', '--repo', 'file:///REPO');
   onTestFinished(() => sandbox.down());
   const { cli, cluster, bank } = sandbox;
   const list = async (where: string) =>
@@ -44,11 +45,17 @@ async function rollBackCallers() {
   await sandbox.answers(3);
   await place(sandbox, KEPT, ['n1', 'n2']);
   await sandbox.applied();
+  await cli.must(0, 'backup', '--data');
   await cli.must(0, 'sandbox', 'wipe', ...LOST);
+  // The rebuild must not fill the holes from the archive.
+  await rename(`${cli.dir}.repo`, `${cli.dir}.repo.away`);
+  await mkdir(`${cli.dir}.repo`);
 
   const { needs } = await cli.json(3, 'rebuild-metastore', '--without-silent');
   const consents = needs.flatMap((flag) => flag.split(' '));
   const result = await cli.json(3, 'rebuild-metastore', '--without-silent', ...consents, '--apply', '--yes');
+  await rm(`${cli.dir}.repo`, { recursive: true });
+  await rename(`${cli.dir}.repo.away`, `${cli.dir}.repo`);
   return { sandbox, blocker, callers, listCallees, result };
 }
 
@@ -67,8 +74,9 @@ test('the recovery lists the callers that have forgotten a call, and killing the
 });
 
 // The advice to kill a caller is justified only while Restate behaves like this.
-test('Restate stops a partition at the result of a forgotten call, and assess names that cause', async () => {
-  const { sandbox, blocker } = await rollBackCallers();
+test('Restate stops a partition at the result of a forgotten call, and assess leads to a restore', async () => {
+  const { sandbox, blocker, listCallees } = await rollBackCallers();
+  const { cli } = sandbox;
   await sandbox.bank.kill([blocker]);
   await eventually(
     'repeated failures',
@@ -77,9 +85,16 @@ test('Restate stops a partition at the result of a forgotten call, and assess na
   expect(await sandbox.cluster.answers(ROLLED_BACK)).toMatchObject({ state: 'no' });
 
   // The operator recognises this cause by the words that the finding quotes from the node's log.
-  const { findings } = await sandbox.cli.json(3, 'assess');
+  const { findings, next } = await cli.json(3, 'assess');
   const { message } = findings.find(({ code }) => code === 'PARTITION_UNDER_REPLICATED');
-  const quoted = message.match(/If that log says "(.+)", .* restore the cluster/)?.[1];
-  expect(quoted).toBeDefined();
-  expect(await sandbox.said(new RegExp(quoted))).not.toEqual([]);
+  expect(await sandbox.said(new RegExp(/says "(.+?)"/.exec(message)[1]))).not.toEqual([]);
+  expect(next.command).toBe('vlog-dr empty-nodes');
+
+  const { stdout } = await cli.must(3, 'empty-nodes', '--set-aside', 'n1', '--apply', '--yes');
+  await cli.must(0, 'sandbox', 'lose-metastore');
+  const [restore] = /restore --to \S+ --nearest-proven/.exec(stdout);
+  await cli.must(0, ...restore.split(' '), '--apply', '--yes');
+  await sandbox.bank.kill([blocker]);
+  await expect.poll(listCallees).toEqual([]);
+  expect(await sandbox.cluster.answers(ROLLED_BACK)).toEqual({ state: 'yes' });
 });

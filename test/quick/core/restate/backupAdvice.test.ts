@@ -11,7 +11,7 @@ test.for([
   ['has no archive', [], {}],
   ['is archived only now and then', [], withArchive(false)],
   ['was archived continuously', ['--data'], withArchive(true)],
-  ['replaces an archived one', ['--data'], { archivedPredecessor: { fingerprint: '7' } }],
+  ['replaces an archived one', ['--data'], { archivedPredecessor: '7' }],
 ])('the follower that is proposed for a cluster that %s has the flags %j', ([, flags, changes]) => {
   const saved = { lastVersion: 1, without: ['nodes_config'] };
   const state = { saved, logs: [], logServers: [], metaStore: { health: 'ok' }, ...changes };

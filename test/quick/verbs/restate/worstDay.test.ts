@@ -5,7 +5,7 @@ import { CHAINS } from '../../../../src/core/restate/values.ts';
 import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
-import { observeForRebuild } from '../../../../src/engines/restate/observe/backedUp.ts';
+import { observeForRebuild } from '../../../../src/engines/restate/observe/forRebuild.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import type { EmptyNodesPlan } from '../../../../src/verbs/empty-nodes/draft.ts';

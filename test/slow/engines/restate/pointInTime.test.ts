@@ -99,6 +99,10 @@ describeWith('s3', 'with the records archived in a bucket', () => {
       await staging.check({ restorePoint: { at, until: Date.now() } });
     });
     expect([effects, gate.writes]).toEqual([{ deploymentConnections: 0, changedSnapshotKeys: [] }, 0]);
+    // The configuration of the copy still names production.
+    const { findings } = JSON.parse((await staging.cli.run(['assess', '--json'])).stdout);
+    expect(findings.filter(({ severity }) => severity === 'critical')).toEqual([]);
+    expect(findings.map(({ message }) => message).join()).toContain('are a staging copy of cluster');
     await staging.cli.must(0, 'sandbox', 'kill', 'copy');
 
     vi.stubEnv('RESTATE_WORKER__SNAPSHOTS__DESTINATION', partitionSnapshots.url);

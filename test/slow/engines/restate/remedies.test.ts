@@ -1,6 +1,12 @@
 import { test } from 'vitest';
+import { needs } from '../../../support/programs.ts';
 import { DAMAGED_METADATA_DATABASE } from '../../../support/remedies/restateCasesMetadata.ts';
+import { LOST_ZONE } from '../../../support/remedies/restateCasesNodes.ts';
 import { RestateLab } from '../../../support/remedies/restateLab.ts';
 
 test('the lines after Next: recover a single node whose metadata database is damaged', () =>
   RestateLab.carryOut(DAMAGED_METADATA_DATABASE));
+
+test.runIf(needs('s3'))('the playbook for a lost zone restores what the archive and the survivor have', () =>
+  RestateLab.carryOut(LOST_ZONE),
+);

@@ -86,14 +86,13 @@ const archiveBehind: Check<RestateState> = (state) => {
   return advise(state, { code: 'ARCHIVE_BEHIND', message });
 };
 
-/** A restored cluster may be a copy that needs no backups, but a promoted one is production. */
 const archiveMissing: Check<RestateState> = (state) => {
   if (state.archivedPredecessor === undefined) return [];
-  const { fingerprint, wasStandby } = state.archivedPredecessor;
   const message =
-    `Nothing has archived the records of this cluster since it replaced cluster ${fingerprint}. A restore ` +
-    'would lose all its new work. Start `vlog-dr backup --follow --data`.';
-  return advise(state, { code: 'ARCHIVE_MISSING', message, ...(!wasStandby && { severity: 'info' }) });
+    `No follower has archived this cluster since it replaced cluster ${state.archivedPredecessor}, so a restore ` +
+    'would lose its new work. Start `vlog-dr backup --follow --data`. ' +
+    'If you no longer want a follower, run `vlog-dr backup --data --stop-following`.';
+  return advise(state, { code: 'ARCHIVE_MISSING', message });
 };
 
 const archiveDamaged: Check<RestateState> = (state) => {
@@ -142,7 +141,11 @@ export function findSlowRestore(time: Assessment['restoreTime']): Finding | unde
   return { code: 'RESTORE_TOO_SLOW', message: describeMissedObjective(time, time.objectiveMs) };
 }
 
-const registersBackup: Check<RestateState> = ({ saved, archive, archivedPredecessor }) => {
+const registersBackup: Check<RestateState> = ({ saved, archive, archivedPredecessor, copyOf }) => {
+  if (copyOf !== undefined) {
+    const message = `These nodes are a staging copy of cluster ${copyOf}, so they are not backed up.`;
+    return { code: 'BACKUP_MISSING', severity: 'info', message };
+  }
   const { lastVersion, without, problem } = saved;
   if (problem?.kind === 'unreachable') return reportUnreadableRepository(problem.url, problem.reason);
   if (problem?.kind === 'unsigned') return findUnsigned(problem.objects, problem.url);

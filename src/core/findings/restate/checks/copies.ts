@@ -1,5 +1,6 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { logId } from '../../../ids.ts';
+import { formatTime } from '../../../moment.ts';
 import { copiesIn, listGivenUp, mostCopies } from '../../../restate/logs/endLog.ts';
 import { isLeaderKnown } from '../../../restate/rebuild/rebuildPartitions.ts';
 import type { SetEvidence } from '../../../restate/rebuild/setEvidence.ts';
@@ -7,6 +8,7 @@ import { type Chains, formatReplication, nodeName } from '../../../restate/value
 import { inflect, listed, listOf, plural } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { PartitionCopies, RestateState } from '../clusterState.ts';
+import { hasStopped } from '../clusterState.ts';
 import { listAhead, reportAhead } from './aheadOfLog.ts';
 import { isDown, LOST_SERVERS } from './nodes.ts';
 
@@ -228,10 +230,9 @@ const snapshotRepositoryNone: Check<RestateState> = ({ snapshotRepository }) =>
     : [];
 
 /** Names a cause only if the evidence shows it. */
-function explainShortfall(
-  { partitionId, working, stalled, trimmed }: PartitionCopies,
-  { snapshots, snapshotRepository, logServers, rebuilt }: RestateState,
-): Omit<Finding, 'code'> {
+function explainShortfall(copies: PartitionCopies, cluster: RestateState): Omit<Finding, 'code'> {
+  const { partitionId, working, stalled, trimmed } = copies;
+  const { snapshots, snapshotRepository, logServers, rebuilt } = cluster;
   const down = logServers
     .filter((server) => isDown(server) && server.node?.storage !== 'disabled')
     .map(({ id }) => id);
@@ -287,16 +288,43 @@ function explainShortfall(
         'The command takes a new one.',
       next: REPAIR,
     };
+  const wasRolledBack =
+    cluster.beforeRollback !== undefined || listGivenUp(rebuilt.nodes, cluster.chains).size > 0;
+  if (hasStopped(copies) && wasRolledBack) return explainForgottenCall(state, name, cluster);
   // A record that Restate cannot apply stops every replica, and only the nodes' own logs show that cause.
   return {
     message: listOf(
       `${state}. The cause is unknown: read the log of restate-server on ${name}. Unless it is still ` +
         "downloading a snapshot, run the command, which rebuilds that node's partition store.",
       working === 0 &&
-        'If that log says "no corresponding command in the journal", a new store would stop at the same record. ' +
-          'In that case, restore the cluster to an earlier moment instead.',
+        `If that log says ${FORGOTTEN_CALL}, a new store would stop at the same record. ` +
+          'In that case, run `vlog-dr empty-nodes`, and restore the cluster to an earlier moment instead.',
     ).join(' '),
     next: reset,
+  };
+}
+
+/** Restate's messages when the result of a call arrives that is not in the caller's journal. */
+const FORGOTTEN_CALL = '"no corresponding command in the journal" or "the command type … is unexpected"';
+
+/**
+ * A stopped partition reports neither its position nor its journals, so nothing can identify the record. Only
+ * a restore helps; see `docs/internals/restate-protocol.md`.
+ */
+function explainForgottenCall(
+  state: string,
+  name: string,
+  { archive, beforeRollback }: RestateState,
+): Omit<Finding, 'code'> {
+  const cause =
+    `${state}. If the log of restate-server on ${name} says ${FORGOTTEN_CALL}, the partition has received ` +
+    'the result of a call that it forgot when nodes were given up. A new partition store would stop at the same record.';
+  const moment = beforeRollback === undefined ? 'a moment before that recovery' : formatTime(beforeRollback);
+  if (!archive?.restorable.some(({ from }) => from <= (beforeRollback ?? Infinity)))
+    return { message: `${cause} Only a restore of ${moment} helps, and the archive has no such moment.` };
+  return {
+    message: `${cause} Only a restore of ${moment} helps, which loses the work since. The command prepares it.`,
+    next: nextCommand('empty-nodes'),
   };
 }
 

@@ -1,5 +1,6 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { logId as toLogId } from '../../../ids.ts';
+import { compareRecoveries } from '../../../restate/nodes/lostMajority.ts';
 import { listed } from '../../../text.ts';
 import type { AssessedLog } from '../../assessment.ts';
 import type { Check, Finding } from '../../finding.ts';
@@ -25,6 +26,18 @@ const logletUnsealable: Check<RestateState> = (state) =>
         'the command plans to continue all logs without them, and shows what would be lost.',
       next: nextCommand('rebuild-metastore', '--without-silent'),
     }));
+
+const restoreAdvised: Check<RestateState> = ({ lostMajority }) => {
+  const { missing = [], archivedUntil } = lostMajority ?? {};
+  if (archivedUntil === undefined) return [];
+  return {
+    code: 'RESTORE_ADVISED',
+    playbook: 'restate-most-nodes-lost',
+    serverIds: missing,
+    message: `The logs cannot continue without ${listed(missing)}. ${compareRecoveries({ missing, archivedUntil })}`,
+    next: nextCommand('empty-nodes'),
+  };
+};
 
 const segmentsWithheld: Check<RestateState> = ({ chains }) =>
   chains?.isWithheld
@@ -137,6 +150,7 @@ function describeResponders({ nodeset, responders }: AssessedLog['segments'][num
 
 export const logChecks: readonly Check<RestateState>[] = [
   logletUnsealable,
+  restoreAdvised,
   segmentsWithheld,
   logStuckSealed,
   logNotWritable,

@@ -1,9 +1,11 @@
-import { nextCommand } from '../../../commandLine.ts';
+import { nextCommand, shellText } from '../../../commandLine.ts';
 import { describeIgnored } from '../../../restate/application/recoveredServices.ts';
+import { copiesIn } from '../../../restate/logs/endLog.ts';
 import { awaitsMembership } from '../../../restate/logs/workingCopies.ts';
-import { type ClusterNode, SCHEMA } from '../../../restate/values.ts';
-import { inflect, listed } from '../../../text.ts';
+import { type ClusterNode, SCHEMA, toServerId } from '../../../restate/values.ts';
+import { inflect, listed, listOf, plural } from '../../../text.ts';
 import { describeNonVoters } from '../../../voters.ts';
+import type { AssessedServer } from '../../assessment.ts';
 import type { Check } from '../../finding.ts';
 import { adviseOnMembers, findFilling, findSplit } from '../../metaStore.ts';
 import type { RestateState } from '../clusterState.ts';
@@ -120,6 +122,37 @@ const metaStoreDegraded: Check<RestateState> = ({ metaStore, logServers, evidenc
   };
 };
 
+/** The built-in store needs a majority of its members, whereas a log needs one copy and a write quorum. */
+const metaStoreTooSmall: Check<RestateState> = ({ metaStore, rebuilt, chains, logServers }) => {
+  // After a rebuild, an unreachable node is still listed as a member of the store that was replaced.
+  const isMissing = (server: AssessedServer): boolean =>
+    isDown(server) && server.node?.storage !== 'disabled';
+  if (metaStore.kind !== 'restate' || metaStore.health === 'lost' || logServers.some(isMissing)) return [];
+  const withRole = (role: string): ClusterNode[] =>
+    rebuilt.nodes.filter(({ roles, storageState }) => roles.includes(role) && storageState !== 'disabled');
+  const onStandby = withRole('metadata-server').filter(({ metadataState }) => metadataState === 'standby');
+  // A node that is still joining has a finding of its own.
+  const members = withRole('metadata-server').filter((node) => !onStandby.includes(node));
+  const copies = chains?.defaultReplication?.node ?? copiesIn(chains?.defaultReplication ?? {});
+  const tolerated = Math.min(copies - 1, withRole('log-server').length - copies);
+  const lacking = 2 * tolerated + 1 - members.length;
+  if (lacking <= 0 || members[0] === undefined) return [];
+  const ids = onStandby.map(({ id }) => toServerId(id)).join(',');
+  return {
+    code: 'METASTORE_TOO_SMALL',
+    serverIds: members.map(({ name }) => name),
+    message: listOf(
+      `The logs survive the loss of ${plural(tolerated, 'node')}, but the metadata store may not, because its only ` +
+        `${inflect(members.length, 'member is', 'members are')} ${listed(members.map(({ name }) => name))}.`,
+      onStandby.length > 0 &&
+        'Add the metadata servers that are on standby: ' +
+          `\`restatectl metadata-server add-node ${shellText([ids, '-s', members[0].address])}\`.`,
+      lacking > onStandby.length &&
+        `Give the role \`metadata-server\` to ${plural(lacking - onStandby.length, 'more node')}.`,
+    ).join(' '),
+  };
+};
+
 const serverWaiting: Check<RestateState> = ({ logServers, metaStore }) => {
   const serving = metaStore.members.filter(serves);
   return logServers
@@ -198,6 +231,7 @@ export const metaStoreChecks: readonly Check<RestateState>[] = [
   metaStoreStale,
   metaStoreUnreachable,
   metaStoreDegraded,
+  metaStoreTooSmall,
   serverWaiting,
   servicesNone,
   servicesMissing,

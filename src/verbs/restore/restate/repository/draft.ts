@@ -40,7 +40,9 @@ import {
   type CopyMapping,
   copyMappingSchema,
   findTargetObstacles,
+  lacksDestination,
   listEmptyNodes,
+  NO_DESTINATION,
   type Target,
 } from '../../../../core/restate/restore/target.ts';
 import { listOf } from '../../../../core/text.ts';
@@ -197,7 +199,7 @@ export function draftRestoreCluster(
     ...running.obstacles,
     ...findTargetObstacles(target, request.cluster.name),
     ...findIncompatibilities(requirements, listEmptyNodes(target)),
-    target.destination === undefined && selection.logs.some(({ from }) => from > 1n) && NO_DESTINATION,
+    lacksDestination(selection, target.destination) && NO_DESTINATION,
   );
   const unknownRelease = describeUnknownRelease(requirements.versions);
   const isProven = selection.proof !== undefined && unknownRelease === undefined;
@@ -269,10 +271,6 @@ export function describeReplayedEdits(edits: readonly ReplayedEdit[], at: number
     ).join(' ');
   });
 }
-
-const NO_DESTINATION =
-  'The new nodes load the snapshots from their snapshot destination. Set `worker.snapshots.destination` ' +
-  'in Restate’s configuration, and the same location as `partitionSnapshots` in ours.';
 
 function listAssumptions(selection: Selection, target: Target, request: Request): string[] {
   const { proof, replication, source, assumesIdleFrom, assumesClockAhead, uncheckedSnapshots } = selection;

@@ -5,6 +5,7 @@ import { encodeConsent, listSubjects, missingFlags } from '../../../../core/cons
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { needsAttention } from '../../../../core/restate/application/applicationText.ts';
 import { RESUME_FLAG } from '../../../../core/restate/application/subscriptions.ts';
+import { momentText } from '../../../../core/text.ts';
 import { requireBackups } from '../../../../engines/restate/connection.ts';
 import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
 import { Loader } from '../../../../engines/restate/load/loader.ts';
@@ -13,7 +14,6 @@ import { withUnlistedClusters } from '../../../../engines/restate/moments/lineag
 import { openSource } from '../../../../engines/restate/moments/source.ts';
 import { findFailingInvocations } from '../../../../engines/restate/observe/failingInvocations.ts';
 import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
-import { recapRollback } from '../../../../plans/recap.ts';
 import { planner, runProcedure } from '../../../../plans/steps.ts';
 import type { RestatePlanKind } from '../../../planTarget.ts';
 import { restoreSteps } from './apply.ts';
@@ -23,7 +23,10 @@ import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts'
 export const planRestoreCluster = planner(draftRestoreCluster, restoreSteps);
 
 export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
-  recap: ({ verdict, at }) => [`Verdict: ${verdict.toUpperCase()}.`, recapRollback(at)],
+  recap: ({ verdict, at }) => [
+    `Verdict: ${verdict.toUpperCase()}.`,
+    `Loss: the restored cluster lacks work that was done after ${momentText(at)}.`,
+  ],
   steps: restoreSteps,
   text: restoreClusterText,
   next: (plan, typed) => {

@@ -131,13 +131,13 @@ function describeIdentity(
     return [
       `The copy has the fingerprint ${fingerprint}. ` +
         `${configFile} still names the original, so the same command can restore the next copy.`,
-      'To assess or back up the copy, give it a configuration and a repository of its own.',
+      'To back up the copy, give it a configuration and a repository of its own.',
     ];
   return listOf(
     `The cluster has the new fingerprint ${fingerprint}` +
       `${configUpdated ? `, which is now in ${configFile}` : ''}.`,
     `Set \`cluster.fingerprint\` to it in every ${configUpdated ? 'other ' : ''}configuration ` +
-      'of vlog-dr, and restart `backup --follow`.',
+      'of vlog-dr. A running follower then switches to the new cluster.',
     !backedUp &&
       `WARN: the new cluster has no backup, because ${plan.source.repository} could not be written. ` +
         'Run `vlog-dr restore-point create` with keys that can write.',
