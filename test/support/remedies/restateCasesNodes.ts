@@ -73,7 +73,7 @@ export const LOST_ZONE: RestateCase = {
     [
       /^Next: start n2 and n3 with their data.*If that is impossible.*playbook restate-most-nodes-lost/,
       async (lab) => {
-        const answers = { logs: 'gone', way: 'restore', 'empty.set-aside': 'set-aside n1', nodes: 'now' };
+        const answers = { logs: 'gone', way: 'restore', 'empty.set-aside.n1': 'set-aside n1', nodes: 'now' };
         const playbook = 'restate-most-nodes-lost';
         await writeFile(lab.file('answers.yaml'), JSON.stringify({ schemaVersion: 1, playbook, answers }));
         const { stderr } = await lab.must(
