@@ -1,7 +1,7 @@
 schemaVersion: 1
 id: restate-fewer-copies
 title: "Restate: restore the number of copies after losing nodes"
-symptom: The cluster is running without some permanently lost nodes, and new records have fewer copies than before.
+symptom: Some nodes have permanently lost their data, and records have fewer copies than before.
 severity: warning
 drivers: [restate]
 minutes: { least: 2, most: 60 }
@@ -26,8 +26,10 @@ steps:
     id: nodes
     phase: activation
     title: Replace the lost nodes
-    why: The extra copies need new nodes. A new node joins by itself, and the next step gives it its copies.
-    question: Have new nodes been started, each with a new name and an empty directory?
+    why: >-
+      The extra copies need new nodes. A node with a new name and an empty directory joins by itself, and the next step gives it
+      its copies.
+    question: Has every lost node been replaced by a running one?
     options:
       - id: started
         title: Yes

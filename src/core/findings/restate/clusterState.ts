@@ -76,6 +76,8 @@ export interface PartitionCopies {
 export interface CopyInfo {
   /** Only partitions whose log accepts records, because the replicas of the others cannot advance. */
   readonly partitionCopies: readonly PartitionCopies[];
+  /** The loglets that have too few copies, with the members that lack even their oldest record. */
+  readonly emptiedMembers: readonly { readonly loglet: string; readonly names: readonly string[] }[];
   readonly snapshots:
     | {
         readonly state: 'checked';

@@ -55,7 +55,7 @@ export interface CopiesState {
   readonly directories?: ReadonlyMap<string, OfflineMarker | string>;
 }
 
-/** A loglet in which some records have too few copies, although every remaining member has answered. */
+/** A loglet in which some records have too few copies on the members that have answered. */
 export interface ShortLoglet {
   readonly logId: number;
   readonly name: string;
@@ -67,6 +67,10 @@ export interface ShortLoglet {
    * - `none`: the cluster takes no snapshots, or no replica has applied the records.
    */
   readonly remedy: 'copy' | 'trim' | 'none';
+  /** The names of the members that have not answered, and may hold the other copies. */
+  readonly silent: readonly string[];
+  /** The LSN after the last record of which no copy was found, or 0. */
+  readonly missingEnd: bigint;
 }
 
 export function canTrim(state: CopiesState, logId: number, end: bigint): boolean {
@@ -214,14 +218,21 @@ function whyMove(last: Loglet, { nodes }: CopiesState, replication: Replication)
  */
 export function listLogsAtRisk(state: CopiesState): number[] {
   return [...state.chains.logs]
-    .filter(([logId, segments]) => !isHeld(unapplied(logId, segments, state), state))
+    .filter(
+      ([logId, segments]) =>
+        !isHeld(unapplied(logId, segments, state), state) ||
+        findMissingEnd(logId, state) > findApplied(logId, state) + 1n,
+    )
     .map(([logId]) => logId);
 }
 
 /** The logs that a replica without a snapshot could not read from their beginning. */
 export function listIncompleteLogs(state: CopiesState): number[] {
   const isComplete = (logId: number, segments: readonly Segment[]): boolean =>
-    segments[0]?.base === 1n && !state.trimmed?.get(logId) && isHeld(segments, state);
+    segments[0]?.base === 1n &&
+    !state.trimmed?.get(logId) &&
+    isHeld(segments, state) &&
+    findMissingEnd(logId, state) === 0n;
   return [...state.chains.logs]
     .filter(([logId, segments]) => !isComplete(logId, segments))
     .map(([logId]) => logId);
@@ -247,6 +258,14 @@ function isHeld(segments: readonly Segment[], { nodes, answering }: CopiesState)
     }));
     return fMajority(replication, asWritten, here) === 'yes';
   });
+}
+
+/**
+ * A quorum of members does not prove that they have every record, because a node with `force-node-id` returns
+ * under its old id after it has lost its data.
+ */
+function findMissingEnd(logId: number, { shortLoglets = [] }: CopiesState): bigint {
+  return shortLoglets.flatMap((one) => (one.logId === logId ? one.missingEnd : [])).reduce(largest, 0n);
 }
 
 function findApplied(logId: number, { replicas, answering }: CopiesState): bigint {

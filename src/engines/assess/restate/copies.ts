@@ -12,6 +12,7 @@ import { cachedNodes } from '../../restate/observe/identity.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
 import { findForeignSnapshots, findSnapshotDefects } from '../../restate/observe/partitionSnapshots.ts';
 import { watchReplicas } from '../../restate/observe/replicaProgress.ts';
+import { findEmptiedMembers } from './emptiedMembers.ts';
 
 interface ObservedCluster {
   readonly observation: RestateObservation;
@@ -26,9 +27,12 @@ export async function assessCopies(context: RestateContext, observed: ObservedCl
   const { sets } = observation.evidence;
   const running = listRunning(observation.evidence);
   const trimmed = new Map(rebuilt.logs.map((log) => [log.logId, lastTrimmedLsn(log)]));
-  const [partitionCopies, snapshots] = await Promise.all([
+  const [partitionCopies, snapshots, emptiedMembers] = await Promise.all([
     countReplicas(context, observed, running, trimmed),
     checkSnapshots(context, trimmed, observation),
+    observation.store.state === 'serves'
+      ? findEmptiedMembers(context.cluster, observation.evidence, rebuilt)
+      : [],
   ]);
   const ofLogs = newestCopy(CHAINS, sets)?.set.chains?.defaultReplication;
   const ofPartitions = newestCopy(PARTITIONS, sets)?.set.table?.replication;
@@ -39,7 +43,7 @@ export async function assessCopies(context: RestateContext, observed: ObservedCl
     configured: configuredReplication(settings, up),
     nodes: usable.length,
   };
-  return { partitionCopies, snapshots, replication };
+  return { partitionCopies, snapshots, replication, emptiedMembers };
 }
 
 async function countReplicas(

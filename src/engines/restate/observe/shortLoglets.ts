@@ -4,6 +4,7 @@ import { type CopiesState, canTrim, isStoring, type ShortLoglet } from '../../..
 import { canExtend } from '../../../core/restate/logs/endLog.ts';
 import { logletName } from '../../../core/restate/logs/loglets.ts';
 import type { Loglet } from '../../../core/restate/values.ts';
+import { listed } from '../../../core/text.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
@@ -25,7 +26,7 @@ const LOGLETS_AT_A_TIME = 4;
 const COPY_ATTEMPTS = 5;
 const BATCH_BYTES = 1024 * 1024;
 
-/** Changes nothing. A loglet with an unreachable member is left out, because that member may hold the copies. */
+/** Changes nothing. */
 export async function findShortLoglets(cluster: RestateCluster, state: CopiesState): Promise<Found[]> {
   const nodes = state.nodes.map((node) => {
     const address = state.addresses?.get(node.id);
@@ -42,7 +43,7 @@ export async function findShortLoglets(cluster: RestateCluster, state: CopiesSta
     async ({ logId, loglet, next }): Promise<Found[]> => {
       const tail = next?.base ?? (await findCommittedEnd(cluster, state, loglet));
       const { thin, missing, silent } = await checkRecords(cluster, loglet, tail, nodes);
-      if (silent.length > 0 || thin.length + missing.length === 0) return [];
+      if (thin.length + missing.length === 0) return [];
       const writable = state.nodes
         .filter(
           ({ id, storageState }) =>
@@ -54,7 +55,9 @@ export async function findShortLoglets(cluster: RestateCluster, state: CopiesSta
       const end = next?.base ?? [...thin, ...missing].map(({ to }) => to).reduce(largest);
       const remedy = canCopy ? 'copy' : canTrim(state, logId, end) ? 'trim' : 'none';
       const isSealed = next !== undefined;
-      return [{ logId, name: logletName(loglet.logletId), end, remedy, loglet, isSealed, thin, writable }];
+      const name = logletName(loglet.logletId);
+      const missingEnd = missing.at(-1)?.to ?? 0n;
+      return [{ logId, name, end, remedy, silent, missingEnd, loglet, isSealed, thin, writable }];
     },
   );
   return found.flat();
@@ -83,7 +86,7 @@ function listAddresses({ addresses }: CopiesState, ids: readonly number[]): stri
 /**
  * Copies the records that can be copied. If a loglet is then still short and is named in `trimmable`, it is
  * trimmed. A log-server refuses copies if a rebuild has guessed the loglet's sequencer wrongly, for example.
- * Returns a sentence for each loglet that remains short. Idempotent.
+ * Returns a sentence for each loglet that is not known to have its copies. Idempotent.
  */
 export async function repairLoglets(
   context: RestateContext,
@@ -99,8 +102,9 @@ export async function repairLoglets(
     applies: (one: Found) => boolean,
     fix: (one: Found) => Promise<void>,
   ) => {
-    for (let round = 0; round < times && short.some(applies); round += 1) {
-      for (const one of short.filter(applies)) {
+    const listDue = (): Found[] => short.filter((one) => one.silent.length === 0 && applies(one));
+    for (let round = 0; round < times && listDue().length > 0; round += 1) {
+      for (const one of listDue()) {
         const failure = await attempt(() => fix(one));
         if (isPortError(failure)) failures.set(one.name, causeOf(failure));
       }
@@ -133,8 +137,10 @@ export async function repairLoglets(
       await dropFromChains(cluster, chains, [{ ...one, archived: one.end - 1n }]);
     },
   );
-  return short.map(({ name }) =>
-    `Some records of loglet ${name} still have too few copies. ${failures.get(name) ?? ''}`.trim(),
+  return short.map(({ name, silent }) =>
+    silent.length > 0
+      ? `The copies of loglet ${name} are not confirmed, because ${listed(silent)} did not answer.`
+      : `Some records of loglet ${name} still have too few copies. ${failures.get(name) ?? ''}`.trim(),
   );
 }
 

@@ -111,8 +111,9 @@ function guardTrims(input: RepairInput): (logId: number, lsn: bigint) => Promise
 
 function describeRecordRepair({ copy, trim }: NonNullable<RestateRepairPlan['shortLoglets']>): string {
   return listOf(
-    copy.length > 0 &&
-      `Copy the under-replicated records of loglet ${names(copy)} to the other nodes of its nodeset.`,
+    copy.length > 0
+      ? `Copy the under-replicated records of loglet ${names(copy)} to the other nodes of its nodeset.`
+      : 'Check that every record has its copies, and add those that are missing.',
     trim.length > 0 &&
       `If records of loglet ${names(trim)} cannot be copied, take a snapshot and trim them. ` +
         'Earlier restore points can then no longer be restored from volumes.',

@@ -49,7 +49,7 @@ export const restateRepairPlanSchema = z.strictObject({
   remove: z.array(nodeSchema).exactOptional(),
   /** Running nodes whose copies are moved away before they are stopped and removed. */
   drain: z.array(nodeSchema.extend({ address: z.string(), isStoreMember: z.boolean() })).exactOptional(),
-  /** Nodes that join again under their old name, with a new id. */
+  /** Nodes that join again under their old name, without data. They get a new id, unless theirs is fixed. */
   rejoin: z.array(processSchema.extend({ setAside: z.boolean() })).exactOptional(),
   /** Nodes that are marked `data-loss` although they have their data, and that return under their old id. */
   readmit: z.array(nodeSchema.extend({ address: z.string() })).exactOptional(),
@@ -60,7 +60,10 @@ export const restateRepairPlanSchema = z.strictObject({
    * The plan changes only nodes, because nothing else was requested or too few nodes are left for the copies.
    */
   skipsCopies: z.literal(true).exactOptional(),
-  /** The loglets in which records have too few copies, by their remedies. Copying is tried first. */
+  /**
+   * The loglets in which records have too few copies, by their remedies. Copying is tried first. If present,
+   * the repair ends with a check of all records, even if both lists are empty.
+   */
   shortLoglets: z.strictObject({ copy: z.array(z.string()), trim: z.array(z.string()) }).exactOptional(),
 });
 export type RestateRepairPlan = Frozen<z.infer<typeof restateRepairPlanSchema>>;
@@ -98,7 +101,9 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
   const lacksSnapshots = (state.snapshotDefects ?? []).length > 0;
   const needsCopies = changesSettings || isShort || movesCopies || lacksSnapshots;
   const listShort = (remedy: ShortLoglet['remedy']): string[] =>
-    (state.shortLoglets ?? []).filter((one) => one.remedy === remedy).map(({ name }) => name);
+    (state.shortLoglets ?? [])
+      .filter((one) => one.remedy === remedy && one.silent.length === 0)
+      .map(({ name }) => name);
   const copy = listShort('copy');
   const shortLoglets = { copy, trim: snapshots === 'configured' ? [...copy, ...listShort('trim')] : [] };
   const repairsRecords = shortLoglets.copy.length + shortLoglets.trim.length > 0;
@@ -175,7 +180,7 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
     ...(restart.length > 0 && { restart }),
     ...(resetPartitions.length > 0 && { resetPartitions }),
     ...(skipsCopies && { skipsCopies }),
-    ...(repairsRecords && { shortLoglets }),
+    ...((repairsRecords || (movesCopies && !skipsCopies)) && { shortLoglets }),
   };
 }
 

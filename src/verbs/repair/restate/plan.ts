@@ -29,7 +29,7 @@ function describeResult(plan: RestateRepairPlan, { copies, unresolved }: Repaire
       `${copies.length - short.length} of ${copies.length} partitions and their logs ` +
         `have ${formatReplication(plan.replication)}.`,
     ...short.map(({ partition, problems }) => `  WARN partition ${partition}: ${problems.join(' ')}`),
-    plan.shortLoglets && unresolved.length === 0 && 'The under-replicated records are repaired.',
+    plan.shortLoglets && unresolved.length === 0 && 'Every record has its copies.',
     ...unresolved.map((problem) => `WARN: ${problem}`),
   ).join('\n');
 }
@@ -61,10 +61,11 @@ export const restateRepairKind: RestatePlanKind<RestateRepairPlan> = {
       copies.some(({ isWhole }) => !isWhole) ||
       (plan.skipsCopies === true && plan.replace.length > 0);
     const usual = isShort || plan.skipsCopies ? 'assess' : 'backup';
+    const wasShort = (plan.shortLoglets?.copy.length ?? 0) + (plan.shortLoglets?.trim.length ?? 0) > 0;
     return {
       results: { copies, unresolved },
       text: describeResult(plan, { copies, unresolved }),
-      next: nextCommand(plan.shortLoglets && !isShort ? 'verify' : usual),
+      next: nextCommand(wasShort && !isShort ? 'verify' : usual),
       exit: isShort ? EXIT.attention : EXIT.done,
     };
   },

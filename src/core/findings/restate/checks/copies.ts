@@ -219,6 +219,21 @@ const segmentUnderReplicated: Check<RestateState> = ({ logServers, evidence, reb
   };
 };
 
+const memberEmptied: Check<RestateState> = ({ emptiedMembers }) => {
+  if (emptiedMembers.length === 0) return [];
+  const nodes = [...new Set(emptiedMembers.flatMap(({ names }) => names))];
+  const loglets = emptiedMembers.map(({ loglet }) => loglet);
+  return {
+    code: 'SEGMENT_UNDER_REPLICATED',
+    message:
+      `${listed(nodes)} ${inflect(nodes.length, 'lacks', 'lack')} old records of ` +
+      `${inflect(loglets.length, 'loglet')} ${listed(loglets)}, and some of them have too few copies. ` +
+      'This happens when a node with a fixed id returns without its data. The command restores the copies.',
+    playbook: 'restate-fewer-copies',
+    next: REPAIR,
+  };
+};
+
 const snapshotRepositoryNone: Check<RestateState> = ({ snapshotRepository }) =>
   snapshotRepository === 'none'
     ? {
@@ -349,5 +364,6 @@ export const copyChecks: readonly Check<RestateState>[] = [
   partitionSnapshotsUnchecked,
   replicationTooLow,
   segmentUnderReplicated,
+  memberEmptied,
   snapshotRepositoryNone,
 ];
