@@ -86,7 +86,7 @@ export type MetaStoreConfig =
   | ZooKeeperMetaStoreConfig;
 
 export type EtcdConfig = Omit<EtcdConfigInput, 'members' | 'processControl'> & {
-  readonly processControl?: MemberProcessControl;
+  readonly processControl?: ProcessControl;
   /** The prefix of all keys. It begins with a slash and does not end with one. */
   readonly prefix: string;
   /** The members, if the configuration lists them. They are needed to recover from a lost majority. */
@@ -95,10 +95,10 @@ export type EtcdConfig = Omit<EtcdConfigInput, 'members' | 'processControl'> & {
 
 /** Plans store only the `MemberConfig`, so a resumed run uses the current settings of a member's host. */
 export type EtcdMemberConfig = MemberConfig &
-  Pick<NonNullable<EtcdConfigInput['members']>[number], 'host' | 'unit' | 'pod' | 'walDir'>;
+  Pick<NonNullable<EtcdConfigInput['members']>[number], 'host' | 'unit' | 'container' | 'pod' | 'walDir'>;
 
 export type ZooKeeperMetaStoreConfig = Omit<ZooKeeperConfigInput, 'processControl'> & {
-  readonly processControl?: MemberProcessControl;
+  readonly processControl?: ProcessControl;
 };
 
 export type RepositoryConfig = RepositoryConfigInput & {
@@ -143,12 +143,11 @@ export interface RestateConfig extends CommonConfig {
 }
 
 export type ProcessControl = SystemdControl | DockerControl | KubernetesControl | HooksControl;
-export type MemberProcessControl = Exclude<ProcessControl, DockerControl>;
 
 type ControlInput<Kind> = Extract<RestateConfigInput['processControl'], { readonly kind: Kind }>;
 
 export type SystemdControl = ControlInput<'systemd'> & { readonly unit: string };
-export type DockerControl = ControlInput<'docker'>;
+export type DockerControl = ControlInput<'docker'> & { readonly helperImage?: string };
 export type KubernetesControl = ControlInput<'kubernetes'> & {
   readonly namespace: string;
   readonly helperImage?: string;

@@ -1,4 +1,4 @@
-import type { MemberProcessControl, ProcessControl, SshConfig } from './config.ts';
+import type { ProcessControl, SshConfig } from './config.ts';
 import { pathsIn } from './paths.ts';
 import type { EtcdConfigInput } from './schema/metaStore.ts';
 import type { RestateConfigInput } from './schema/restate.ts';
@@ -11,7 +11,6 @@ export function resolveNodeControl(
   { processControl: control = { kind: 'systemd' }, cluster }: RestateConfigInput,
   resolve: Resolve,
 ): ProcessControl {
-  if (control.kind === 'docker') return withSsh(control, resolve);
   const complete = control.kind === 'kubernetes' ? { namespace: cluster.name, ...control } : control;
   return resolveMemberControl(complete, 'restate-server', resolve);
 }
@@ -20,8 +19,9 @@ export function resolveMemberControl(
   control: NonNullable<EtcdConfigInput['processControl']>,
   defaultUnit: string,
   resolve: Resolve,
-): MemberProcessControl {
+): ProcessControl {
   if (control.kind === 'hooks') return { ...control, directory: resolve('.') };
+  if (control.kind === 'docker') return withSsh(control, resolve);
   if (control.kind === 'systemd') return { unit: defaultUnit, ...withSsh(control, resolve) };
   return { ...control, ...pathsIn(control, ['kubeconfig'], resolve) };
 }

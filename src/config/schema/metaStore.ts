@@ -18,6 +18,9 @@ const memberPlace = () => ({
     .exactOptional()
     .describe("The host name or alias for ssh and hooks. Default: the host in the member's address."),
   unit: unitName.exactOptional().describe('The systemd unit, if it differs from `processControl.unit`.'),
+  container: name
+    .exactOptional()
+    .describe('The Docker container, if its name differs from that of the member.'),
   pod: name.exactOptional().describe('The Kubernetes pod, if its name differs from that of the member.'),
 });
 const sizeLimit = () => z.number().int().min(65_536).max(1_073_741_824).exactOptional();

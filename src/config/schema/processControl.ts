@@ -35,6 +35,14 @@ const systemd = (defaultUnit: string) =>
     sudo,
   });
 
+const docker = (server: string) => ({
+  kind: z.literal('docker'),
+  automatic,
+  ssh: sshSchema
+    .exactOptional()
+    .describe(`If set, even to \`{}\`, \`docker\` runs on each ${server}'s host instead of this machine.`),
+  sudo,
+});
 const kubernetes = {
   kind: z.literal('kubernetes'),
   automatic,
@@ -59,14 +67,7 @@ export const processControlSchema = z.discriminatedUnion(
   'kind',
   [
     systemd('`restate-server`'),
-    z.strictObject({
-      kind: z.literal('docker'),
-      automatic,
-      ssh: sshSchema
-        .exactOptional()
-        .describe("If set, even to `{}`, `docker` runs on each node's host instead of this machine."),
-      sudo,
-    }),
+    z.strictObject(docker('node')),
     z.strictObject({
       ...kubernetes,
       portForward: z
@@ -90,6 +91,14 @@ export const memberControlSchema = () =>
       [
         systemd('`etcd` or `zookeeper`'),
         z.strictObject({
+          ...docker('member'),
+          helperImage: path
+            .exactOptional()
+            .describe(
+              "The image that supplies a shell if the member's image has none. Default: `debian:12-slim`.",
+            ),
+        }),
+        z.strictObject({
           ...kubernetes,
           namespace: name.describe('The namespace of the pods.'),
           helperImage: path
@@ -98,7 +107,7 @@ export const memberControlSchema = () =>
         }),
         hooks('member'),
       ],
-      'systemd, kubernetes or hooks',
+      'systemd, docker, kubernetes or hooks',
     )
     .exactOptional()
     .describe(

@@ -1,34 +1,45 @@
 import type { AnyConfig } from '../../config/config.ts';
+import { grouped } from '../../core/compare.ts';
 import { asFailure } from '../../core/errors.ts';
-import { listOf } from '../../core/text.ts';
+import { listed, listOf } from '../../core/text.ts';
 import { describeObstacles, type MemberHost, type MetaStoreAdmin } from '../metastore/admin.ts';
 import { type DoctorCheck, failed, passed, warned } from './result.ts';
 
 const CHECK = "Stopping and starting the MetaStore's members";
 
-/**
- * Inspects each member's host as `force-new-cluster` would. Changes nothing. There is nothing to check unless
- * the configuration has a `metaStore.processControl`.
- */
+/** Inspects each member's host as `force-new-cluster` would. Changes nothing. */
 export async function checkMemberHosts(
   config: AnyConfig,
   openAdmin: () => Promise<Pick<MetaStoreAdmin, 'controlledBy' | 'members' | 'inspectHosts'> | undefined>,
 ): Promise<DoctorCheck[]> {
-  if (!('processControl' in config.metaStore)) return [];
+  const isConfigured = 'processControl' in config.metaStore;
   try {
     const admin = await openAdmin();
-    return admin === undefined ? [] : [judge(admin, await admin.inspectHosts())];
+    if (admin === undefined) return [];
+    const hosts = await admin.inspectHosts();
+    if (hosts.length === 0 && !isConfigured) return [];
+    return [admin.controlledBy === 'operator' ? judgePrinted(hosts, isConfigured) : judge(admin, hosts)];
   } catch (error) {
     return [failed(CHECK, asFailure(error).message)];
   }
 }
 
-function judge(
-  admin: Pick<MetaStoreAdmin, 'controlledBy' | 'members'>,
-  hosts: readonly MemberHost[],
-): DoctorCheck {
-  if (admin.controlledBy === 'operator')
-    return passed(CHECK, 'manual; plans print the commands for each host');
+function judgePrinted(hosts: readonly MemberHost[], isConfigured: boolean): DoctorCheck {
+  const places = grouped(hosts, ({ service, host }) => `${service} on ${host}`);
+  const [place, sharing] = [...places].find(([, members]) => members.length > 1) ?? [];
+  if (sharing !== undefined)
+    return warned(
+      CHECK,
+      `the printed commands would take ${place} for each of ${listed(sharing.map(({ name }) => name))}. ` +
+        'Set `metaStore.processControl`, and the `host`, `unit` or `container` of each member',
+    );
+  const check = passed(CHECK, 'manual; plans print the commands for each host');
+  if (isConfigured) return check;
+  const assumes = `systemd runs the MetaStore's members as ${hosts[0]?.service}; if not, set \`metaStore.processControl\``;
+  return { ...check, assumes };
+}
+
+function judge(admin: Pick<MetaStoreAdmin, 'members'>, hosts: readonly MemberHost[]): DoctorCheck {
   const through = hosts[0]?.through;
   const unusable = hosts.filter(({ obstacle }) => obstacle !== undefined);
   if (unusable.length > 0)

@@ -15,6 +15,8 @@ export const doctorResultSchema = z.object({
        */
       state: z.enum(['ok', 'warning', 'failed']),
       detail: z.string(),
+      /** A condition that the check relies on, but could not verify. */
+      assumes: z.string().exactOptional(),
       /** The recoveries that could not run from this machine, because this check has failed. */
       prevents: z.array(recoverySchema).exactOptional(),
     }),

@@ -1,6 +1,6 @@
 import { posix } from 'node:path';
 import { z } from 'zod';
-import { PortError } from '../../core/errors.ts';
+import { isPortError, PortError } from '../../core/errors.ts';
 import { GRACE_SECONDS, type HostDriver, type HostedServer } from './driver.ts';
 import type { Runner } from './runner.ts';
 
@@ -8,8 +8,14 @@ import type { Runner } from './runner.ts';
 const containerSchema = z.object({
   Id: z.string(),
   Image: z.string(),
-  State: z.object({ Status: z.string() }),
-  Config: z.object({ User: z.string().optional() }),
+  Path: z.string().optional(),
+  Args: z.array(z.string()).nullish(),
+  State: z.object({ Status: z.string(), StartedAt: z.string().optional() }),
+  Config: z.object({
+    User: z.string().optional(),
+    Env: z.array(z.string()).nullish(),
+    WorkingDir: z.string().optional(),
+  }),
   HostConfig: z.object({ AutoRemove: z.boolean() }),
   Mounts: z.array(z.object({ Type: z.string(), Destination: z.string() })),
 });
@@ -17,16 +23,28 @@ type Container = z.infer<typeof containerSchema>;
 
 const STOPPED = ['created', 'exited', 'dead'];
 
+export async function inspectContainer(run: Runner, server: HostedServer): Promise<Container> {
+  const output = await run(server, ['docker', 'container', 'inspect', '--', containerName(server)]).catch(
+    (error: unknown) => {
+      if (!isPortError(error) || !/no such container/i.test(error.message)) throw error;
+      throw new PortError('notFound', {
+        subject: `container ${containerName(server)}`,
+        message:
+          'no such container. If it was removed, create it again without starting it, for example with ' +
+          `\`docker compose create\`. If it has another name, set the \`container\` of ${server.name}`,
+      });
+    },
+  );
+  try {
+    return z.tuple([containerSchema]).parse(JSON.parse(output))[0];
+  } catch {
+    // The output is not quoted, because it includes the container's environment.
+    throw refusal(server, 'the output of `docker container inspect` has an unknown format');
+  }
+}
+
 export function dockerDriver(run: Runner): HostDriver {
-  const inspect = async (server: HostedServer): Promise<Container> => {
-    const output = await run(server, ['docker', 'container', 'inspect', '--', containerName(server)]);
-    try {
-      return z.tuple([containerSchema]).parse(JSON.parse(output))[0];
-    } catch {
-      // The output is not quoted, because it includes the container's environment.
-      throw refusal(server, 'the output of `docker container inspect` has an unknown format');
-    }
-  };
+  const inspect = (server: HostedServer): Promise<Container> => inspectContainer(run, server);
   return {
     name: 'Docker',
     state: async (server) => (STOPPED.includes((await inspect(server)).State.Status) ? 'stopped' : 'running'),
@@ -54,7 +72,7 @@ export function dockerDriver(run: Runner): HostDriver {
   };
 }
 
-function containerName({ name, container = name }: HostedServer): string {
+export function containerName({ name, container = name }: HostedServer): string {
   return container;
 }
 
@@ -67,7 +85,7 @@ function assertSurvivesStop(server: HostedServer, { HostConfig }: Container): vo
 }
 
 /** A helper container sees only the volumes of the server's container. */
-function assertDataInVolume(server: HostedServer, { Mounts }: Container): void {
+export function assertDataInVolume(server: HostedServer, { Mounts }: Container): void {
   for (const path of server.lastingDirs ?? []) {
     const directory = `${posix.resolve('/', path)}/`;
     const contains = ({ Destination }: Container['Mounts'][number]) =>

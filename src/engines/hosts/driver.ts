@@ -64,6 +64,8 @@ export interface HostDriver {
 
 /** A driver that can also replace a member of a MetaStore. */
 export interface MemberDriver extends HostDriver {
+  /** Set if scripts see the programs of an image, which may also run on this machine. */
+  readonly sharesPrograms?: true;
   /** Like `runScript`, but with the script's input or output connected to this machine. */
   transfer(server: HostedServer, script: string, streams: Streams): Promise<void>;
   describe(server: HostedServer): Promise<Service>;

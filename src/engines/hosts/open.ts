@@ -1,6 +1,7 @@
-import type { KubernetesControl, MemberProcessControl, ProcessControl } from '../../config/config.ts';
+import type { KubernetesControl, ProcessControl } from '../../config/config.ts';
 import type { Runtime } from '../../system/ports.ts';
 import { dockerDriver } from './docker.ts';
+import { dockerMemberDriver } from './dockerMember.ts';
 import type { HostDriver, HostedServer, MemberDriver } from './driver.ts';
 import { hooksDriver } from './hooks.ts';
 import { localRunner, SshSharing, sshRunner } from './runner.ts';
@@ -29,13 +30,14 @@ export async function openPlatform(
 }
 
 /** Opens the driver for the members of a MetaStore. */
-export async function openMemberDriver(
-  control: MemberProcessControl,
-  context: Runtime,
-): Promise<MemberDriver> {
+export async function openMemberDriver(control: ProcessControl, context: Runtime): Promise<MemberDriver> {
   if (control.kind === 'hooks') return hooksDriver(control);
-  if (control.kind === 'systemd')
-    return systemdDriver(control, sshRunner(control.ssh ?? {}, control.sudo ?? false, new SshSharing()));
+  if (control.kind !== 'kubernetes') {
+    const { ssh, sudo = false } = control;
+    const overSsh = sshRunner(ssh ?? {}, sudo, new SshSharing());
+    if (control.kind === 'systemd') return systemdDriver(control, overSsh);
+    return dockerMemberDriver(control, ssh === undefined ? localRunner(sudo) : overSsh);
+  }
   const [{ KubernetesApi }, { KubernetesMemberDriver }] = await Promise.all([
     import('./kubernetes/api.ts'),
     import('./kubernetes/memberDriver.ts'),

@@ -26,8 +26,15 @@ export type StreamingRunner = (
   streams?: Streams,
 ) => Promise<string>;
 
-export function localRunner(sudo: boolean): Runner {
-  return async (_, words) => requireSuccess(words[0] ?? '', await runProgram(withSudo(sudo, words)));
+export function localRunner(sudo: boolean): StreamingRunner {
+  return async (_, words, streams) => {
+    const command = withSudo(sudo, words);
+    const outcome =
+      streams === undefined
+        ? await runProgram(command)
+        : await runStreamedShell(['sh'], shellText(command), streams);
+    return requireSuccess(words[0] ?? '', outcome);
+  };
 }
 
 function withSudo(sudo: boolean, words: readonly string[]): readonly string[] {

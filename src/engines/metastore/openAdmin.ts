@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { Config, EtcdConfig, MemberProcessControl, RestateConfig } from '../../config/config.ts';
+import type { Config, EtcdConfig, ProcessControl, RestateConfig } from '../../config/config.ts';
 import type { MemberConfig } from '../../config/members.ts';
 import { listZooKeeperMembers } from '../../config/zookeeperMetaStore.ts';
 import { omitUndefined } from '../../core/compare.ts';
@@ -121,7 +121,7 @@ function membersOf(
 
 /** Returns a function that creates the `MemberHosts` of the configured `processControl`. It contacts nothing. */
 async function openMemberHosts<Member extends { readonly name: string }>(
-  configured: MemberProcessControl | undefined,
+  configured: ProcessControl | undefined,
   product: MemberProduct<Member>,
   members: readonly Member[],
   context: Omit<MemberHostsOptions, 'answers'>,

@@ -49,17 +49,23 @@ export class WorkDir {
 
   /** Provides the path of a directory that does not exist yet, and removes it afterwards. */
   async withScratch<T>(name: string, use: (dir: string) => Promise<T>): Promise<T> {
+    const dir = await this.reserve(name);
+    try {
+      return await use(dir);
+    } finally {
+      await this.#remove(dir);
+    }
+  }
+
+  /** Returns the path of a directory that does not exist yet, and that `close` removes. */
+  async reserve(name: string): Promise<string> {
     const dir = join(this.#dir, `${SCRATCH}${process.pid}-${name}`);
     await this.sweepOnce();
     // A killed process may have left this directory behind, and in a container every process gets the same
     // pid.
     await rm(dir, { recursive: true, force: true });
     this.#scratch.add(dir);
-    try {
-      return await use(dir);
-    } finally {
-      await this.#remove(dir);
-    }
+    return dir;
   }
 
   /** Provides a run that is removed afterwards. No recovery ever takes its copies for survivors. */

@@ -47,7 +47,7 @@ export const doctorCommand: Command<App> = async (app) => {
       );
       return [
         ...lines,
-        ok ? 'Ready.' : 'Some checks did not pass; see above.',
+        ok ? describeReady(checks) : 'Some checks did not pass; see above.',
         ...listPrevented(checks),
       ].join('\n');
     },
@@ -64,6 +64,13 @@ const RECOVERIES: Readonly<Record<Recovery, string>> = {
   restore: 'restoring the newest backup (restore)',
   objects: 'repairing objects after a bad deployment (restore --service)',
 };
+
+function describeReady(checks: readonly DoctorCheck[]): string {
+  const conditions = checks.flatMap(({ assumes }) => assumes ?? []);
+  return conditions.length === 0
+    ? 'Ready.'
+    : `The checks passed, but they assume that ${conditions.join(', and that ')}.`;
+}
 
 function listPrevented(checks: readonly DoctorCheck[]): string[] {
   const prevented = new Set(checks.flatMap(({ prevents = [] }) => prevents));

@@ -1,7 +1,7 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
-import { PortError } from '../../../core/errors.ts';
+import { DrError, PortError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import { throwIfUnparsed } from '../../../log/metastore/etcd/unparsedReply.ts';
 import { pollUntil } from '../../../system/retry.ts';
@@ -36,6 +36,7 @@ import {
   type Installation,
   listInstallations,
   type MemberVersion,
+  PROGRAMS,
 } from './private/programs.ts';
 import type { PrivateContext } from './private/server.ts';
 import { RemoteControl } from './remoteControl.ts';
@@ -77,6 +78,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   /** The release that each member reported when it last answered. */
   readonly #versions = new Map<string, string>();
   #installed: Promise<Installation[]> | undefined;
+  #fetched: Promise<Installation[]> | undefined;
 
   /** The kind `file` is a MetaStore without members. For it, this class only copies and reads survivors. */
   constructor(options: EtcdAdminOptions, engine: Engine<Registers, Held>, kind: 'etcd' | 'file') {
@@ -198,7 +200,10 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     // A cluster keeps its data in the format of its oldest running member.
     const oldest = findOldest([...this.#versions.values()].map((version) => ({ version })));
     const { installation } = await this.#chooseEtcd(oldest?.version, await this.#listVersions());
-    return `etcd ${installation.version} in ${installation.dir}`;
+    const place = this.#work.contains(installation.dir)
+      ? "from the members' image"
+      : `in ${installation.dir}`;
+    return `etcd ${installation.version} ${place}`;
   }
 
   async checkRestore(chosen: EtcdCopy | undefined): Promise<string[]> {
@@ -249,9 +254,26 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   }
 
   async #chooseEtcd(dataVersion?: string, members?: readonly MemberVersion[]): Promise<PrivateContext> {
-    const installation = chooseInstallation(await this.#listInstalled(), dataVersion, members);
-    await findTools(installation);
-    return { ...this.#options, installation, signal: this.#closing.signal };
+    const choose = async (installed: readonly Installation[]): Promise<PrivateContext> => {
+      const installation = chooseInstallation(installed, dataVersion, members);
+      await findTools(installation);
+      return { ...this.#options, installation, signal: this.#closing.signal };
+    };
+    try {
+      return await choose(await this.#listInstalled());
+    } catch (error) {
+      if (!(error instanceof DrError) || error.code !== 'E_PROGRAM_MISSING') throw error;
+      this.#fetched ??= this.#fetchInstallation();
+      const fetched = await this.#fetched;
+      if (fetched.length === 0) throw error;
+      return await choose(fetched);
+    }
+  }
+
+  /** Where the members run in containers, usually no machine has etcd installed. */
+  async #fetchInstallation(): Promise<Installation[]> {
+    const dir = await this.#work.reserve('programs');
+    return (await this.#hosts?.fetchPrograms?.(PROGRAMS, dir)) ? await listInstallations(dir) : [];
   }
 
   async open(cluster: NewCluster & { readonly clusterId: string }): Promise<OpenedCluster> {

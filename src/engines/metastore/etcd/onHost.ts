@@ -31,10 +31,10 @@ export const ETCD_ON_HOST: MemberProduct<EtcdMemberConfig> = {
   versionProgram: 'etcd',
   findData,
   checkSettings,
-  locate: ({ name, clientUrl, dataDir, host, unit, pod }) => ({
+  locate: ({ name, clientUrl, dataDir, host, unit, container, pod }) => ({
     name,
     address: clientUrl,
-    ...omitUndefined({ dataDir, host, unit, pod }),
+    ...omitUndefined({ dataDir, host, unit, container, pod }),
   }),
   assumeLayout,
   findDirectories: (member) => assignDirectories(assumeLayout(member)),

@@ -1,4 +1,5 @@
-import { posix } from 'node:path';
+import { chmod } from 'node:fs/promises';
+import { join, posix } from 'node:path';
 import { omitUndefined } from '../../../core/compare.ts';
 import { attempt, DrError, isPortError, type PortError } from '../../../core/errors.ts';
 import { GRACE_SECONDS, type HostedServer, type MemberDriver } from '../../hosts/driver.ts';
@@ -25,7 +26,7 @@ const STARTING_MS = 10 * 60_000;
 const CURRENT_MS = 30_000;
 const WRONG_TARGET =
   'it is reported as stopped, but a server answers at its address; ' +
-  'the configuration names the wrong host, unit or pod';
+  'the configuration names the wrong host, unit, container or pod';
 
 /** Replaces members through a driver. */
 export class DrivenHosts<Member extends { readonly name: string }> implements MemberHosts {
@@ -71,6 +72,22 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
           'copy that file to this machine and pass it with --snapshot',
       );
     await fetchData(this.#driver, found, to);
+  }
+
+  async fetchPrograms(names: readonly string[], to: string): Promise<boolean> {
+    if (!this.#driver.sharesPrograms) return false;
+    const inspections = await Promise.all(this.#members.map(({ name }) => this.#inspect(name)));
+    const [server] = inspections.flatMap((found) => (isPortError(found) ? [] : found.server));
+    if (server === undefined) return false;
+    const output = await this.#driver.runScript(
+      server,
+      `for name in ${names.join(' ')}; do command -v $name; done; :`,
+    );
+    const files = (output.match(/^\/.*/gm) ?? []).map((path) => ({ path, copyAs: posix.basename(path) }));
+    if (files.length === 0) return false;
+    await fetchData(this.#driver, { server, files }, to);
+    await Promise.all(files.map(({ copyAs }) => chmod(join(to, copyAs), 0o700)));
+    return true;
   }
 
   async replace(name: string, data: NewData, run: HostRun): Promise<string | undefined> {

@@ -20,7 +20,7 @@ export class ChangingData extends PortError {}
  */
 export async function fetchData(
   driver: MemberDriver,
-  { server, files }: Inspection,
+  { server, files }: Pick<Inspection, 'server' | 'files'>,
   to: string,
 ): Promise<void> {
   const partial = `${to}.partial`;

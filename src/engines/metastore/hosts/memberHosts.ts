@@ -19,6 +19,11 @@ export interface MemberHosts {
   /** Copies a member's data into a new directory. Absent if vlog-dr cannot reach the hosts. */
   fetch?(name: string, to: string): Promise<void>;
   /**
+   * Copies those of the named programs that a member has into a new directory. Returns `false` if the members
+   * have no programs that could run on this machine.
+   */
+  fetchPrograms?(names: readonly string[], to: string): Promise<boolean>;
+  /**
    * Returns the new location of the old data, if there was any and vlog-dr moved it. It is idempotent within a
    * run, and does not wait for the member to serve.
    */

@@ -1,9 +1,13 @@
-import type { KubernetesControl, SystemdControl } from '../../../config/config.ts';
+import type { DockerControl, KubernetesControl, SystemdControl } from '../../../config/config.ts';
 import { shellText } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
+import { listOf } from '../../../core/text.ts';
 import type { Reporter } from '../../../system/ports.ts';
+import { containerName } from '../../hosts/docker.ts';
+import { defineHelper } from '../../hosts/dockerMember.ts';
 import type { HostedServer } from '../../hosts/driver.ts';
 import { podCommands } from '../../hosts/kubernetes/podCommands.ts';
+import { podName } from '../../hosts/kubernetes/pods.ts';
 import { commandsFor } from '../../hosts/printedCommands.ts';
 import { serverHost } from '../../hosts/runner.ts';
 import { unitCommand } from '../../hosts/systemd.ts';
@@ -16,7 +20,7 @@ import type { MemberProduct, NewData } from './product.ts';
 /** The operator needs time to read the instructions, reach the hosts and copy files. */
 const PATIENCE_MS = 60 * 60_000;
 
-type PrintedControl = SystemdControl | KubernetesControl;
+type PrintedControl = SystemdControl | DockerControl | KubernetesControl;
 
 /** Prints the commands that replace a member. The caller waits until it sees their effect. */
 export class PrintedHosts<Member extends { readonly name: string }> implements MemberHosts {
@@ -43,11 +47,7 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
     return this.#members.map((member) => {
       const server = this.#product.locate(member);
       const { dataDir, logDir } = this.#product.assumeLayout(member);
-      const service =
-        control.kind === 'systemd'
-          ? `the unit ${server.unit ?? control.unit}`
-          : `the pod ${server.pod ?? server.name}`;
-      const head = { name: member.name, host: serverHost(server), service };
+      const head = { name: member.name, host: serverHost(server), service: nameService(control, server) };
       return { ...head, state: 'unchecked', ...omitUndefined({ dataDir, logDir }) };
     });
   }
@@ -83,7 +83,9 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
     const lines =
       control.kind === 'systemd'
         ? withSystemd(control, server, script, installation)
-        : withKubernetes(control, server, script, installation);
+        : control.kind === 'docker'
+          ? withDocker(control, server, script, installation)
+          : withKubernetes(control, server, script, installation);
     const where = control.kind === 'systemd' && !control.userUnit ? ', as root' : '';
     this.#reporter.note(
       [`${commandsFor(control, server).where} (${server.address})${where}:`, ...remarks, ...lines].join(
@@ -100,7 +102,13 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
       checkMounts(product.stateDir),
       ...(input === undefined ? [] : product.toolChecks),
     ];
-    if (control.kind === 'kubernetes') return [...DESCRIBE_POD, ...checks, ...CHECK_VOLUMES];
+    if (control.kind !== 'systemd')
+      return listOf(
+        ...DESCRIBE_CONTAINER,
+        ...checks,
+        ...CHECK_VOLUMES,
+        control.kind === 'docker' && input !== undefined && (await checkInput(input.path, '&0')),
+      );
     return [
       ...describeUnit(unitCommand(control, product.locate(member))('show')),
       ...checks,
@@ -117,6 +125,11 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
   }
 }
 
+function nameService(control: PrintedControl, server: HostedServer): string {
+  if (control.kind === 'systemd') return `the unit ${server.unit ?? control.unit}`;
+  return control.kind === 'docker' ? `the container ${containerName(server)}` : `the pod ${podName(server)}`;
+}
+
 /** A unit that starts a script or a container instead of the program shows no reliable settings. */
 function describeUnit(show: string): string[] {
   const files = 'cat /dev/null $(show EnvironmentFiles | cut -d" " -f1) 2>/dev/null || :';
@@ -128,10 +141,10 @@ function describeUnit(show: string): string[] {
   ];
 }
 
-/** The helper pod has the member's variables, and gets its command line as an argument. */
-const DESCRIBE_POD = ['settings() { env | grep -i "^$1"_ || :; echo "$command_line"; }'];
+/** A helper gets the member's command line as an argument, and a helper pod also has its variables. */
+const DESCRIBE_CONTAINER = ['settings() { env | grep -i "^$1"_ || :; echo "$command_line"; }'];
 
-/** Files outside a volume would disappear with the helper pod. */
+/** Files outside a volume would disappear with the helper. */
 const CHECK_VOLUMES = [
   `for dir in "$data" \${logs:+"$logs"}; do mount=$(readlink -f "$dir" || echo "$dir")`,
   'until grep -qF " $mount " /proc/mounts; do mount=$(dirname "$mount")',
@@ -155,6 +168,29 @@ function withSystemd(
   const guard = shellText(['sh', '-ec', guardScript(installation)]);
   const commands = [guard, unit('stop'), install, unit('enable'), start].join(' && ');
   return input === undefined ? [commands] : [`# First, ${input.instruction}.`, commands];
+}
+
+function withDocker(control: DockerControl, server: HostedServer, script: string, guard: Guard): string[] {
+  const { input } = guard.data;
+  const file = input?.copiedTo ?? '/dev/null';
+  const container = shellText([containerName(server)]);
+  const inspect = (template: string): string => `docker container inspect -f '${template}' ${container}`;
+  // The other variables may hold secrets, which must not appear in a command line.
+  const paths = `${inspect('{{range .Config.Env}}{{println .}}{{end}}')} | grep -E '^[A-Z_]*_(DIR|FILE)='`;
+  const checks = [
+    ...(guard.checks ?? []),
+    '[ "$3" = false ] || fail "stopping would delete this container (--rm)"',
+  ];
+  const check = `set -e; command_line=$1; SET_ASIDE=$2; ${guardScript({ ...guard, checks })}`;
+  const commands = [
+    `${shellText(['helper', check])} "$(${paths}; ${inspect('{{join .Args " "}}')})" "$SET_ASIDE" ` +
+      `"$(${inspect('{{.HostConfig.AutoRemove}}')})" <${file}`,
+    `docker stop -t 0 ${container}`,
+    `${shellText(['helper', `set -e; ${script}`])} <${file}`,
+    `docker start ${container}`,
+  ];
+  const line = `(${defineHelper(control, server)}; ${commands.join(' && ')})`;
+  return input === undefined ? [line] : [`# First, ${input.instruction}.`, line];
 }
 
 /** The helper pod shares the member's node, because most volumes can be attached to only one node. */

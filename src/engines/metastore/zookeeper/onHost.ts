@@ -27,11 +27,11 @@ export const ZOOKEEPER_ON_HOST: MemberProduct<ZooKeeperMemberConfig> = {
     `[ -n "$file" ] || file=$(newest "$data"/${VERSION_DIR}/snapshot.[1-9a-f]*)`,
   ],
   checkSettings,
-  locate: ({ name, address, dataDir, host, unit, pod }) => ({
+  locate: ({ name, address, dataDir, host, unit, container, pod }) => ({
     name,
     address,
     host: host ?? readHost(address),
-    ...omitUndefined({ dataDir, unit, pod }),
+    ...omitUndefined({ dataDir, unit, container, pod }),
   }),
   assumeLayout: ({ dataDir, dataLogDir, myid }) => omitUndefined({ dataDir, logDir: dataLogDir, myid }),
   findDirectories: ({ dataDir, dataLogDir, configFile = USUAL_CONFIG_FILE }) => [

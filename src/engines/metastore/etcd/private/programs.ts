@@ -7,6 +7,7 @@ import { isProgram, programInPath } from '../../../../system/processes.ts';
 
 const run = promisify(execFile);
 const PACKAGES = { etcd: 'etcd-server', etcdctl: 'etcd-client', etcdutl: 'etcd-client' } as const;
+export const PROGRAMS = Object.keys(PACKAGES);
 /** The first release with learners and the `/v3` gateway. */
 const OLDEST_SUPPORTED = '3.4';
 
@@ -23,9 +24,9 @@ export interface MemberVersion {
 }
 
 /** Lists every etcd in PATH, in its order, because an operator may need several releases for several sites. */
-export async function listInstallations(): Promise<Installation[]> {
+export async function listInstallations(path = process.env.PATH ?? ''): Promise<Installation[]> {
   const found = new Map<string, Installation>();
-  for (const entry of (process.env.PATH ?? '').split(delimiter)) {
+  for (const entry of path.split(delimiter)) {
     const program = resolve(entry, 'etcd');
     if (entry === '' || !(await isProgram(program))) continue;
     const identity = await realpath(program);
@@ -127,7 +128,8 @@ function programMissing(program: keyof typeof PACKAGES): DrError {
     message: `Cannot find \`${program}\` in PATH.`,
     hint:
       `Install it (Debian, Ubuntu: \`apt-get install ${PACKAGES[program]}\`; macOS: ` +
-      '`brew install etcd`), and run the command again.',
+      "`brew install etcd`), or copy it from a member's container into a directory in PATH " +
+      '(`docker cp CONTAINER:/usr/local/bin/. DIRECTORY`). Then run the command again.',
     context: { program },
   });
 }
