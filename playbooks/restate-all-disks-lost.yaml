@@ -47,7 +47,8 @@ steps:
     when: { finding: NODES_NOT_EMPTY }
     why: >-
       The next step empties and restarts the nodes. A node with `auto-provision = true`, which is Restate's default, would
-      form another new cluster at once.
+      form another new cluster at once. A container keeps its old variables until it is created again, so run
+      `docker compose up -d` after you have changed them.
     question: Will every node start with auto-provision = false (or RESTATE_AUTO_PROVISION=false)?
     options:
       - id: disabled

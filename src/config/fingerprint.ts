@@ -1,4 +1,5 @@
-import { chmod, chown, readFile, realpath, stat } from 'node:fs/promises';
+import { access, chmod, chown, constants, readFile, realpath, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import type { ClusterId } from '../core/ids.ts';
 import { replaceFile, succeeds } from '../system/durableFile.ts';
 import { errorCode } from '../system/files.ts';
@@ -9,6 +10,11 @@ import { errorCode } from '../system/files.ts';
  */
 export function replaceFingerprint(file: string, before: bigint, after: bigint): Promise<boolean> {
   return replaceValue(file, 'fingerprint', String(before), String(after));
+}
+
+/** The file is replaced by a new one, which needs a writable directory. */
+export async function canReplaceValues(file: string): Promise<boolean> {
+  return await succeeds(realpath(file).then((path) => access(dirname(path), constants.W_OK)));
 }
 
 /** Like `replaceFingerprint`, for the id of a native cluster. */

@@ -13,7 +13,7 @@ import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, summarized } from '../../plans/steps.ts';
 import { pollUntil } from '../../system/retry.ts';
 import type { RestateApplying } from '../planTarget.ts';
-import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode } from './draft.ts';
+import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode, RECREATE_CONTAINER } from './draft.ts';
 import { observeForEmptying } from './observe.ts';
 
 type Emptying = RestateApplying<EmptyNodesPlan> & RestateConnection;
@@ -129,6 +129,6 @@ async function assertStayEmpty({ cluster, clock, plan }: Emptying): Promise<void
       ? 'Check that its `dataDir` is correct and that the configuration lists every node. ' +
         'Then run `vlog-dr empty-nodes` again.'
       : 'Set `auto-provision = false` on every node, and turn off anything else that provisions it. ' +
-        'Then run `vlog-dr empty-nodes` again.',
+        `${RECREATE_CONTAINER} Then run \`vlog-dr empty-nodes\` again.`,
   });
 }

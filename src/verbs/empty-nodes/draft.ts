@@ -190,6 +190,9 @@ function listRisks(
       provisionsItself &&
       'A node runs with `auto-provision = true`, and would form another new cluster. ' +
         'Before you apply this plan, set `auto-provision = false` in its configuration file, ' +
-        'or RESTATE_AUTO_PROVISION=false in its environment.',
+        `or RESTATE_AUTO_PROVISION=false in its environment. ${RECREATE_CONTAINER}`,
   );
 }
+
+export const RECREATE_CONTAINER =
+  'A container keeps its old variables until it is created again, for example by `docker compose up -d`.';

@@ -20,10 +20,10 @@ export const CONTROL_PLANE_FINDINGS = {
   CLUSTER_REPLACED: {
     severity: 'critical',
     engines: ['restate'],
-    meaning: 'A standby was promoted in place of the configured cluster, whose nodes must stay stopped.',
-    summary: 'A standby was promoted in place of this cluster.',
+    meaning: 'A promotion or a restore has replaced the configured cluster, whose nodes must stay stopped.',
+    summary: 'Another cluster has replaced the one that this configuration names.',
     doNot: 'Do not recover the old nodes, and keep them stopped.',
-    remedy: 'Use the configuration of the promoted cluster.',
+    remedy: 'Set `cluster.fingerprint` to that of the new cluster, or use the configuration of that cluster.',
   },
   RESTORED_ELSEWHERE: {
     severity: 'critical',

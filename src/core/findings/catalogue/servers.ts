@@ -278,7 +278,7 @@ export const SERVER_FINDINGS = {
     many: ({ servers }) => `Servers of another cluster answer at the addresses of ${servers}.`,
     remedy:
       'Correct or remove that address in the configuration, or stop the server of the other cluster. ' +
-      'If a restore has replaced that cluster, move the data of the server aside, and start it on an empty directory.',
+      'If the server still has the data from before a restore, move that data aside, and start it on an empty directory.',
   },
   COPIES_UNRECORDED: {
     severity: 'critical',

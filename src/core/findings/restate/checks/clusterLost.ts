@@ -1,6 +1,6 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { holdsData, judgeRemains, type LossKind, type Remains } from '../../../restate/nodes/remains.ts';
-import { listed, listOf, logsText, momentText } from '../../../text.ts';
+import { inflect, listed, listOf, logsText, momentText } from '../../../text.ts';
 import { type Finding, type FindingCode, severityOf } from '../../finding.ts';
 
 const PLAYBOOK = 'restate-all-disks-lost';
@@ -34,7 +34,7 @@ export function withRemains(
   backedUp: StoredCluster & { readonly isConfigured: boolean },
 ): Finding[] {
   const kind = judgeRemains(remains);
-  if (kind === undefined) return explainOtherCluster(findings, remains, backedUp);
+  if (kind === undefined) return reportSuccessor(remains) ?? explainOtherCluster(findings, remains, backedUp);
   const occupied = remains.nodes.filter(holdsData);
   const isRestorable = backedUp.dataUntil !== undefined;
   const restore = occupied.length > 0 ? nextCommand('empty-nodes') : nextCommand('restore', '--to', 'latest');
@@ -96,6 +96,22 @@ function describeLoss(kind: LossKind, { nodes, shortLogs }: Remains): string {
   }[kind];
 }
 
+/**
+ * If the nodes belong to the cluster that was restored from the configured one, this replaces all other
+ * findings. Their remedies would treat the restored nodes as intruders.
+ */
+function reportSuccessor({ nodes }: Remains): Finding[] | undefined {
+  const restored = nodes.filter(({ other }) => other?.restoredAt !== undefined);
+  const { fingerprint, restoredAt } = restored[0]?.other ?? {};
+  if (restoredAt === undefined) return undefined;
+  const names = restored.map(({ name }) => name);
+  const message =
+    `${listed(names)} ${inflect(names.length, 'is', 'are')} part of the cluster that was restored from this ` +
+    `one at ${momentText(restoredAt)}. The configuration is out of date: ` +
+    `set \`cluster.fingerprint\` to "${fingerprint}". Do not stop or empty the restored nodes.`;
+  return [{ code: 'CLUSTER_REPLACED', serverIds: names, message }];
+}
+
 /** Adds what the repository knows to the findings about nodes of another cluster. */
 function explainOtherCluster(
   findings: readonly Finding[],
@@ -106,15 +122,7 @@ function explainOtherCluster(
     const { code, serverIds, message } = finding;
     const node = nodes.find(({ name, address }) => serverIds?.includes(name) || serverIds?.includes(address));
     if (code !== 'WRONG_CLUSTER' || node?.other === undefined) return finding;
-    const { fingerprint, restoredAt, isInUse } = node.other;
-    if (restoredAt !== undefined)
-      return {
-        ...finding,
-        message:
-          `${node.name} is part of the cluster that was restored from this ` +
-          `one at ${momentText(restoredAt)}. The configuration is out of date: ` +
-          `set \`cluster.fingerprint\` to "${fingerprint}". Do not stop or empty the node.`,
-      };
+    const { isInUse } = node.other;
     if (isInUse || dataUntil === undefined) return finding;
     const fallback =
       `If the old data cannot be recovered, the repository has it up to ${momentText(dataUntil)}: ` +

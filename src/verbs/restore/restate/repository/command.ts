@@ -1,4 +1,5 @@
 import type { Options } from '../../../../cli/options.ts';
+import { canReplaceValues } from '../../../../config/fingerprint.ts';
 import { digestOf } from '../../../../core/canonical.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
 import { listRequired } from '../../../../core/restate/application/applicationSettings.ts';
@@ -95,6 +96,7 @@ export async function restoreFromRepository(
       requiredSettings: copy ? [] : listRequired(settings ?? {}),
       acceptRunning: options.texts('acceptRunning'),
       isSigned: connection.backups?.repository.signed !== undefined,
+      readOnlyConfig: (await canReplaceValues(connection.config.file)) ? undefined : connection.config.file,
       acceptUnproven: options.texts('acceptUnproven').length > 0,
     });
     return await finishPlan(app, connection, { plan, kind: timer.endPlanning(restoreClusterKind) }, options);

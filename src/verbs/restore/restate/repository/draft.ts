@@ -138,6 +138,8 @@ interface Request {
   /** The name of the cluster whose data is restored. */
   readonly sourceName?: string | undefined;
   readonly isSigned: boolean;
+  /** The configuration file, if this process cannot write it. */
+  readonly readOnlyConfig?: string | undefined;
   readonly acceptUnproven: boolean;
   /** The fingerprints that were given with `--accept-running`. */
   readonly acceptRunning: readonly string[];
@@ -302,6 +304,9 @@ function listAssumptions(selection: Selection, target: Target, request: Request)
     [...(request.copy?.deployments ?? []), ...(request.copy?.kafkaClusters ?? [])].some(({ to }) => to) &&
       'The mapped addresses do not lead to production. The copy resumes its unfinished invocations there.',
     request.copy === undefined && SIGNING_KEY_ASSUMPTION,
+    request.copy === undefined &&
+      request.readOnlyConfig !== undefined &&
+      `You will set \`cluster.fingerprint\` after the restore, because vlog-dr cannot write ${request.readOnlyConfig}.`,
     ...listSubscriptionAssumptions(request.subscriptions ?? []),
     ...listProducerAssumptions(request.ingestion ?? NO_PRODUCERS),
     ...listVersionAssumptions(request.requirements, listEmptyNodes(target)),
