@@ -6,6 +6,7 @@ export const SUITES = [
   'quick',
   'slow',
   'remote',
+  'containers',
   'upgrade',
   'extended',
   'soak',

@@ -33,6 +33,11 @@ const known: Readonly<Record<string, External>> = {
     find: findHostPrograms,
     howToGet: 'run .ci/install-remote, and the tests under .ci/offline, as root',
   },
+  // The tests must never use an engine that they have not started themselves.
+  docker: {
+    find: () => (process.env.TEST_DOCKER_HOST_ADDRESS ? inPath('docker') : undefined),
+    howToGet: 'run the tests under .ci/with-docker, as root',
+  },
   tmpfs: { find: () => (canMount() ? inPath('mount') : undefined), howToGet: 'run the tests as root' },
   etcd: { find: () => inPath('etcd'), howToGet: 'apt-get install etcd-server' },
   etcdctl: { find: () => inPath('etcdctl'), howToGet: 'apt-get install etcd-client' },
