@@ -77,8 +77,8 @@ async function assertUnchanged(input: Emptying): Promise<void> {
 
 /**
  * The registers and the partitions' newest state may exist only in the memory of the survivors. Saving them keeps
- * a rebuild possible if the data is moved back. The restore needs none of this, and a recovery account often may
- * only read the repository, so a failure is only a warning.
+ * a rebuild possible if the data is moved back. A recovery account often may only read the repository, so a failure
+ * is only a warning, unless the plan has promised to archive the records.
  */
 async function saveSurvivors(input: Emptying): Promise<void> {
   const { cluster, plan, reporter } = input;
@@ -91,17 +91,31 @@ async function saveSurvivors(input: Emptying): Promise<void> {
     const failure = await attempt(act);
     if (isPortError(failure)) reporter.warn(`Could not ${what}: ${reasonOf(failure)}`);
   };
-  if (survivors.length === 0)
-    return reporter.warn('No surviving node has joined the cluster, so their records cannot be archived.');
-  await tryTo('back up the metadata', async () => saveSet(context, await takeSet(cluster, context.expected)));
-  await tryTo('archive the surviving records', async () =>
-    reporter.note(
-      `The surviving nodes added ${plural(await archiveSurvivors(context), 'record')} to the archive.`,
-    ),
-  );
+  const added = survivors.length === 0 ? undefined : await attempt(() => archiveSurvivors(context));
+  if (typeof added === 'number') {
+    reporter.note(`The surviving nodes added ${plural(added, 'record')} to the archive.`);
+  } else {
+    const reason = added === undefined ? 'no surviving node has joined the cluster.' : reasonOf(added);
+    const message = `Could not archive the surviving records: ${reason}`;
+    if (plan.mustArchive) throw unarchived(message);
+    reporter.warn(message);
+  }
+  if (survivors.length > 0)
+    await tryTo('back up the metadata', async () =>
+      saveSet(context, await takeSet(cluster, context.expected)),
+    );
   for (const { address, ident } of survivors)
     if (ident.roles.includes('worker'))
       await tryTo(`flush the partitions at ${address}`, () => cluster.flushPartitions(address));
+}
+
+function unarchived(message: string): DrError {
+  return new DrError('E_STILL_NEEDED', {
+    message: `${message} A restore would lose their work, so no node was stopped.`,
+    hint:
+      'Remove the cause, for example with credentials that can write to the repository, and run the command again. ' +
+      '`vlog-dr rebuild-metastore --without-silent` keeps that work without the archive.',
+  });
 }
 
 /** A node with `auto-provision = true` provisions a cluster as soon as it has started. */

@@ -47,6 +47,10 @@ export const emptyNodesPlanSchema = z.strictObject({
    * add their records to the archive.
    */
   missing: z.array(z.string()).exactOptional(),
+  /** Present if the plan relies on archiving those records, because they hold more than a few seconds of work. */
+  mustArchive: z.literal(true).exactOptional(),
+  /** Present if the nodes are a copy of the configured cluster. */
+  isCopy: z.literal(true).exactOptional(),
   /** The moment to restore, if later ones would stop a partition again. */
   restoreTo: z.number().exactOptional(),
 });
@@ -81,6 +85,8 @@ export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<str
     startsNodes: state.storeKind === 'builtin',
     ...((state.isReplaced || state.isStandby) && { isForStandby: true }),
     ...omitUndefined({ missing, restoreTo: stuck?.restoreTo }),
+    ...(stuck?.lostMajority?.laterWork === 'complete' && { mustArchive: true }),
+    ...(state.isCopy && { isCopy: true }),
     needs,
     given,
     decision: nodes.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
@@ -156,6 +162,8 @@ function describeStuck({ lostMajority, stoppedPartitions, restoreTo }: StuckClus
     return listOf(
       `The logs cannot continue without ${listed(lostMajority.missing)}. ` +
         'If you can start the missing nodes with their data, do that instead, and nothing is lost.',
+      lostMajority.laterWork === 'incomplete' &&
+        'The surviving nodes may hold work that cannot be archived, because they lack or do not serve some records.',
       lostMajority.archivedUntil === undefined &&
         'The archive is not known to be current, so `vlog-dr rebuild-metastore --without-silent` may keep more work.',
     ).join(' ');
@@ -180,9 +188,9 @@ function listRisks(
     old.length > 0 &&
       `${listed(old)} may hold the ONLY COPY of work after ${momentText(backedUp.dataUntil ?? 0)}, ` +
         'where the repository ends. ' +
-        (stuck?.lostMajority
+        (stuck?.lostMajority?.laterWork === 'complete'
           ? 'The later records are archived first, but the restore uses only those that it can prove consistent.'
-          : 'The restored cluster will not have that work.'),
+          : `The restored cluster ${stuck?.lostMajority ? 'may' : 'will'} not have that work.`),
     used.length > 0 &&
       `${listed(used)} may hold the ONLY COPY of calls that the new cluster has accepted. ` +
         'The restored cluster will not have those calls.',

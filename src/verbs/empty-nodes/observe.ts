@@ -2,6 +2,7 @@ import { ignorePortError, refusal } from '../../core/errors.ts';
 import type { StoreKind } from '../../core/restate/evidence.ts';
 import type { Remains } from '../../core/restate/nodes/remains.ts';
 import { hasReached } from '../../core/restate/standby/standby.ts';
+import { findStagingCopy } from '../../engines/assess/restate/moves.ts';
 import type { NodeControl } from '../../engines/restate/cluster.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { findHalfRestored } from '../../engines/restate/load/claim.ts';
@@ -25,6 +26,7 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
   /** Whether a standby was promoted in place of the configured cluster. */
   readonly isReplaced?: boolean;
   readonly isStandby?: boolean;
+  readonly isCopy?: boolean;
   /** The fingerprint of a cluster whose restore has not finished. */
   readonly halfRestored?: bigint | undefined;
   readonly stuck?: StuckCluster | undefined;
@@ -65,6 +67,7 @@ export async function observeForEmptying(context: RestateConnection): Promise<Em
     stuck: mayBeStuck ? await observeStuck(context, backedUp.fingerprint) : undefined,
     isReplaced: promotion !== undefined,
     isStandby: standby !== undefined && (isAbandoned || !hasReached(standby, 'final')),
+    isCopy: (await findStagingCopy(context, { nodes: observed })) !== undefined,
     halfRestored,
     baseDirs: new Map(baseDirs),
     backedUp,

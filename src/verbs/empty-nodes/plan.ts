@@ -15,7 +15,9 @@ export const planEmptyNodes = planner(draftEmptyNodes, emptyNodesSteps);
 
 const RESTORE = nextCommand('restore', '--to', 'latest');
 
-function adviseRestore({ restoreTo, missing }: EmptyNodesPlan): Advice {
+function adviseRestore({ restoreTo, missing, isCopy }: EmptyNodesPlan): Advice {
+  if (isCopy)
+    return 'to restore the next copy, repeat your `restore` command with `--as-copy` and its mappings.';
   if (restoreTo !== undefined)
     return nextCommand('restore', '--to', formatTime(restoreTo), '--nearest-proven');
   if (missing === undefined) return RESTORE;

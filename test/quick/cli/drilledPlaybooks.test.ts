@@ -6,6 +6,8 @@ const PLAYED_ELSEWHERE = [
   // This playbook copies partitions through a snapshot repository, which drills do not have.
   // `restate/deadMajority.test.ts` runs it.
   'restate-fewer-copies',
+  // This playbook needs a follower and its archive. `restate/remedies.test.ts` runs it.
+  'restate-most-nodes-lost',
   // This playbook runs the same restore as `all-disks-lost`, which has a drill.
   // `playbook/allDisksLost.test.ts` runs it.
   'cluster-lost',

@@ -10,9 +10,14 @@ export interface LostMajority {
   readonly missing: readonly string[];
   /**
    * The latest moment of the archive. It is present only if the archive is current, which means that the
-   * surviving nodes hold hardly any later work. A restore is then the better recovery.
+   * surviving nodes hold hardly any work that a restore could not use. A restore is then the better recovery.
    */
   readonly archivedUntil?: number;
+  /**
+   * Present if the surviving nodes may hold more than a few seconds of work beyond the archive. It is `complete`
+   * if they serve every record of that work, so that the archive can be continued with it.
+   */
+  readonly laterWork?: 'complete' | 'incomplete';
 }
 
 /**
@@ -41,9 +46,12 @@ export function listMissingMajority({ nodes, logs }: RebuiltSet, evidence: SetEv
 }
 
 /** Compares the two recoveries for the operator, in full sentences. */
-export function compareRecoveries({ missing, archivedUntil }: Required<LostMajority>): string {
+export function compareRecoveries({
+  missing,
+  archivedUntil,
+}: LostMajority & { readonly archivedUntil: number }): string {
   return (
-    `If the data of ${listed(missing)} is permanently lost, restore the cluster from the archive, which is current. ` +
+    `If the data of ${listed(missing)} is permanently lost, restore the cluster from the archive. ` +
     `A restore returns one consistent moment: all work up to ${momentText(archivedUntil)}, and any later ` +
     'work that the surviving nodes can prove. A rebuild on the surviving nodes loses about as much, but takes each ' +
     'partition back to a different moment. Calls may then run twice, and a partition may stop permanently.'

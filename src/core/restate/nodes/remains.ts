@@ -29,6 +29,8 @@ export interface OtherCluster {
   readonly isInUse: boolean;
   /** Present if it is a restore of this cluster: the time of that restore. */
   readonly restoredAt?: number;
+  /** Present if the node is stopped, and a restore has replaced its cluster by this one. */
+  readonly isLeftOver?: true;
   /** The node's own name, if the configuration has another one for its address. */
   readonly renamedTo?: string;
 }
@@ -63,7 +65,7 @@ export type LossKind = 'empty' | 'provisioned' | 'marked' | 'short';
 export function judgeRemains(remains: Remains): LossKind | undefined {
   const { nodes, hadRecords, shortLogs, isMarkedLost, clusterName } = remains;
   if (!hadRecords) return undefined;
-  const others = nodes.flatMap(({ other }) => other ?? []);
+  const others = nodes.flatMap(({ other }) => other ?? []).filter(({ isLeftOver }) => !isLeftOver);
   const hasOwn = nodes.some(({ holds }) => holds === 'this cluster');
   const logServers = nodes.filter(({ isLogServer }) => isLogServer);
   if (others.length > 0) {

@@ -13,10 +13,10 @@ import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuild/rebui
 import { nodeIdAt } from '../../../core/restate/rebuild/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, EPOCH_PREFIX, type Problem, SCHEMA } from '../../../core/restate/values.ts';
+import { observeLostMajority } from '../../restate/archive/lostMajority.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import { listDeployments } from '../../restate/format/services.ts';
 import { findIgnoredRegisters } from '../../restate/observe/ignoredServices.ts';
-import { observeLostMajority } from '../../restate/observe/lostMajority.ts';
 import { observeRestate, type RestateObservation } from '../../restate/observe/observe.ts';
 import { findMomentBeforeRollback } from '../../restate/observe/rollback.ts';
 import { outdatedStore } from '../../restate/registers/cached.ts';

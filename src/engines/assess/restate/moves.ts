@@ -118,7 +118,7 @@ export async function findArchivedPredecessor(
 /** The configuration of a staging copy names production. Returns the copy's fingerprint if the nodes are such a copy. */
 export async function findStagingCopy(
   { fingerprint, backups, partitionSnapshots: destination }: RestateContext,
-  { nodes }: RestateObservation,
+  { nodes }: Pick<RestateObservation, 'nodes'>,
 ): Promise<bigint | undefined> {
   const [own, ...others] = new Set(nodes.flatMap((node) => cachedNodes(node)?.fingerprint ?? []));
   if (destination === undefined || own === undefined || own === (fingerprint ?? own) || others.length > 0)

@@ -86,7 +86,11 @@ async function examineNode(search: Search, observed: NodeEvidence): Promise<Node
   const { fingerprint, nodeId, clusterName = search.name } = marker === 'none' ? {} : (marker ?? {});
   if (fingerprint !== undefined && fingerprint !== backedUp.fingerprint) {
     const unexamined = { name: clusterName, mayHaveOldRecords: false };
-    const other = { ...(await identifyOther(search, fingerprint, true)), ...unexamined };
+    const identity =
+      answer.kind === 'silent' && (await isPredecessor(search, fingerprint))
+        ? ({ fingerprint, mayHaveWork: true, isInUse: false, isLeftOver: true } as const)
+        : await identifyOther(search, fingerprint, true);
+    const other = { ...identity, ...unexamined };
     return { ...head, holds: 'another cluster', other };
   }
   if ((fingerprint ?? nodeId) !== undefined) return { ...head, holds: 'this cluster' };
@@ -129,6 +133,13 @@ async function identifyOther(
     if (replaces === backedUp.fingerprint) return { ...head, isInUse: true, restoredAt: since };
   // Backups alone prove nothing, because a follower without a configured fingerprint backs up any cluster.
   return { ...head, isInUse: mayHaveWork && (await backups.list(fingerprint)).length > 0 };
+}
+
+async function isPredecessor({ backups, backedUp }: Search, fingerprint: bigint): Promise<boolean> {
+  if (backups === undefined) return false;
+  for await (const { replaces } of listLineage(backups.repository, backedUp.fingerprint))
+    if (replaces === fingerprint) return true;
+  return false;
 }
 
 /** How many segments of each log are looked for, both before and after the end of the backed-up chain. */

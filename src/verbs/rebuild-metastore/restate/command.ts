@@ -22,7 +22,6 @@ import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
-import { observeForRebuild } from '../../../engines/restate/observe/forRebuild.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { finishPlan, nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { recapLoss } from '../../../plans/recap.ts';
@@ -31,6 +30,7 @@ import type { App } from '../../app.ts';
 import type { RestatePlanKind } from '../../planTarget.ts';
 import { registersSteps } from './apply.ts';
 import type { RegistersConsent } from './consent.ts';
+import { observeForRebuild } from './observe.ts';
 import { planRegisters } from './plan.ts';
 import { registersRequirements } from './requirements.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';

@@ -26,11 +26,11 @@ import {
 import { listHostAssumptions, listMissingCopies } from '../../../engines/metastore/newCluster/problems.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
-import type { RebuildObservation } from '../../../engines/restate/observe/forRebuild.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
+import type { RebuildObservation } from './observe.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 export interface RegistersPlanInput {

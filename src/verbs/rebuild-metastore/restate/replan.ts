@@ -7,7 +7,6 @@ import { listOf } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
 import { observeEtcd } from '../../../engines/metastore/restateRemains.ts';
 import type { RegisterKeep } from '../../../engines/restate/cluster.ts';
-import { observeForRebuild } from '../../../engines/restate/observe/forRebuild.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
 import { withPlanId } from '../../../plans/plan.ts';
 import type { StepResult } from '../../../runs/step.ts';
@@ -16,6 +15,7 @@ import { releasedUnknownCode } from '../../earlierPlans.ts';
 import type { RestateApplying } from '../../planTarget.ts';
 import type { RegistersConsent } from './consent.ts';
 import { draftRegisters, planNewEtcd } from './draft.ts';
+import { observeForRebuild } from './observe.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 /**

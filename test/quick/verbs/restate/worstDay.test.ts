@@ -5,7 +5,6 @@ import { CHAINS } from '../../../../src/core/restate/values.ts';
 import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
-import { observeForRebuild } from '../../../../src/engines/restate/observe/forRebuild.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import type { EmptyNodesPlan } from '../../../../src/verbs/empty-nodes/draft.ts';
@@ -13,6 +12,7 @@ import { emptyNodesPlanSchema } from '../../../../src/verbs/empty-nodes/draft.ts
 import { observeForEmptying } from '../../../../src/verbs/empty-nodes/observe.ts';
 import { emptyNodesKind, planEmptyNodes } from '../../../../src/verbs/empty-nodes/plan.ts';
 import { draftRegisters } from '../../../../src/verbs/rebuild-metastore/restate/draft.ts';
+import { observeForRebuild } from '../../../../src/verbs/rebuild-metastore/restate/observe.ts';
 import { everywhere, evidence, FINGERPRINT, found, segment } from '../../../support/restate/evidence.ts';
 import {
   BACKED_UP_AT,

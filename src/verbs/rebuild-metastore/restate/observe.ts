@@ -1,9 +1,9 @@
 import type { IgnoredRegister } from '../../../core/restate/application/recoveredServices.ts';
 import type { LostMajority } from '../../../core/restate/nodes/lostMajority.ts';
-import { type BackedUp, orUnreadable, readBackedUp } from './backedUp.ts';
-import { findIgnoredRegisters } from './ignoredServices.ts';
-import { observeLostMajority } from './lostMajority.ts';
-import { observeRestate, type RestateObservation } from './observe.ts';
+import { observeLostMajority } from '../../../engines/restate/archive/lostMajority.ts';
+import { type BackedUp, orUnreadable, readBackedUp } from '../../../engines/restate/observe/backedUp.ts';
+import { findIgnoredRegisters } from '../../../engines/restate/observe/ignoredServices.ts';
+import { observeRestate, type RestateObservation } from '../../../engines/restate/observe/observe.ts';
 
 export interface RebuildObservation extends RestateObservation {
   /** Absent if the repository holds nothing of the cluster, or could not be read. */
