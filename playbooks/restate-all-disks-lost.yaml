@@ -74,7 +74,9 @@ steps:
     exits: [0]
     ifItFails: >-
       Nothing was deleted. Do what the output says, such as emptying an external metadata store, and run the guide again.
-    undo: Stop the nodes, and move the contents of each subdirectory data.RUN.old back into its parent.
+    undo: >-
+      Stop the nodes. In the directory of each, replace everything else with the contents of data.RUN.old, including the hidden
+      files.
   - do: ask
     id: moment
     phase: recovery
@@ -100,6 +102,7 @@ steps:
     id: point
     phase: reconstitution
     title: Create a restore point of the new cluster
+    when: { not: { finding: CLUSTER_REPLACED } }
     why: The repository has no data of the new cluster yet.
     command: restore-point create
     ifItFails: The cluster works, but its new work is not backed up yet.

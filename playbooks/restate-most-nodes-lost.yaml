@@ -72,7 +72,9 @@ steps:
         have the last moments of work that only this node holds.
     exits: [0, 3]
     ifItFails: Nothing was deleted. Do what the output says, and run the guide again.
-    undo: Stop the nodes, and move the contents of each subdirectory data.RUN.old back into its parent.
+    undo: >-
+      Stop the nodes. In the directory of each, replace everything else with the contents of data.RUN.old, including the hidden
+      files.
   - do: manual
     id: started
     phase: recovery
@@ -145,7 +147,7 @@ steps:
     id: point
     phase: reconstitution
     title: Create a restore point of the new cluster
-    when: { answer: { way: restore } }
+    when: { answer: { way: restore }, not: { finding: CLUSTER_REPLACED } }
     why: The repository has no data of the new cluster yet.
     command: restore-point create
     ifItFails: The cluster works, but its new work is not backed up yet.

@@ -70,6 +70,7 @@ steps:
     id: point
     phase: reconstitution
     title: Create a restore point of the new cluster
+    when: { not: { finding: CLUSTER_REPLACED } }
     why: The repository has no data of the new cluster yet.
     command: restore-point create
     ifItFails: The cluster works, but its new work is not backed up yet.

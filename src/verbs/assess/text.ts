@@ -40,6 +40,13 @@ export function assessTexts(assessment: Assessment, detail: Detail = {}): string
  */
 export function assessText(assessment: Assessment, detail: Detail = {}): string {
   const { cluster, logs } = assessment;
+  // The rest would judge the nodes and logs of one cluster by the backups of another.
+  if (isConfigOutdated(assessment))
+    return [
+      `${cluster.name}: ${headline(assessment)}.`,
+      ...assessment.findings.flatMap(findingText),
+      '',
+    ].join('\n');
   const isLeftOut = (part: (typeof GIVES_WAY)[number]) => GIVES_WAY.indexOf(part) < (detail.without ?? 0);
   const isInFull = (logs.length <= MOST_IN_FULL && !isLeftOut('segments')) || detail.isVerbose === true;
   const shown =
@@ -62,6 +69,11 @@ export function assessText(assessment: Assessment, detail: Detail = {}): string 
     '',
     shown.length === 0 && logs.length > 0 && moreText(assessment, detail),
   ).join('\n');
+}
+
+/** Whether the nodes belong to the cluster that was restored from the configured one. */
+function isConfigOutdated({ findings }: Assessment): boolean {
+  return findings.some(({ code, servers = [] }) => code === 'CLUSTER_REPLACED' && servers.length > 0);
 }
 
 function moreText({ logs }: Assessment, { without = 0 }: Detail): string {
@@ -124,6 +136,8 @@ export function nextAfterAssess(assessment: Assessment): string {
   if (verdict === 'ok' && exportLater) return `\`${exportLater}\``;
   if (verdict === 'ok') return 'nothing to do.';
   if (isRestateRestoring(assessment)) return adviseOnRestateRestore(assessment);
+  if (isConfigOutdated(assessment))
+    return 'set `cluster.fingerprint` to that of the restored cluster, as shown above.';
   if (next === null && findings.some(({ code }) => code === 'CLUSTER_REPLACED'))
     return 'use the configuration of the promoted cluster.';
   if (next === null && findings.some(({ code }) => code === 'RESTORED_ELSEWHERE'))

@@ -91,7 +91,8 @@ export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
     const isWhole = isServing && !isPaused && !needsAttention(restored.application);
     const backUp =
       copy || plan.point ? nextCommand('restore-point create') : nextCommand('backup', '--follow', '--data');
-    const next = isWhole && restored.backedUp ? backUp : undefined;
+    const adopt = `set \`cluster.fingerprint\` to "${restored.fingerprint}" in ${connection.config.file}.`;
+    const next = !restored.configUpdated ? adopt : isWhole && restored.backedUp ? backUp : undefined;
     return {
       results: restored,
       text: restoredClusterText(plan, restored, connection.config.file),
