@@ -202,7 +202,7 @@ export async function createApp(
     exists: (path) => isThere(resolve(io.cwd, path)),
     readText: (file, limit) => readGiven(resolve(io.cwd, file), limit),
     writeNewText: (file, text) => createNewFile(resolve(io.cwd, file), text),
-    writeLines: (file, lines) => replaceFileAt(resolve(io.cwd, file), lines),
+    writeLines: (file, lines) => replaceFileAt(resolve(io.cwd, file), lines, 'creator'),
     formatStore: (store) => formatStore(store, context.reporter),
     serveLogServer: (launch) => serveLogServer(launch, { ...context, version, log }),
     serveMetaStore: (launch) => serveMetaStore(launch, { ...context, log }),

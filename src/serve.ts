@@ -78,7 +78,7 @@ export async function serveLogServer(
 /** Tells systemd that a unit of `Type=notify` has started. Node cannot write to its datagram socket. */
 function notifyReady(reporter: Reporter): void {
   if (!process.env.NOTIFY_SOCKET) return;
-  execFile('systemd-notify', ['--ready'], (error) => {
+  execFile('systemd-notify', ['--ready'], { timeout: 30_000 }, (error) => {
     if (error) reporter.warn(`Cannot tell systemd that the server has started: ${causeOf(error)}`);
   });
 }

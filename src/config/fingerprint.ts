@@ -1,4 +1,4 @@
-import { access, chmod, chown, constants, readFile, realpath, stat } from 'node:fs/promises';
+import { access, constants, readFile, realpath, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { ClusterId } from '../core/ids.ts';
 import { replaceFile, succeeds } from '../system/durableFile.ts';
@@ -39,10 +39,8 @@ async function replaceValue(file: string, key: string, before: string, after: st
     const [text, { mode, uid, gid }] = await Promise.all([readFile(path, 'utf8'), stat(path)]);
     const edited = withValue(text, key, before, after);
     if (edited === undefined || edited === text) return edited === text;
-    await replaceFile(path, edited);
-    // The services may read the file as another user. Only root can keep its owner.
-    await succeeds(chown(path, uid, gid).catch(() => chown(path, -1, gid)));
-    await chmod(path, mode);
+    // The services may read the file as another user.
+    await replaceFile(path, edited, { uid, gid, mode });
     return true;
   } catch (error) {
     if (errorCode(error) === undefined) throw error;

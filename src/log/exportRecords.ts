@@ -1,6 +1,7 @@
-import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type LogletId, logletId } from '../core/ids.ts';
+import { makeDirectory, replaceFile } from '../system/durableFile.ts';
 
 /** Records which loglets this machine has exported, so that their dismissal is advised only afterwards. */
 export interface ExportRecords {
@@ -21,8 +22,8 @@ export function openExportRecords(dir: string): ExportRecords {
       return exported;
     },
     async add(loglet, file) {
-      await mkdir(dir, { recursive: true });
-      await writeFile(join(dir, loglet), file);
+      await makeDirectory(dir);
+      await replaceFile(join(dir, loglet), file);
     },
   };
 }

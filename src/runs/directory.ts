@@ -1,10 +1,10 @@
-import { open, readdir, readFile } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
 import { replaceFingerprint } from '../config/fingerprint.ts';
 import { DrError } from '../core/errors.ts';
-import { makeDirectory, orMissing, syncDirectory } from '../system/durableFile.ts';
+import { makeDirectory, openForAppending, orMissing, syncDirectory } from '../system/durableFile.ts';
 import { createFile, diskError, errorCode, orDiskError, replaceFile } from '../system/files.ts';
 import type { Clock, Random } from '../system/ports.ts';
 import {
@@ -220,7 +220,7 @@ type JournalFile = Awaited<ReturnType<typeof openJournalFile>>;
  * thousand flushes.
  */
 async function openJournalFile(path: string) {
-  const file = await orDiskError(path, () => open(path, 'a', 0o600));
+  const file = await orDiskError(path, () => openForAppending(path));
   const waiting: JournalRecord[] = [];
   let last = Promise.resolve();
   const writeLine = async (): Promise<void> => {

@@ -1,6 +1,19 @@
 import { randomUUID } from 'node:crypto';
-import { link, mkdir, open, rename, stat, unlink, writeFile } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import {
+  cp,
+  type FileHandle,
+  lchown,
+  link,
+  lstat,
+  mkdir,
+  open,
+  readdir,
+  rename,
+  stat,
+  unlink,
+  writeFile,
+} from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { PortError } from '../core/errors.ts';
 
 /** Checks for a file system error with one of these codes, or with any code if none is given. */
@@ -51,6 +64,57 @@ export async function fsyncPath(path: string): Promise<void> {
   await file.sync().finally(() => file.close());
 }
 
+/**
+ * Who may use a new file. By default, a file that root creates goes to the owner of its directory, who could
+ * otherwise no longer use the repository or the state directory. `creator` is for files that a user has named,
+ * which may hold secrets.
+ */
+export type Access = 'creator' | { readonly uid: number; readonly gid: number; readonly mode: number };
+
+async function findHeir(path: string): Promise<{ readonly uid: number; readonly gid: number } | undefined> {
+  if (process.geteuid?.() !== 0) return undefined;
+  const directory = await stat(dirname(path));
+  return directory.uid === 0 ? undefined : directory;
+}
+
+/** Some file systems, such as CIFS, give all files one owner, and refuse to change it. */
+function unlessRefused(error: unknown): void {
+  if (!isFileError(error, 'EPERM', 'ENOTSUP', 'EINVAL')) throw error;
+}
+
+async function grant(file: FileHandle, path: string, access?: Access): Promise<void> {
+  if (access === 'creator') return;
+  const owner = access ?? (await findHeir(path));
+  // Only root can give a file away, but its creator may be able to keep the group.
+  if (owner !== undefined)
+    await file.chown(owner.uid, owner.gid).catch(() => file.chown(-1, owner.gid).catch(unlessRefused));
+  if (access !== undefined) await file.chmod(access.mode);
+}
+
+/** Creates a file that the caller writes and flushes itself. Its name becomes durable with its directory. */
+export async function openNewFile(
+  path: string,
+  flags: 'wx' | 'ax' = 'wx',
+  access?: Access,
+): Promise<FileHandle> {
+  const file = await open(path, flags, 0o600);
+  try {
+    await grant(file, path, access);
+    return file;
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
+}
+
+/** Like `openNewFile`, but also opens a file that exists, without changing its owner. */
+export function openForAppending(path: string): Promise<FileHandle> {
+  return openNewFile(path, 'ax').catch((error: unknown) => {
+    if (!isFileError(error, 'EEXIST')) throw error;
+    return open(path, 'a');
+  });
+}
+
 /** Other users of this machine do not need to read logs, plans or tokens. */
 const OURS = 0o700;
 
@@ -73,6 +137,11 @@ async function makeOne(dir: string): Promise<boolean> {
     if (isFileError(error, 'ENOENT')) return false;
     if (isFileError(error, 'EEXIST', 'EROFS', 'EACCES', 'EPERM') && (await isDirectory(dir))) return true;
     throw error;
+  }
+  const heir = await findHeir(dir);
+  if (heir !== undefined) {
+    await lchown(dir, heir.uid, heir.gid).catch(unlessRefused);
+    await fsyncPath(dir);
   }
   await syncDirectory(dirname(dir));
   return true;
@@ -98,8 +167,8 @@ async function isDirectory(path: string): Promise<boolean> {
 export type Content = Uint8Array | string | AsyncIterable<string | Uint8Array>;
 
 /** Writes a new file and its bytes durably; its name becomes durable with its directory. */
-async function writeNewFile(path: string, content: Content): Promise<void> {
-  const file = await open(path, 'wx', 0o600);
+async function writeNewFile(path: string, content: Content, access?: Access): Promise<void> {
+  const file = await openNewFile(path, 'wx', access);
   try {
     await writeFile(file, content);
     await file.sync();
@@ -132,11 +201,11 @@ export function temporaryName(dir: string): string {
 export async function createFile(
   path: string,
   bytes: Content,
-  options: { temporaryDir?: string; linked?: () => void } = {},
+  options: { temporaryDir?: string; linked?: () => void; access?: Access | undefined } = {},
 ): Promise<'created' | 'exists'> {
   const temporary = temporaryName(options.temporaryDir ?? dirname(path));
   try {
-    await writeNewFile(temporary, bytes);
+    await writeNewFile(temporary, bytes, options.access);
     const outcome = await linkNew(temporary, path, options.linked);
     // Sync even if the name existed: its writer may not have made it durable yet, and our caller now relies
     // on it.
@@ -161,14 +230,43 @@ async function linkNew(from: string, to: string, linked?: () => void): Promise<'
 }
 
 /** Writes or replaces: temporary file, fsync, rename, fsync of the directory. */
-export async function replaceFile(path: string, bytes: Content): Promise<void> {
+export async function replaceFile(path: string, bytes: Content, access?: Access): Promise<void> {
   const temporary = temporaryName(dirname(path));
   try {
-    await writeNewFile(temporary, bytes);
+    await writeNewFile(temporary, bytes, access);
     await rename(temporary, path);
   } catch (error) {
     await removeTemporary(temporary);
     throw error;
   }
   await syncDirectory(dirname(path));
+}
+
+/** Makes a file or a directory durable with all its contents, whichever program wrote them. */
+export async function flush(path: string): Promise<void> {
+  await flushContents(path);
+  await syncDirectory(dirname(path));
+}
+
+async function flushContents(path: string): Promise<void> {
+  const found = await lstat(path);
+  if (found.isDirectory()) for (const name of await readdir(path)) await flushContents(join(path, name));
+  if (found.isDirectory() || found.isFile()) await fsyncPath(path);
+}
+
+/** Gives a complete file or directory its final name. Whatever has that name after a power cut is complete. */
+export async function publish(from: string, to: string): Promise<void> {
+  await flushContents(from);
+  await move(from, to);
+}
+
+/** Renames a file or directory whose contents are durable already, or need not be. */
+export async function move(from: string, to: string): Promise<void> {
+  await rename(from, to);
+  for (const dir of new Set([dirname(to), dirname(from)])) await syncDirectory(dir);
+}
+
+/** Copies a file or a directory to a temporary name. The copy is not durable until it is given to `publish`. */
+export function copyUnpublished(from: string, to: string): Promise<void> {
+  return cp(from, to, { recursive: true, preserveTimestamps: true, errorOnExist: true });
 }

@@ -11,21 +11,29 @@ export function replaceFile(path: string, content: durable.Content): Promise<voi
 }
 
 /** Like `replaceFile`, but first creates the directory if it is missing. */
-export async function replaceFileAt(path: string, content: durable.Content): Promise<void> {
+export async function replaceFileAt(
+  path: string,
+  content: durable.Content,
+  access?: durable.Access,
+): Promise<void> {
   await orDiskError(path, async () => {
     await durable.makeDirectory(dirname(path));
-    await durable.replaceFile(path, content);
+    await durable.replaceFile(path, content, access);
   });
 }
 
 /** Like `replaceFile`, but returns `false` and changes nothing if the file exists. */
-export async function createFile(path: string, content: durable.Content): Promise<boolean> {
-  return (await orDiskError(path, () => durable.createFile(path, content))) === 'created';
+export async function createFile(
+  path: string,
+  content: durable.Content,
+  access?: durable.Access,
+): Promise<boolean> {
+  return (await orDiskError(path, () => durable.createFile(path, content, { access }))) === 'created';
 }
 
 /** Creates a file that a user named. Throws `E_EXISTS` rather than overwrite an existing file. */
 export async function createNewFile(path: string, content: durable.Content): Promise<void> {
-  if (await createFile(path, content)) return;
+  if (await createFile(path, content, 'creator')) return;
   throw new DrError('E_EXISTS', {
     message: `${path} already exists. It was not changed.`,
     hint: 'Choose another name, or move the existing file.',

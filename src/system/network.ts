@@ -1,5 +1,6 @@
 import { randomInt, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
+// The claim of a port need not be durable, because it means nothing after a reboot.
 import { mkdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';

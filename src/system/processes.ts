@@ -1,11 +1,11 @@
 import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { access, constants, open, readFile, statfs } from 'node:fs/promises';
+import { access, constants, readFile, statfs } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { z } from 'zod';
-import { fileFailure, isFileError, succeeds } from './durableFile.ts';
+import { fileFailure, isFileError, openForAppending, succeeds } from './durableFile.ts';
 import { errorCode, replaceFile } from './files.ts';
 import type { Clock } from './ports.ts';
 import { pollUntil } from './retry.ts';
@@ -99,7 +99,9 @@ async function startFromProc(pid: number): Promise<string | undefined> {
 }
 
 async function ps(pid: number, column: 'lstart' | 'state'): Promise<string | undefined> {
-  const result = await run('ps', ['-o', `${column}=`, '-p', String(pid)]).catch(() => undefined);
+  const result = await run('ps', ['-o', `${column}=`, '-p', String(pid)], { timeout: 30_000 }).catch(
+    () => undefined,
+  );
   return result?.stdout.trim() || undefined;
 }
 
@@ -132,7 +134,7 @@ export async function startInBackground(
   args: readonly string[],
   { file, output, ...options }: { readonly file: string; readonly output: string } & Environment,
 ): Promise<boolean> {
-  const log = await open(output, 'a');
+  const log = await openForAppending(output);
   try {
     const isFound = program.includes('/') ? await isProgram(program) : await programInPath(program);
     // A missing program is started directly, so that the caller gets the usual error.

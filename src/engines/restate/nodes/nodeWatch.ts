@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { mkdir, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { shellText } from '../../../core/commandLine.ts';
 import { DrError, PortError } from '../../../core/errors.ts';
-import { exists } from '../../../system/durableFile.ts';
+import { exists, makeDirectory } from '../../../system/durableFile.ts';
 import type { Prompter, Runtime } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { NodeLocation } from '../cluster.ts';
@@ -146,7 +146,7 @@ class Confirmation {
     }
     if (this.#isRequested) return await exists(this.#file);
     this.#isRequested = true;
-    await mkdir(dirname(this.#file), { recursive: true });
+    await makeDirectory(dirname(this.#file));
     reporter.note(
       `${problem} When you have checked on its host that it has stopped, ` +
         `run this on the machine of vlog-dr:\n    ${shellText(['touch', this.#file])}`,

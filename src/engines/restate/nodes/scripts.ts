@@ -1,9 +1,10 @@
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, posix } from 'node:path';
 import { shellText } from '../../../core/commandLine.ts';
 import { PortError, refusal } from '../../../core/errors.ts';
 import type { OfflineMarker } from '../../../core/restate/evidence.ts';
+import { makeDirectory, replaceFile } from '../../../system/durableFile.ts';
 import {
   CLUSTER_MARK,
   LOG_STORE,
@@ -135,8 +136,8 @@ export async function readRemoteMarker(run: RunScript, node: RemoteDirectory): P
     });
   const copy = await mkdtemp(join(tmpdir(), 'vlog-dr-marker-'));
   const write = async (path: string, content: string | Buffer) => {
-    await mkdir(dirname(join(copy, path)), { recursive: true });
-    await writeFile(join(copy, path), content);
+    await makeDirectory(dirname(join(copy, path)));
+    await replaceFile(join(copy, path), content);
   };
   try {
     for (const [, path = '', content = ''] of output.matchAll(EXCERPT))

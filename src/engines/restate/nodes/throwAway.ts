@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
-import { open, readFile, stat, writeFile } from 'node:fs/promises';
+import { open, readFile, stat } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -10,6 +10,7 @@ import { pathToFileURL } from 'node:url';
 import { PortError } from '../../../core/errors.ts';
 import { openFileRepository } from '../../../repository/backends/file.ts';
 import { isRepositoryKey, type Repository } from '../../../repository/repository.ts';
+import { replaceFile } from '../../../system/durableFile.ts';
 import { freePorts } from '../../../system/network.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
@@ -48,7 +49,7 @@ export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRe
   const endpoint = await serveReadOnly(launch);
   const [port = 0, adminPort = 0] = await freePorts(2);
   const [configFile, outputFile] = [join(dir, 'restate.toml'), join(dir, 'output.txt')];
-  await writeFile(configFile, formatConfig(launch, { port, adminPort, endpoint }));
+  await replaceFile(configFile, formatConfig(launch, { port, adminPort, endpoint }));
   const output = await open(outputFile, 'a');
   const child = spawn(program, ['-c', configFile, '--no-logo'], {
     cwd: dir,

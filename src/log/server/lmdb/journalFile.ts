@@ -1,10 +1,10 @@
 import { randomInt } from 'node:crypto';
 import { constants, readFileSync, write } from 'node:fs';
-import { type FileHandle, open, rename, unlink } from 'node:fs/promises';
+import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { crc32c } from '../../../core/codec/common.ts';
-import { isFileError, succeeds, syncDirectory } from '../../../system/durableFile.ts';
+import { isFileError, move, succeeds, syncDirectory } from '../../../system/durableFile.ts';
 
 /**
  * The journal is a ring of sectors. Sectors are numbered without end, and sector n is at index n mod
@@ -56,7 +56,7 @@ export async function removeJournal(dataDir: string): Promise<void> {
 
 /** Moves a damaged journal out of the way. It is not deleted, because some of its records may be intact. */
 export async function setJournalAside(dataDir: string): Promise<void> {
-  await succeeds(rename(journalPath(dataDir), `${journalPath(dataDir)}.damaged`));
+  await succeeds(move(journalPath(dataDir), `${journalPath(dataDir)}.damaged`));
 }
 
 /** Writes the journal of one process. The caller must not let it overwrite the sector before the mark. */

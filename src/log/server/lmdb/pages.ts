@@ -1,3 +1,4 @@
+// The padding need not be durable, because it is added again at every start.
 import { appendFileSync, closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
 
 /** Reads the parts of an LMDB file that the library does not expose. The layout is that of 64-bit machines. */
