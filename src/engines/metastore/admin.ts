@@ -53,6 +53,12 @@ export interface MemberStatus extends MemberConfig {
   readonly detail?: string;
 }
 
+/** Data of the old MetaStore that could not be read. `name` is what `--set-aside` takes, and `problem` is a sentence. */
+export interface UnreadData {
+  readonly name: string;
+  readonly problem: string;
+}
+
 /** A member's host, and what a recovery would change there. */
 export const memberHostSchema = z.strictObject({
   name: z.string(),
@@ -78,6 +84,8 @@ export const memberHostSchema = z.strictObject({
   /** etcd only: the version of the service's program, and the size limit of its database. */
   version: z.string().exactOptional(),
   quotaBytes: z.number().exactOptional(),
+  /** ZooKeeper only: the observers that the member's settings list. */
+  observers: z.array(z.strictObject({ myid: z.number(), host: z.string() })).exactOptional(),
 });
 export type MemberHost = Frozen<z.infer<typeof memberHostSchema>> & {
   /** The free space in the data directory. Plans omit it, because it keeps changing. */
@@ -206,6 +214,8 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
 
   /** Inspects the members' hosts. Returns none if the members run on this machine. Changes nothing. */
   inspectHosts(): Promise<readonly MemberHost[]>;
+  /** ZooKeeper: the observers, which the configuration does not list, unless `given` has a copy of their data. */
+  listUnreadObservers?(given: readonly SurvivorSource[]): Promise<readonly UnreadData[]>;
 
   /**
    * Finds survivors that the operator has not named. It looks in the data directories of these members, if it

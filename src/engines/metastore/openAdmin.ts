@@ -8,6 +8,7 @@ import type { MetaStore } from '../../log/metaStore.ts';
 import { EtcdMetaStore } from '../../log/metastore/etcd/etcdMetaStore.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
 import { EtcdGateway, type GatewayOptions } from '../../log/metastore/etcd/gateway.ts';
+import { streamSnapshot } from '../../log/metastore/etcd/snapshot.ts';
 import { currentValue } from '../../system/files.ts';
 import type { Runtime } from '../../system/ports.ts';
 import { etcdOptions, zooKeeperOptions } from '../common/credentials.ts';
@@ -92,15 +93,14 @@ async function optionsOf(
   reach: GatewayOptions,
   context: Runtime,
 ) {
-  const { caFile, certFile, keyFile, maxRequestBytes, localRunDir } = etcd;
-  const files = { ETCDCTL_CACERT: caFile, ETCDCTL_CERT: certFile, ETCDCTL_KEY: keyFile };
+  const { maxRequestBytes, localRunDir } = etcd;
   const user = currentValue(reach.user);
   return {
     workDir: join(stateDir, 'force-new-cluster'),
     openHosts: await openMemberHosts(etcd.processControl, ETCD_ON_HOST, etcd.members ?? [], context),
     openGateway: (endpoint: string, requestTimeoutMs = reach.requestTimeoutMs) =>
       new EtcdGateway({ ...reach, endpoints: [endpoint], requestTimeoutMs }),
-    credentials: omitUndefined(files),
+    streamSnapshot: (endpoint: string, signal: AbortSignal) => streamSnapshot(reach, endpoint, signal),
     ...omitUndefined({ maxRequestBytes, localRunDir, user }),
   };
 }

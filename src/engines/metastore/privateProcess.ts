@@ -37,6 +37,9 @@ interface PrivateProcess<Ready> {
 /** The server exited when it was started on a copy. */
 export class RejectedCopy extends PortError {}
 
+/** A server that takes longer to stop is killed. It has flushed every write that it acknowledged. */
+const STOPPING_MS = 60_000;
+
 /** The suffix of the file that records a private process. `sweep` looks for these files. */
 const MARK = '.running.json';
 /** Earlier releases wrote these files too, so the server's key is `etcd` for every product. */
@@ -87,7 +90,9 @@ export async function withPrivateProcess<Ready, T>(
     });
   } finally {
     child.kill(killSignal);
+    const timer = setTimeout(() => child.kill('SIGKILL'), STOPPING_MS);
     await exited;
+    clearTimeout(timer);
     await rm(mark, { force: true });
   }
 }

@@ -1,5 +1,6 @@
 import { ascending } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
+import type { UnreadData } from './admin.ts';
 import {
   describeObstacles,
   type MemberHost,
@@ -28,6 +29,8 @@ export interface MetaStoreRemains<Contents> {
   readonly chosen: FoundSurvivor<Contents> | undefined;
   /** Sentences about the state that a new cluster would lose or change, apart from the registers. */
   readonly caveats?: readonly string[];
+  /** The data that a new cluster would go without, although it may be the newest. No member holds it. */
+  readonly unread?: readonly UnreadData[];
   /** By the name of the member. */
   readonly data: ReadonlyMap<string, MemberData>;
   /** The digests by which a host recognises that the operator has passed a copy of its data. */
@@ -116,9 +119,23 @@ export async function inspectRemains<Registers extends Closable, Contents extend
             ...(await admin.checkRestore(chosen?.contents)),
             ...(chosen ? describeDifferences(survivors, chosen) : []),
           ],
+    unread: serving.length > 0 || admin.kind === 'file' ? [] : await listUnread(context, survivors),
     data,
     digests: await inventory.digest((one) => (one.contents === undefined ? hasData : !isUnique(one))),
   };
+}
+
+async function listUnread<Registers, Contents>(
+  { admin, given }: Context<Registers, Contents>,
+  survivors: readonly FoundSurvivor<Contents>[],
+): Promise<UnreadData[]> {
+  const copies = survivors
+    .filter(({ name, contents }) => contents === undefined && given.some((one) => one.name === name))
+    .map(({ name }) => ({
+      name,
+      problem: `${name} could not be opened, and may hold data that exists nowhere else.`,
+    }));
+  return [...copies, ...((await admin.listUnreadObservers?.(given)) ?? [])];
 }
 
 async function findFilled<Registers extends Closable, Contents>(

@@ -1,6 +1,6 @@
-import { mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { exists, syncDirectory } from '../../system/durableFile.ts';
+import { exists, makeDirectory, move, syncDirectory } from '../../system/durableFile.ts';
 import { orDiskError, replaceFileAt } from '../../system/files.ts';
 import type { Clock } from '../../system/ports.ts';
 import type { Expectations } from './admin.ts';
@@ -72,7 +72,7 @@ export class WorkDir {
   withTrialRun<T>(use: (run: Run) => Promise<T>): Promise<T> {
     return this.withScratch('rehearsal', async (dir) => {
       await this.#removeAbandoned();
-      await orDiskError(dir, () => mkdir(dir, { recursive: true, mode: 0o700 }));
+      await orDiskError(dir, () => makeDirectory(dir));
       return await use({ runId: basename(dir), dir });
     });
   }
@@ -128,7 +128,7 @@ export async function clearMember(
   const old = `${member.data}.${runId}.old`;
   if (!(await exists(mark))) {
     await member.stop();
-    if ((await exists(member.data)) && !(await exists(old))) await rename(member.data, old);
+    if ((await exists(member.data)) && !(await exists(old))) await move(member.data, old);
     if (await exists(old)) await syncDirectory(dirname(old));
     await replaceFileAt(mark, '');
   }

@@ -29,7 +29,9 @@ const LOGIN_REQUIRED = '-124';
 /** The error codes that are newer than the client library. */
 const NEWER_CODES: Readonly<Record<string, string>> = {
   '-122': 'the request timed out on the server',
-  [LOGIN_REQUIRED]: 'the server demands a login (enforce.auth.enabled): set `username` and `passwordFile`',
+  [LOGIN_REQUIRED]:
+    'the server demands a login. For a digest login (enforce.auth.enabled), set `username` and `passwordFile`. ' +
+    'SASL (sessionRequireClientSASLAuth) is not supported',
   '-125': 'a quota of the server is exceeded',
   '-127': 'the server is throttling requests',
 };

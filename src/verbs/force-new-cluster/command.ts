@@ -145,10 +145,16 @@ function foundText({ members, survivors, serving }: Remains | EtcdRemains): stri
 
 function assertKnownMembers(
   { replace, setAside }: Required<MembersRequest>,
-  { members, serving }: Remains | EtcdRemains,
+  { members, serving, unread = [], survivors }: Remains | EtcdRemains,
 ): void {
   const known = new Set([...members, ...listMembership(serving)].map(({ name }) => name));
-  const unknown = [...replace, ...setAside].find((name) => !known.has(name));
+  // A repeated command finds the new cluster, and no longer looks for the data that it went without.
+  const isOtherData = (name: string): boolean =>
+    [...unread, ...survivors].some((one) => one.name === name) ||
+    (serving.length > 0 && /^server\.\d+$/.test(name));
+  const unknown = [...replace, ...setAside.filter((name) => !isOtherData(name))].find(
+    (name) => !known.has(name),
+  );
   if (unknown === undefined) return;
   throw usageError(
     `The MetaStore has no member ${unknown}. The configuration has ${members.map(({ name }) => name).join(', ')}. ` +

@@ -104,8 +104,7 @@ export class EtcdCalls {
   }
 
   /**
-   * A learner refuses snapshots before etcd 3.5, and always refuses logins. `etcdctl` would retry for
-   * minutes.
+   * A learner refuses snapshots before etcd 3.5, and always refuses logins.
    */
   async assertServesSnapshots(member: Pick<MemberConfig, 'clientUrl'>): Promise<void> {
     const refuses = await this.#ask(member, STATUS, {}).then(
@@ -142,7 +141,13 @@ export class EtcdCalls {
   }
 
   async addLearner(through: MemberConfig, peerUrl: string): Promise<void> {
-    await this.#ask(through, ADD, { peerURLs: [peerUrl], isLearner: true });
+    await this.#ask(through, ADD, { peerURLs: [peerUrl], isLearner: true }).catch((error: unknown) => {
+      if (!messageOf(error).includes('too many learner')) throw error;
+      const message =
+        'it has as many learners as it allows (one, or `--max-learners` since etcd 3.6). ' +
+        'Promote or remove a learner, and resume the run';
+      throw new PortError('conflict', { subject: 'etcd', message, cause: error });
+    });
   }
 
   async promote(through: MemberConfig, memberId: string): Promise<void> {

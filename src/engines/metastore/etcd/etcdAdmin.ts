@@ -17,6 +17,7 @@ import type {
   StartedMember,
   SurvivorSource,
 } from '../admin.ts';
+import { ChangingData } from '../hosts/fetch.ts';
 import { findMember, listMembersWithData, type MemberHosts } from '../hosts/memberHosts.ts';
 import { assertSound, type RehearsedRestore } from '../privateRestore.ts';
 import { markOpened, WorkDir } from '../workDir.ts';
@@ -32,7 +33,7 @@ import { createCluster, SAVED } from './private/newCluster.ts';
 import {
   chooseInstallation,
   findOldest,
-  findTools,
+  findRestoreProgram,
   type Installation,
   listInstallations,
   type MemberVersion,
@@ -228,13 +229,38 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
       const from = { origin: 'member', name } as const;
       const copy = await this.read(from, { runId });
       assertSound(name, copy);
-      const warnings = await this.#describeLosses(copy.state);
+      const warnings = [
+        ...(await this.#describeLosses(copy.state)),
+        ...(await this.#rehearseDirectory(name)),
+      ];
       const first = findMember(this.members, name);
       const cofounders = this.members.filter((member) => member !== first);
       const { keys, savedAs } = await this.isolated({ runId, token: runId, first, cofounders, from }, use);
       assertSound(name, await this.read({ origin: 'snapshot', name: savedAs }, { runId }));
       return { keys, sizeBytes: (await stat(savedAs)).size, warnings };
     });
+  }
+
+  /**
+   * A member that has restarted without a majority serves no snapshot, so a recovery opens a copy of its directory.
+   * That can fail although its snapshot can be restored. Returns a warning if it could not be tried.
+   */
+  async #rehearseDirectory(name: string): Promise<string[]> {
+    const fetch = this.#hosts?.fetch?.bind(this.#hosts, name);
+    const host = (await this.inspectHosts()).find((one) => one.name === name);
+    if (fetch === undefined || host?.hasData !== true) return [];
+    try {
+      const source = { origin: 'member', name, mayBeFile: false, fetch } as const;
+      await this.#work.withScratch('directory', (dir) =>
+        copySurvivor(this.#options, this.#calls, source, dir),
+      );
+      return [];
+    } catch (error) {
+      if (!(error instanceof ChangingData)) throw error;
+      return [
+        `A copy of the data directory of ${name} was not opened, because the member wrote to it during the copy.`,
+      ];
+    }
   }
 
   /** The releases that the new members would run, as far as they are known. */
@@ -256,7 +282,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   async #chooseEtcd(dataVersion?: string, members?: readonly MemberVersion[]): Promise<PrivateContext> {
     const choose = async (installed: readonly Installation[]): Promise<PrivateContext> => {
       const installation = chooseInstallation(installed, dataVersion, members);
-      await findTools(installation);
+      await findRestoreProgram(installation);
       return { ...this.#options, installation, signal: this.#closing.signal };
     };
     try {

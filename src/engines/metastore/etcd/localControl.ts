@@ -1,8 +1,8 @@
-import { readdir, rename, stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
 import { DrError, PortError } from '../../../core/errors.ts';
-import { exists, makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
+import { exists, makeDirectory, move, syncDirectory } from '../../../system/durableFile.ts';
 import { replaceFileAt } from '../../../system/files.ts';
 import { LocalProcesses } from '../../../system/localProcesses.ts';
 import { pollUntil } from '../../../system/retry.ts';
@@ -84,7 +84,7 @@ export class LocalControl implements MemberControl {
       });
       await replaceFileAt(mark, '');
     }
-    if (await exists(fresh)) await rename(fresh, dataDir);
+    if (await exists(fresh)) await move(fresh, dataDir);
     await syncDirectory(dirname(dataDir));
     const flags = ['--initial-cluster', initialCluster([member]), '--initial-cluster-token', token];
     await this.#start(member, flags);

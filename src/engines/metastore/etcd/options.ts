@@ -48,8 +48,6 @@ export interface Found<Held extends object> {
 export interface EtcdAdminOptions extends Runtime {
   readonly members: readonly MemberConfig[];
   readonly user?: { readonly name: string; readonly password: string };
-  /** The `ETCDCTL_…` variables that name the certificates. */
-  readonly credentials: Readonly<Record<string, string>>;
   /** The directory for the copies, isolated members and saved clusters of all runs. */
   readonly workDir: string;
   /** The directory that records the members' processes. Set if vlog-dr may start and stop them. */
@@ -63,6 +61,7 @@ export interface EtcdAdminOptions extends Runtime {
   readonly maxRequestBytes?: number;
   /** Each address needs its own gateway, because a user's token from one etcd is not valid on another. */
   openGateway(endpoint: string, timeoutMs?: number): Gateway;
+  streamSnapshot(endpoint: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
 }
 
 export interface SavedCluster {

@@ -1,11 +1,11 @@
-import { cp, readFile, rename, rm, stat } from 'node:fs/promises';
+import { readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { tryDecodeJson } from '../../../core/codec/chain.ts';
 import { asFailure, DrError, NOTHING_CHANGED, PortError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import { translated } from '../../../log/metastore/etcd/failures.ts';
-import { exists, makeDirectory, orMissing } from '../../../system/durableFile.ts';
+import { copyUnpublished, exists, makeDirectory, orMissing, publish } from '../../../system/durableFile.ts';
 import { replaceFile } from '../../../system/files.ts';
 import type { SurvivorCopy, SurvivorSource } from '../admin.ts';
 import { findMember } from '../hosts/memberHosts.ts';
@@ -111,7 +111,7 @@ async function saveDirectory(
   ).catch(async (error: unknown) => {
     if (!isLearnerPanic(error)) throw explainRejection(error, summary);
     await replaceFile(join(dir, ORIGINAL), JSON.stringify({ v2Keys: [], version, isLearner: true }));
-    await rename(databaseFile(dataDir), join(dir, 'survivor.db'));
+    await publish(databaseFile(dataDir), join(dir, 'survivor.db'));
     return undefined;
   });
   await rm(dataDir, { recursive: true, force: true });
@@ -129,11 +129,11 @@ function isLearnerPanic(error: unknown): boolean {
 function explainRejection(error: unknown, summary: DatabaseSummary | Error): unknown {
   if (!(error instanceof RejectedCopy)) return error;
   // The data is intact, so it must not count as damaged.
-  if (error.message.includes('disallowed custom content in v2store'))
+  if (/disallowed (custom content in v2store|v2 WAL)/.test(error.message))
     return new PortError('unavailable', {
       subject: error.subject,
       message:
-        'etcd 3.6 cannot open this data directory, because it has keys of the v2 API. ' +
+        'etcd 3.6 cannot open this data directory, because it has keys or requests of the v2 API. ' +
         'Add a directory with etcd 3.5 to PATH, or give `--snapshot DIR/member/snap/db`',
       isTransient: false,
     });
@@ -228,7 +228,8 @@ async function copyDirectory(from: string, to: string): Promise<void> {
   const half = `${to}.new`;
   await rm(half, { recursive: true, force: true });
   try {
-    await cp(from, half, { recursive: true, preserveTimestamps: true, errorOnExist: true });
+    await copyUnpublished(from, half);
+    await publish(half, to);
   } catch (cause) {
     throw new DrError('E_DISK', {
       message: `Could not copy ${from} to ${half}. The original is intact.`,
@@ -236,7 +237,6 @@ async function copyDirectory(from: string, to: string): Promise<void> {
       cause,
     });
   }
-  await rename(half, to);
 }
 
 async function isFileMetaStore(path: string): Promise<boolean> {

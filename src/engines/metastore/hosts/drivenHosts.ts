@@ -193,6 +193,7 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
         version,
         freeBytes,
         quotaBytes: layout.quotaBytes,
+        observers: layout.observers,
       }),
     };
   }

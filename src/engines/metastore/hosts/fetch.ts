@@ -1,9 +1,9 @@
-import { open, rename, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { createGunzip } from 'node:zlib';
 import { shellText } from '../../../core/commandLine.ts';
 import { DrError, NOTHING_CHANGED, PortError } from '../../../core/errors.ts';
-import { makeDirectory } from '../../../system/durableFile.ts';
+import { makeDirectory, openNewFile, publish } from '../../../system/durableFile.ts';
 import type { MemberDriver } from '../../hosts/driver.ts';
 import type { Inspection } from './inspect.ts';
 import type { DataFile } from './product.ts';
@@ -32,7 +32,7 @@ export async function fetchData(
   if (reception.status === 'rejected' && reception.reason instanceof DrError) throw reception.reason;
   if (transfer.status === 'rejected') throw transfer.reason;
   const trailer = reception.status === 'fulfilled' ? reception.value : undefined;
-  if (trailer === 'unchanged') return await rename(partial, to);
+  if (trailer === 'unchanged') return await publish(partial, to);
   const subject = `the data of ${server.name}`;
   if (trailer === 'changed')
     throw new ChangingData('unavailable', {
@@ -79,14 +79,13 @@ async function writeCopy(path: string, size: number, reader: ChunkReader): Promi
     throw new DrError('E_DISK', { message: `Could not write ${path}.`, effect: NOTHING_CHANGED, cause });
   };
   await makeDirectory(dirname(path)).catch(failed);
-  const file = await open(path, 'w', 0o600).catch(failed);
+  const file = await openNewFile(path).catch(failed);
   try {
     for (let left = size; left > 0; ) {
       const bytes = await reader.take(left);
       await file.writeFile(bytes).catch(failed);
       left -= bytes.length;
     }
-    await file.sync().catch(failed);
   } finally {
     await file.close();
   }

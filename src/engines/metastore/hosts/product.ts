@@ -13,6 +13,8 @@ export interface MemberLayout {
   readonly programDir?: string;
   /** ZooKeeper's id of the member. */
   readonly myid?: number;
+  /** ZooKeeper's observers, if it has any. */
+  readonly observers?: readonly { readonly myid: number; readonly host: string }[];
   /** The size limit of etcd's database, if its settings are known and set one. */
   readonly quotaBytes?: number;
 }

@@ -22,13 +22,23 @@ export function adviseKeepingData(
 }
 
 function adviseOnRisks(
-  { hostStates = [], start }: NewMetaStore,
+  made: NewMetaStore,
   given: readonly ConsentFlag[],
   command: NextCommand,
 ): string | undefined {
+  const { hostStates = [], unread = [], start } = made;
+  const other = unread.find(({ name }) => !hasConsent(given, 'set-aside', name));
+  if (other !== undefined)
+    return `pass a readable copy of ${other.name}, as described above, and plan again.`;
   const host = hostStates.find(({ name, risk }) => risk && !hasConsent(given, 'set-aside', name));
   if (host === undefined) return undefined;
   const { name, risk, state } = host;
+  const copy = made.survivors.find(({ chosen, origin }) => chosen && origin !== 'member');
+  if (risk === 'unread' && copy !== undefined && hasOtherCopies(made))
+    return (
+      `if ${copy.name} has the data of ${name}, set the original aside: ` +
+      `\`${new NextCommand(command.verb, [...command.args, '--set-aside', name])}\``
+    );
   if (risk === 'unread')
     return `make the data of ${name} readable, or pass a copy of it with --data-dir, and plan again: \`${command}\``;
   if (risk === 'in use' || (start === 'empty' && state === 'own cluster'))

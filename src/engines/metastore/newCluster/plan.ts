@@ -62,6 +62,7 @@ export function placeMembers(input: PlacementInput, start: NewMetaStore['start']
         unconfigured.filter((one) => one.hasStarted && !changes.removals.includes(one)),
       ),
       postponed: unlessEmpty(changes.postponed),
+      unread: unlessEmpty(input.unread ?? []),
       replace: unlessEmpty(replace),
       setAside: unlessEmpty(setAside),
       caveats: unlessEmpty(input.caveats ?? []),
@@ -135,10 +136,14 @@ function tooFewHosts(engine: string, hosts: readonly MemberHost[]): Error {
 }
 
 /** The consents that replacing the members needs. */
-export function listHostRisks({ hostStates = [] }: Placement): (Risk & { readonly subject: string })[] {
-  return hostStates.flatMap(({ name, risk }) =>
-    risk === undefined ? [] : { kind: 'set-aside', subject: name },
-  );
+export function listHostRisks({
+  hostStates = [],
+  unread = [],
+}: Placement): (Risk & { readonly subject: string })[] {
+  return [...hostStates.filter(({ risk }) => risk !== undefined), ...unread].map(({ name }) => ({
+    kind: 'set-aside',
+    subject: name,
+  }));
 }
 
 export function changesMembers({ first, additions, removals = [] }: Placement): boolean {

@@ -7,9 +7,12 @@ import type { NewMetaStore, PlannedHost } from './schema.ts';
 /** The sentences with which a plan explains the states of the hosts. */
 
 export function describeHostProblems(made: NewMetaStore): string[] {
-  const { hostStates = [], postponed = [], survivors } = made;
+  const { hostStates = [], postponed = [], unread = [], survivors } = made;
   return listOf(
     askForData(made),
+    ...unread.map(
+      ({ name, problem }) => `${problem} To go on without it, add \`${shellText(['--set-aside', name])}\`.`,
+    ),
     ...hostStates.map((host) => describeRisk(made, host)),
     ...hostStates.map((host) => describeUnchanged(made, host)),
     ...describeUnconfigured(made),
@@ -186,6 +189,11 @@ export function listHostAssumptions(made: NewMetaStore): string[] {
     names.length > 0 &&
       isGrowing &&
       'All hosts are installed. If they are not, use `--grow-to 1` now, and repeat the command without it later.',
+    made.engine === 'zookeeper' &&
+      made.start !== 'running' &&
+      (made.hosts ?? []).some(({ state }) => state === 'unchecked') &&
+      'The ensemble has no observer with later data. An observer drops its data when it joins the new ensemble, ' +
+        'so pass a copy of it with --data-dir.',
     unused.length > 0 &&
       'The serving MetaStore has the current data of other applications. Their keys in ' +
         `${unused.map(({ name }) => name).join(', ')} are not restored.`,

@@ -101,7 +101,9 @@ export const placementShape = {
   unconfigured: z.array(listingSchema).exactOptional(),
   /** The members that are wanted, but that only a later run can add. */
   postponed: z.array(z.string()).exactOptional(),
-  /** The members that `--replace` and `--set-aside` name. */
+  /** Data that may exist nowhere else, and that belongs to no configured member. `problem` is a sentence. */
+  unread: z.array(z.strictObject({ name: z.string(), problem: z.string() })).exactOptional(),
+  /** The members and copies that `--replace` and `--set-aside` name. */
   replace: z.array(z.string()).exactOptional(),
   setAside: z.array(z.string()).exactOptional(),
   /** Sentences about the state that a new cluster would lose or change, apart from the registers. */

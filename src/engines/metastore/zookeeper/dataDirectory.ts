@@ -1,6 +1,6 @@
-import { copyFile, readdir, rename, rm, writeFile } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
-import { fsyncPath, makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
+import { readdir, realpath, rm, stat } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { copyUnpublished, makeDirectory, publish, replaceFile } from '../../../system/durableFile.ts';
 
 /** The subdirectory of `dataDir` that holds a server's snapshots, transaction logs and epochs. */
 export const VERSION_DIR = 'version-2';
@@ -49,12 +49,9 @@ export async function createVersionDir(
   const partial = join(dataDir, `${VERSION_DIR}.partial`);
   await rm(partial, { recursive: true, force: true });
   await makeDirectory(partial);
-  for (const { path, name } of files) await copyFile(path, join(partial, name));
-  for (const [name, text] of Object.entries(texts)) await writeFile(join(partial, name), text);
-  for (const name of await readdir(partial)) await fsyncPath(join(partial, name));
-  await syncDirectory(partial);
-  await rename(partial, join(dataDir, VERSION_DIR));
-  await syncDirectory(dirname(partial));
+  for (const { path, name } of files) await copyUnpublished(await realpath(path), join(partial, name));
+  for (const [name, text] of Object.entries(texts)) await replaceFile(join(partial, name), text);
+  await publish(partial, join(dataDir, VERSION_DIR));
 }
 
 /**
@@ -85,4 +82,26 @@ export async function createSeed(dataDir: string, snapshot: StateFile, epoch: nu
     currentEpoch: String(epoch),
     acceptedEpoch: String(epoch),
   });
+}
+
+/**
+ * The name of a second copy of a seed's snapshot. A member that starts writes the snapshot again, in place and
+ * without flushing it. If a power cut tears that file, ZooKeeper falls back to this earlier name.
+ */
+export function nameFallback({ zxid }: StateFile): string {
+  return `snapshot.${(zxid - 1n).toString(16)}`;
+}
+
+/**
+ * Removes the directory of a private server that has logged no write of its own, because a power cut during its
+ * start may have torn its only snapshot. `original` is the directory from which it was copied.
+ */
+export async function removeUnlessWritten(dataDir: string, original: string | undefined): Promise<void> {
+  const describeLogs = async (dir: string): Promise<string[]> => {
+    const logs = (await listStateFiles(dir)).filter(({ kind }) => kind === 'log');
+    return await Promise.all(logs.map(async ({ name, path }) => `${name} ${(await stat(path)).size}`));
+  };
+  const copied = original === undefined ? [] : await describeLogs(original);
+  if ((await describeLogs(dataDir)).every((log) => copied.includes(log)))
+    await rm(dataDir, { recursive: true, force: true });
 }

@@ -1,13 +1,13 @@
-import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
 import { PortError } from '../../../core/errors.ts';
-import { exists, makeDirectory } from '../../../system/durableFile.ts';
+import { exists, makeDirectory, orMissing, replaceFile } from '../../../system/durableFile.ts';
 import type { LocalProcesses } from '../../../system/localProcesses.ts';
 import type { Wait } from '../../hosts/wait.ts';
 import type { MemberHosts } from '../hosts/memberHosts.ts';
 import { clearMember, type Run } from '../workDir.ts';
-import { createVersionDir, listStateFiles, VERSION_DIR } from './dataDirectory.ts';
+import { createVersionDir, listStateFiles, nameFallback, VERSION_DIR } from './dataDirectory.ts';
 import { parseZooConfig, toNewData } from './onHost.ts';
 import { findZooKeeper, javaArguments } from './server.ts';
 
@@ -65,12 +65,14 @@ export class LocalControl implements MemberControl {
     const startsEmpty = majorityServes && !(await exists(seed));
     if (!startsEmpty && !(await exists(current))) {
       const names = await readdir(join(seed, VERSION_DIR));
-      await createVersionDir(
-        dataDir,
-        names.map((file) => ({ name: file, path: join(seed, VERSION_DIR, file) })),
-      );
+      const files = names.map((file) => ({ name: file, path: join(seed, VERSION_DIR, file) }));
+      const fallbacks = (await listStateFiles(seed)).map((one) => ({ ...one, name: nameFallback(one) }));
+      await createVersionDir(dataDir, [...files, ...fallbacks]);
     }
-    if (!(await exists(join(dataDir, 'myid')))) await writeFile(join(dataDir, 'myid'), `${myid}\n`);
+    // A power cut may have left the file of an earlier release empty.
+    const idFile = join(dataDir, 'myid');
+    if (!/^\s*\d+\s*$/.test((await readFile(idFile, 'utf8').catch(orMissing)) ?? ''))
+      await replaceFile(idFile, `${myid}\n`);
     if (await this.hasEnded(member)) await this.#start(member);
     return old;
   }

@@ -6,7 +6,8 @@ import { listOf } from '../../../core/text.ts';
 import type { Service } from '../../hosts/driver.ts';
 import { obstacle } from '../hosts/inspect.ts';
 import type { DataFile, MemberLayout, MemberProduct, NewData, ReadFile } from '../hosts/product.ts';
-import { parseStateFiles, type StateFile, VERSION_DIR } from './dataDirectory.ts';
+import { nameFallback, parseStateFiles, type StateFile, VERSION_DIR } from './dataDirectory.ts';
+import { readObservers } from './observers.ts';
 
 /** The default of the Debian package. */
 const USUAL_CONFIG_FILE = '/etc/zookeeper/conf/zoo.cfg';
@@ -107,8 +108,10 @@ async function readLayout(
   const myid = stored ?? expected;
   if (myid === undefined && member.hasPeers)
     throw obstacle(member, "it has no myid file; set the member's `myid`");
+  const observers = await readObservers(text, (file) => readFile(posix.resolve(cwd, file)));
   return {
     dataDir,
+    ...(observers.length > 0 && { observers }),
     ...omitUndefined({ logDir: logDir === dataDir ? undefined : logDir || undefined, user, myid }),
   };
 }
@@ -151,6 +154,7 @@ export function toNewData(member: ZooKeeperMemberConfig, snapshot: StateFile | u
     prepare: ({ myid }) =>
       listOf(
         `mkdir ${state}`,
+        snapshot && `cp $input ${state}/${nameFallback(snapshot)}`,
         snapshot && `mv $input ${state}/${snapshot.name}`,
         snapshot && `printf ${snapshot.zxid >> 32n} | tee ${state}/currentEpoch >${state}/acceptedEpoch`,
         hasPeers && unlessStored(myid ?? lookUp, 'echo $id >$new/myid'),

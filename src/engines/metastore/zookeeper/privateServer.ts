@@ -4,6 +4,7 @@ import { messageOf } from '../../../core/errors.ts';
 import type { ZooKeeperServer } from '../../../log/zookeeper/address.ts';
 import type { DigestAuth } from '../../../log/zookeeper/credentials.ts';
 import { readServerStatus } from '../../../log/zookeeper/serverStatus.ts';
+import { flush } from '../../../system/durableFile.ts';
 import { freePorts } from '../../../system/network.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { withPrivateProcess } from '../privateProcess.ts';
@@ -105,5 +106,12 @@ async function runServer<T>(
     },
     explain: (output: string) => output.match(/^[\w.$]*(Exception|Error)\b.*$/m)?.[0],
   } as const;
-  return await withPrivateProcess(clock, server, use).finally(() => rm(`${dataDir}.cfg`, { force: true }));
+  const useFlushed = async (started: PrivateServer): Promise<T> => {
+    // ZooKeeper does not flush the snapshot that it writes at its start, but needs it to replay its log.
+    await flush(dataDir);
+    return await use(started);
+  };
+  return await withPrivateProcess(clock, server, useFlushed).finally(() =>
+    rm(`${dataDir}.cfg`, { force: true }),
+  );
 }

@@ -1,7 +1,7 @@
-import { readdir, realpath, writeFile } from 'node:fs/promises';
+import { readdir, realpath } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { DrError } from '../../../core/errors.ts';
-import { exists, makeDirectory } from '../../../system/durableFile.ts';
+import { exists, makeDirectory, replaceFile } from '../../../system/durableFile.ts';
 import { isProgram, programInPath } from '../../../system/processes.ts';
 
 export interface ZooKeeperInstallation {
@@ -117,8 +117,8 @@ export async function prepareZooKeeperServer(
   ];
   const file = `${dataDir}.cfg`;
   await makeDirectory(dataDir);
-  await writeFile(join(dataDir, 'myid'), `${index + 1}\n`);
-  await writeFile(file, `${settings.join('\n')}\n`);
+  await replaceFile(join(dataDir, 'myid'), `${index + 1}\n`);
+  await replaceFile(file, `${settings.join('\n')}\n`);
   return javaArguments(installed, file, options);
 }
 

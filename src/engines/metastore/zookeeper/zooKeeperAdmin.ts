@@ -28,6 +28,7 @@ import type {
   StartedMember,
   SurvivorContents,
   SurvivorSource,
+  UnreadData,
 } from '../admin.ts';
 import {
   findMember,
@@ -37,7 +38,7 @@ import {
 } from '../hosts/memberHosts.ts';
 import { assertSound, type RehearsedRestore } from '../privateRestore.ts';
 import { markOpened, WorkDir } from '../workDir.ts';
-import { listStateFiles, VERSION_DIR } from './dataDirectory.ts';
+import { listStateFiles, removeUnlessWritten, VERSION_DIR } from './dataDirectory.ts';
 import {
   findLocalLogDir,
   LocalControl,
@@ -48,6 +49,7 @@ import {
 import { createEnsemble, verifySeed, type WithServer } from './newEnsemble.ts';
 import type { ObservedMember } from './observeMember.ts';
 import { assertNoHiddenQuorum, observeMember } from './observeMember.ts';
+import { listUnread, readLocalFile, readObservers } from './observers.ts';
 import type { DigestAlgorithm } from './privateServer.ts';
 import { DIGEST_ALGORITHMS, withPrivateServer } from './privateServer.ts';
 import { findZooKeeper } from './server.ts';
@@ -144,6 +146,16 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     return (await this.#hosts?.inspect()) ?? [];
   }
 
+  async listUnreadObservers(given: readonly SurvivorSource[]): Promise<readonly UnreadData[]> {
+    const local =
+      this.#hosts === undefined ? this.#configs.flatMap(({ configFile }) => configFile ?? []) : [];
+    const ofFiles = local.map(async (file) =>
+      readObservers((await readLocalFile(file)) ?? '', readLocalFile),
+    );
+    const ofHosts = (await this.inspectHosts()).flatMap(({ observers = [] }) => observers);
+    return await listUnread([...(await Promise.all(ofFiles)).flat(), ...ofHosts], given);
+  }
+
   async findUnnamed(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
     const dirs = this.#hosts === undefined ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
     const found = listMembersWithData(await this.inspectHosts(), silent);
@@ -223,7 +235,9 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     await this.#work.sweepOnce();
     const run = this.#work.run(runId);
     const [dataDir, seed] = [join(run.dir, 'isolated'), seedDir(run)];
-    if (from !== undefined) await copyDataDirectory(this.#copyDir(runId, from), dataDir);
+    const copy = from && this.#copyDir(runId, from);
+    await removeUnlessWritten(dataDir, copy);
+    if (copy !== undefined) await copyDataDirectory(copy, dataDir);
     const value = await createEnsemble(
       this.#withServer,
       { dataDir, seed, token, clock: this.#options.clock },

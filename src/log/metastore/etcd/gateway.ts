@@ -357,7 +357,7 @@ export const txnReply = z.object({
   succeeded: z.boolean().default(false),
   responses: z.array(z.object({ response_range: rangeReply.exactOptional() })).default([]),
 });
-const AUTHENTICATE = {
+export const AUTHENTICATE = {
   path: '/v3/auth/authenticate',
   request: z.strictObject({ name: z.string(), password: z.string() }),
   reply: z.object({ token: z.string().min(1) }),

@@ -3,6 +3,7 @@ import { realpath } from 'node:fs/promises';
 import { delimiter, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { type DrError, PortError, refusal } from '../../../../core/errors.ts';
+import { durationText } from '../../../../core/text.ts';
 import { isProgram, programInPath } from '../../../../system/processes.ts';
 
 const run = promisify(execFile);
@@ -31,7 +32,8 @@ export async function listInstallations(path = process.env.PATH ?? ''): Promise<
     if (entry === '' || !(await isProgram(program))) continue;
     const identity = await realpath(program);
     if (found.has(identity)) continue;
-    const output = await run(program, ['--version'], { env: cleanEnvironment() }).catch(() => undefined);
+    const options = { env: cleanEnvironment(), timeout: BASE_TIMEOUT_MS, killSignal: 'SIGKILL' } as const;
+    const output = await run(program, ['--version'], options).catch(() => undefined);
     const version = /^etcd Version: (\S+)/m.exec(output?.stdout ?? '')?.[1];
     if (version !== undefined) found.set(identity, { dir: resolve(entry), version });
   }
@@ -83,32 +85,46 @@ export function chooseInstallation(
   });
 }
 
-/** Returns the paths of the programs that save and restore snapshots. It prefers those beside `etcd`. */
-export async function findTools({ dir, version }: Installation): Promise<{ save: string; restore: string }> {
-  const find = async (name: string) =>
-    (await isProgram(join(dir, name))) ? join(dir, name) : await programInPath(name);
-  const save = await find('etcdctl');
-  if (save === undefined) throw programMissing('etcdctl');
+/** Returns the path of the program that restores snapshots. It prefers the one beside `etcd`. */
+export async function findRestoreProgram({ dir, version }: Installation): Promise<string> {
   // etcd 3.4 has `snapshot restore` only in etcdctl, 3.6 only in etcdutl, and 3.5 in both.
-  const restore = compareVersions(version, '3.6') < 0 ? save : await find('etcdutl');
-  if (restore === undefined) throw programMissing('etcdutl');
-  return { save, restore };
+  const name = compareVersions(version, '3.6') < 0 ? 'etcdctl' : 'etcdutl';
+  const program = (await isProgram(join(dir, name))) ? join(dir, name) : await programInPath(name);
+  if (program === undefined) throw programMissing(name);
+  return program;
 }
 
-/** Runs `snapshot save` or `snapshot restore`. Throws `PortError` with the last line of its error output. */
-export async function runSnapshotCommand(
+const BASE_TIMEOUT_MS = 60_000;
+const SLOWEST_BYTES_PER_MS = 1_000;
+
+/** Starting, restoring, compacting and defragmenting each read the whole database, so their timeout grows with it. */
+export function allowTimeFor(databaseBytes: number): number {
+  return BASE_TIMEOUT_MS + Math.ceil(databaseBytes / SLOWEST_BYTES_PER_MS);
+}
+
+/** Runs `snapshot restore`. Throws `PortError` with the last line of its error output. */
+export async function runRestore(
   installation: Installation,
-  command: 'save' | 'restore',
   args: readonly string[],
-  options: { readonly env?: NodeJS.ProcessEnv; readonly signal?: AbortSignal | undefined },
+  { signal, timeoutMs }: { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number },
 ): Promise<void> {
-  const program = (await findTools(installation))[command];
-  const env = { ...cleanEnvironment(), ...options.env, ETCDCTL_API: '3' };
+  const program = await findRestoreProgram(installation);
+  const name = program.endsWith('etcdutl') ? 'etcdutl' : 'etcdctl';
+  const env = { ...cleanEnvironment(), ETCDCTL_API: '3' };
   try {
-    await run(program, ['snapshot', command, ...args], { env, signal: options.signal });
+    await run(program, ['snapshot', 'restore', ...args], {
+      env,
+      signal,
+      timeout: timeoutMs,
+      killSignal: 'SIGKILL',
+    });
   } catch (error) {
-    options.signal?.throwIfAborted();
-    throw programFailed(program.endsWith('etcdutl') ? 'etcdutl' : 'etcdctl', error);
+    signal?.throwIfAborted();
+    const isLate = (error as { killed?: boolean }).killed === true;
+    throw programFailed(
+      name,
+      isLate ? new Error(`it did not finish within ${durationText(timeoutMs)}`) : error,
+    );
   }
 }
 

@@ -5,7 +5,13 @@ import { withPrivateProcess } from '../../privateProcess.ts';
 import type { EtcdAdminOptions } from '../options.ts';
 import { PrivateEtcd } from './client.ts';
 import { databaseFile } from './database.ts';
-import { cleanEnvironment, compareVersions, type Installation, programFailed } from './programs.ts';
+import {
+  allowTimeFor,
+  cleanEnvironment,
+  compareVersions,
+  type Installation,
+  programFailed,
+} from './programs.ts';
 
 /** The settings with which etcd's programs run on this machine. */
 export interface PrivateContext extends EtcdAdminOptions {
@@ -29,9 +35,8 @@ interface IsolatedStart extends NewMember {
   readonly forced?: boolean;
 }
 
-/** Starting, compacting and defragmenting each read the whole database, so their timeout grows with it. */
-const BASE_TIMEOUT_MS = 60_000;
-const SLOWEST_BYTES_PER_MS = 1_000;
+/** A member's directory lists the site's learners, and etcd refuses to open it if they exceed its own limit. */
+const MAX_LEARNERS = 255;
 
 /**
  * Runs an etcd that listens on private loopback ports, whatever addresses its data contains, while `use`
@@ -44,7 +49,7 @@ export async function withIsolated<T>(
 ): Promise<T> {
   const [clientPort, peerPort] = await freePorts(2);
   const { size } = await stat(databaseFile(start.dataDir)).catch(() => ({ size: 0 }));
-  const timeoutMs = BASE_TIMEOUT_MS + Math.ceil(size / SLOWEST_BYTES_PER_MS);
+  const timeoutMs = allowTimeFor(size);
   const etcd = new PrivateEtcd(context, `http://127.0.0.1:${clientPort}`, timeoutMs);
   const server = {
     product: 'etcd',
@@ -83,6 +88,7 @@ function buildFlags(
     ...(forced === true ? ['--force-new-cluster'] : []),
     // Only a member's directory holds keys of the v2 API, which etcd 3.6 has removed.
     ...(forced === true && compareVersions(installation.version, '3.6') < 0 ? ['--enable-v2'] : []),
+    ...(compareVersions(installation.version, '3.6') >= 0 ? ['--max-learners', String(MAX_LEARNERS)] : []),
     ...['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'error'],
   ];
 }

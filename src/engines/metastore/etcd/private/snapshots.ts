@@ -1,38 +1,51 @@
 import { createHash } from 'node:crypto';
-import { open, rename, rm, stat } from 'node:fs/promises';
+import { open, rm, stat } from 'node:fs/promises';
+import { PortError } from '../../../../core/errors.ts';
+import { translate } from '../../../../log/metastore/etcd/failures.ts';
+import { flush, move } from '../../../../system/durableFile.ts';
+import { replaceFile } from '../../../../system/files.ts';
 import { damagedSnapshot } from './boltFile.ts';
-import { type Installation, runSnapshotCommand } from './programs.ts';
+import { allowTimeFor, type Installation, runRestore } from './programs.ts';
 import type { NewMember, PrivateContext } from './server.ts';
 
-/** Restores a snapshot into a new data directory. etcd verifies the checksum, if the file has one. */
+/** Restores a snapshot into a new, durable data directory. etcd verifies the checksum, if the file has one. */
 export async function restoreSnapshot(
   { installation, signal }: { readonly installation: Installation; readonly signal?: AbortSignal },
   file: string,
   to: NewMember,
 ): Promise<void> {
   await rm(to.dataDir, { recursive: true, force: true });
+  const { size } = await stat(file);
   const flags = [
     ...['--data-dir', to.dataDir, '--name', to.name, '--initial-cluster', `${to.name}=${to.peerUrl}`],
     ...['--initial-cluster-token', to.token, '--initial-advertise-peer-urls', to.peerUrl],
-    ...(hasChecksum((await stat(file)).size) ? [] : ['--skip-hash-check']),
+    ...(hasChecksum(size) ? [] : ['--skip-hash-check']),
   ];
-  await runSnapshotCommand(installation, 'restore', [file, ...flags], { signal });
+  await runRestore(installation, [file, ...flags], { signal, timeoutMs: allowTimeFor(size) });
+  await flush(to.dataDir);
 }
 
 /** Saves a snapshot of a member, and returns its checksum. This works even without a majority. */
 export async function saveSnapshot(
-  { installation, credentials, user, signal }: PrivateContext,
+  context: PrivateContext,
   clientUrl: string,
   path: string,
 ): Promise<string | undefined> {
-  // A copy on loopback has no certificates, but it has the users of the original.
-  const env = {
-    ...(clientUrl.startsWith('https:') && credentials),
-    ...(user && { ETCDCTL_USER: `${user.name}:${user.password}` }),
-  };
-  await runSnapshotCommand(installation, 'save', ['--endpoints', clientUrl, `${path}.new`], { env, signal });
-  const checksum = await checkSnapshotFile(`${path}.new`);
-  await rename(`${path}.new`, path);
+  const subject = `the snapshot of ${clientUrl}`;
+  const unchecked = `${path}.new`;
+  async function* download(): AsyncIterable<Uint8Array> {
+    try {
+      yield* context.streamSnapshot(clientUrl, context.signal);
+    } catch (error) {
+      throw translate(subject, error);
+    }
+  }
+  await replaceFile(unchecked, download());
+  // A stream that ends early says nothing about the member's data.
+  if (!hasChecksum((await stat(unchecked)).size))
+    throw new PortError('unavailable', { subject, message: 'it ended before its checksum' });
+  const checksum = await checkSnapshotFile(unchecked);
+  await move(unchecked, path);
   return checksum;
 }
 
