@@ -215,7 +215,7 @@ export const ERROR_CATALOGUE = {
     hint: 'Appends continue without the MetaStore, but no log can be reconfigured.',
   },
   E_REPOSITORY_UNAVAILABLE: {
-    title: 'The repository does not answer',
+    title: 'The repository cannot be used',
     exit: EXIT.unreachable,
     hint:
       '`vlog-dr doctor` checks its address and credentials. ' +

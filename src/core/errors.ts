@@ -105,6 +105,14 @@ export class PortError extends Error {
   }
 }
 
+export const FREE_SPACE =
+  'Give it more space, or delete old backups with `vlog-dr backups prune --data` and a shorter `--older-than`.';
+
+/** The repository answers, but refuses a write because it is full or over its quota. */
+export class RepositoryFull extends PortError {
+  override readonly hint = `The repository is full. ${FREE_SPACE}`;
+}
+
 /**
  * The running version of the engine does not offer this call. The error's kind is `notFound`, so callers that
  * can do without the call need no special case.

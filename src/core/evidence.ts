@@ -100,6 +100,8 @@ export interface RepositoryEvidence {
    * access.
    */
   readonly readOnly?: string;
+  /** Present if it rejects writes because it is full or over its quota. */
+  readonly isFull?: true;
   readonly greatestClaim?: Generation;
   /** Only objects signed by a trusted key are read from the repository. */
   readonly isSigned?: true;

@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../core/compare.ts';
-import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, RepositoryFull } from '../../core/errors.ts';
 import { clusterId } from '../../core/ids.ts';
 import { DAY_MS, HOUR_MS } from '../../core/quantities.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -274,11 +274,13 @@ export async function choosePruneRetention(
       // Replacing a damaged policy would hide that the follower's retention is unknown.
       if (damage !== undefined) return;
       const asked = omitUndefined({ keepSnapshots: keep, keepSnapshotsForMs: keepMs });
-      const stored = await attempt(
-        () => updateRetention(repository, owners, (own) => ({ ...own, ...asked })),
-        'denied',
+      const stored = await attempt(() =>
+        updateRetention(repository, owners, (own) => ({ ...own, ...asked })),
       );
-      // An account that only prunes may lack the permission to write, or the signing key.
+      // An account that only prunes may lack the permission to write, or the signing key. And only a prune can
+      // make room in a full repository.
+      if (isPortError(stored) && stored.failure !== 'denied' && !(stored instanceof RepositoryFull))
+        throw stored;
       if (isPortError(stored)) reporter.warn(`The retention was not stored: ${stored.message}`);
     },
   };

@@ -1,5 +1,5 @@
 import { describeDegraded } from '../../core/ensemble.ts';
-import { asFailure, attempt, isPortError, reasonOf } from '../../core/errors.ts';
+import { asFailure, attempt, isPortError, RepositoryFull, reasonOf } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { isAccessCode } from '../../core/findings/finding.ts';
 import { describeGeneration } from '../../core/generation.ts';
@@ -38,7 +38,7 @@ export async function examineNative(
   return [
     ...servers.map(({ id, check }) => ({ ...withState(id, check, observed), part: 'server' as const })),
     checkMetaStore(cluster, observed),
-    { ...preventing(repository, 'restore'), part: 'repository' },
+    { ...repository, part: 'repository' },
     ...clockChecks(clocks),
   ];
 }
@@ -111,8 +111,10 @@ async function checkRepository({ snapshots }: Cluster): Promise<DoctorCheck> {
   }
   const check = `Repository ${snapshots.repository.url}`;
   const probed = await attempt(() => snapshots.repository.probe());
-  if (isPortError(probed)) return failed(check, reasonOf(probed));
+  // A restore only needs to read the repository.
+  if (probed instanceof RepositoryFull) return failed(check, `${reasonOf(probed)} ${probed.hint}`);
+  if (isPortError(probed)) return preventing(failed(check, reasonOf(probed)), 'restore');
   const { problems } = probed;
-  if (problems.length > 0) return failed(check, problems.join(' '));
+  if (problems.length > 0) return preventing(failed(check, problems.join(' ')), 'restore');
   return passed(check, 'never overwrites an existing key; new objects can be read and listed at once');
 }

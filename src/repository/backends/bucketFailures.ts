@@ -1,4 +1,4 @@
-import { ArchivedObject, PortError, type PortFailure } from '../../core/errors.ts';
+import { ArchivedObject, PortError, type PortFailure, RepositoryFull } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
 import { NOT_SENT, tlsFailure } from '../../system/network.ts';
 
@@ -86,6 +86,12 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
     advice:
       'The server lacks a feature that this request needs: conditional writes, ' +
       'checksums, encryption or Object Lock',
+  },
+  {
+    pattern: /^(QuotaExceeded|XMinioAdminBucketQuotaExceeded|XMinioStorageFull|InsufficientStorage)\b/,
+    failure: 'unavailable',
+    isTransient: false,
+    type: RepositoryFull,
   },
   {
     pattern: /^KMS\./,

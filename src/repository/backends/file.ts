@@ -4,7 +4,7 @@ import { readdir, readFile, realpath, stat, unlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { DrError, messageOf, PortError } from '../../core/errors.ts';
+import { DrError, messageOf, PortError, RepositoryFull } from '../../core/errors.ts';
 import { mapAhead } from '../../system/concurrency.ts';
 import {
   createFile,
@@ -120,6 +120,8 @@ class FileRepository implements Repository {
       return await write(path, linked);
     } catch (error) {
       const subject = `put ${key}`;
+      if (!isVisible && isFileError(error, 'ENOSPC', 'EDQUOT'))
+        throw new RepositoryFull('unavailable', { subject, message: error.message, cause: error });
       if (!isVisible) throw fileFailure(subject, error);
       throw new PortError('outcomeUnknown', { subject, message: messageOf(error), cause: error });
     }

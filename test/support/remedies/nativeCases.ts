@@ -17,4 +17,6 @@ export const NATIVE_CASES: readonly NativeCase[] = [
 ];
 
 /** The warnings and critical findings of native clusters whose remedy no case carries out, with the reason. */
-export const NATIVE_NOT_CARRIED_OUT: Readonly<Partial<Record<FindingCode, string>>> = {};
+export const NATIVE_NOT_CARRIED_OUT: Readonly<Partial<Record<FindingCode, string>>> = {
+  REPOSITORY_FULL: 'It needs a small disk. `slow/repository/full.test.ts` carries it out.',
+};

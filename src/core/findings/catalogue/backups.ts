@@ -1,4 +1,5 @@
 import { nextCommand } from '../../commandLine.ts';
+import { FREE_SPACE } from '../../errors.ts';
 import type { Explanation } from './explanation.ts';
 
 const ARCHIVE = 'Start the follower with --data. If it is running, remove the cause of its alarms.';
@@ -133,6 +134,15 @@ export const BACKUP_FINDINGS = {
     remedy:
       "Correct the repository's address, credentials or mount. If it is lost, configure a new one and back " +
       'up.',
+    weighs: 'risk',
+  },
+  REPOSITORY_FULL: {
+    severity: 'warning',
+    engines: ['native'],
+    meaning: 'The repository can be read, but is full or over its quota.',
+    summary: 'The backup repository is full.',
+    doNot: 'Do not delete its files by hand.',
+    remedy: FREE_SPACE,
     weighs: 'risk',
   },
   RESTORE_AVAILABLE: {

@@ -1,5 +1,5 @@
 import { descriptorDigest } from '../../../core/descriptor.ts';
-import { attempt, isPortError, reasonOf } from '../../../core/errors.ts';
+import { attempt, isPortError, RepositoryFull, reasonOf } from '../../../core/errors.ts';
 import type {
   ChainEvidence,
   RejectedEvidence,
@@ -128,6 +128,7 @@ export async function readRepository({ snapshots }: Cluster, only?: LogId): Prom
       repositoryId,
       canFence: !isPortError(probe) && holdsFence(probe) && rejected.length === 0,
       ...(isPortError(probe) && { readOnly: probe.message }),
+      ...(probe instanceof RepositoryFull && { isFull: true as const }),
       ...(snapshots.repository.signed && { isSigned: true as const }),
       ...(greatestClaim && { greatestClaim }),
     };

@@ -14,7 +14,7 @@ import type { Lock, S3Versions } from './versions.ts';
  */
 const SLACK_MS = DAY_MS / 2;
 const PARALLEL_REQUESTS = 16;
-const MAX_REMEMBERED = 100_000;
+const FORGET_EVERY_MS = DAY_MS / 24;
 
 interface S3LocksOptions {
   readonly bucket: S3Bucket;
@@ -29,16 +29,17 @@ export class S3Locks implements Locks {
   readonly #deps: S3LocksOptions;
   /** For each key, a time until which the object is known to be locked. */
   readonly #lockedUntil = new Map<string, number>();
+  #forgottenAt = 0;
 
   constructor(deps: S3LocksOptions) {
     this.#deps = deps;
   }
 
   async extend(keys: readonly string[]): Promise<void> {
+    this.#forgetExpiring();
     await TaskPool.each([...new Set(keys)], PARALLEL_REQUESTS, async (key) => {
       if ((this.#lockedUntil.get(key) ?? 0) >= this.#endOfPeriod() + LOCK_LEAD_MS) return;
       const until = await this.#extendOne(this.#deps.prefix + key);
-      if (this.#lockedUntil.size >= MAX_REMEMBERED) this.#lockedUntil.clear();
       if (until !== undefined) this.#lockedUntil.set(key, until);
     });
   }
@@ -46,6 +47,14 @@ export class S3Locks implements Locks {
   async isLocked(key: string): Promise<boolean> {
     const { versions, prefix } = this.#deps;
     return (await versions.findRetained(await versions.history(prefix + key))) !== undefined;
+  }
+
+  /** A lock that must be extended again saves no request, so only the objects that are in use stay in memory. */
+  #forgetExpiring(): void {
+    const needed = this.#endOfPeriod() + LOCK_LEAD_MS;
+    if (needed - this.#forgottenAt < FORGET_EVERY_MS) return;
+    this.#forgottenAt = needed;
+    for (const [key, until] of this.#lockedUntil) if (until < needed) this.#lockedUntil.delete(key);
   }
 
   /** Returns the end of the object's lock, or `undefined` if the object does not exist. */

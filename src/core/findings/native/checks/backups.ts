@@ -46,7 +46,7 @@ const repositoryReadOnly: Check<ClusterState> = ({ observation: { repository }, 
   repository?.readOnly === undefined
     ? []
     : {
-        code: 'REPOSITORY_UNREACHABLE',
+        code: repository.isFull ? 'REPOSITORY_FULL' : 'REPOSITORY_UNREACHABLE',
         message:
           `The repository ${repositoryUrl} is readable, but rejects writes: ${repository.readOnly}. ` +
           'Until it accepts writes again, no backup is made, ' +
