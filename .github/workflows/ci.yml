@@ -89,6 +89,7 @@ jobs:
           - restate-2
           - remedies
           - hosts
+          - containers
           - site-1
           - site-2
           - site-large

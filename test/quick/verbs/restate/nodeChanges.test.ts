@@ -58,11 +58,20 @@ const WITHOUT_N3 = { nodes: [node(1), node(2)], removedIds: [3] };
 describe('the life cycle of a node', () => {
   test('a replaced node is removed once the copies are complete, and replacing it again does nothing', () => {
     expect(plan([1, 2], { replace: ['n3'] }).steps).toBe(
-      'snapshot 0, take out, forget N3, replication, await the copies, remove N3',
+      'snapshot 0, take out, forget N3, replication, await the copies, remove N3, repair the records',
     );
     const chains = { version: 9, logs: new Map([[0, [{ ...segment(0, 1, 40n), nodeset: [1, 2] }]]]) };
     for (const name of ['n3', 'N3'])
       expect(plan([1, 2], { replace: [name] }, { ...WITHOUT_N3, chains }).decision).toBe('nothing to do');
+  });
+
+  test('a node is not given up while records that no replica has applied are missing on the others', () => {
+    const short = (missingEnd: bigint) => ({
+      shortLoglets: [{ logId: 0, name: '0_0', end: 60n, remedy: 'none', silent: ['n3'], missingEnd }],
+    });
+    expect(plan([1, 2], { replace: ['n3'] }, short(41n)).decision).toBe('apply');
+    expect(plan([1, 2], { replace: ['n3'] }, short(42n)).problems).toContain('may exist only on unreachable');
+    expect(plan([1, 2], { replace: ['n3'] }, { ...short(41n), snapshots: 'none' }).decision).toBe('refuse');
   });
 
   test('a node that only other nodes can reach is not replaced, removed or rejoined', () => {
@@ -82,7 +91,7 @@ describe('the life cycle of a node', () => {
 
   test('a running node is drained before it is stopped', () => {
     expect(plan(ALL, { remove: ['n3'] }).steps).toBe(
-      'snapshot 0, replication, drain, await the copies, forget N3, stop n3, remove N3',
+      'snapshot 0, replication, drain, await the copies, forget N3, stop n3, remove N3, repair the records',
     );
     expect(plan(ALL, { remove: ['n2', 'n3'] }).problems).toContain('n1 cannot hold {node: 2}');
   });
@@ -95,7 +104,7 @@ describe('the life cycle of a node', () => {
     );
     expect(plan([1, 2], { ...request, rejoin: ['n3'] }).steps).toBe(
       'snapshot 0, take out, forget N3, stop n3, remove N3, set aside the data of n3, start n3, ' +
-        'await n3 in the store, replication, await the copies',
+        'await n3 in the store, replication, await the copies, repair the records',
     );
   });
 
