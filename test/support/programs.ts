@@ -38,6 +38,7 @@ const known: Readonly<Record<string, External>> = {
     find: () => (process.env.TEST_DOCKER_HOST_ADDRESS ? inPath('docker') : undefined),
     howToGet: 'run the tests under .ci/with-docker, as root',
   },
+  promtool: { find: () => inCache('prometheus/usr/bin/promtool'), howToGet: 'run .ci/install-remote' },
   tmpfs: { find: () => (canMount() ? inPath('mount') : undefined), howToGet: 'run the tests as root' },
   etcd: { find: () => inPath('etcd'), howToGet: 'apt-get install etcd-server' },
   etcdctl: { find: () => inPath('etcdctl'), howToGet: 'apt-get install etcd-client' },
