@@ -203,7 +203,7 @@ function withKubernetes(
   const pod = podCommands(control, server);
   const check = `set -e; command_line=$1; SET_ASIDE=$2; ${guardScript(guard)}`;
   const commands = [
-    ...pod.createHelper('--same-node'),
+    ...pod.createHelper('same node'),
     `${pod.runInHelper(check)} sh ${pod.commandLine} "$SET_ASIDE"`,
     ...pod.stop,
     pod.runInHelper(`set -e; ${script}`, guard.data.input?.path),
