@@ -24,6 +24,9 @@ spec:
   {{- if .Values.persistence.existingClaim }}
   # Two followers at once are harmless, but they may be unable to share the volume.
   strategy: { type: Recreate }
+  {{- else }}
+  # No follower becomes ready during a disaster, so the old pod must not wait for the new one.
+  strategy: { type: RollingUpdate, rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } }
   {{- end }}
   selector:
     matchLabels: {{- include "vlog-dr.labels" . | nindent 6 }}
