@@ -1,4 +1,4 @@
-import { accessSync, constants } from 'node:fs';
+import { accessSync, constants, existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { describe } from 'vitest';
@@ -37,6 +37,12 @@ const known: Readonly<Record<string, External>> = {
   docker: {
     find: () => (process.env.TEST_DOCKER_HOST_ADDRESS ? inPath('docker') : undefined),
     howToGet: 'run the tests under .ci/with-docker, as root',
+  },
+  kubelet: {
+    // test/support/kubelet/node.sh mounts one hierarchy of control groups for each controller.
+    find: () =>
+      existsSync('/sys/fs/cgroup/cpuset/tasks') ? inCache('kubelet/conda/bin/coredns') : undefined,
+    howToGet: 'run .ci/install-kubelet, on a machine with version 1 of control groups',
   },
   promtool: { find: () => inCache('prometheus/usr/bin/promtool'), howToGet: 'run .ci/install-remote' },
   tmpfs: { find: () => (canMount() ? inPath('mount') : undefined), howToGet: 'run the tests as root' },

@@ -8,10 +8,25 @@ import { eventually } from '../restate.ts';
 import { freePort, output, REMOTE_BIN, startServer, stopServer, succeeds } from './processes.ts';
 
 const CONTROLLERS = ['statefulset', 'deployment', 'replicaset', 'serviceaccount'];
+const FOR_TEST_KUBELET = [
+  // Without its controller, the finalizer that this plugin adds would keep claims forever.
+  '--disable-admission-plugins=StorageObjectInUseProtection',
+  // The test's kubelet speaks WebSocket, so the API server must not translate exec streams to SPDY.
+  '--feature-gates=TranslateStreamCloseWebsocketRequests=false',
+];
 
-/**
- * A real etcd, kube-apiserver and kube-controller-manager on loopback. It has no scheduler and no kubelet.
- */
+/** The first address of the services' range, at which pods look for the API server. */
+export const API_ADDRESS = '10.0.0.1';
+
+interface Options {
+  /**
+   * Adds the scheduler and all default controllers, and listens on port 443 of `API_ADDRESS`, so that pods
+   * need no kube-proxy. The caller must have that address, in a private network namespace.
+   */
+  readonly hasRealNodes?: boolean;
+}
+
+/** A real etcd, kube-apiserver and kube-controller-manager on loopback. It has no kubelet. */
 export class ControlPlane {
   readonly dir: string;
   /** The administrator's kubeconfig. */
@@ -20,19 +35,24 @@ export class ControlPlane {
   readonly tls: { readonly cert: string; readonly key: string };
   /** An environment in which kubectl, helm and vlog-dr can find no other cluster. */
   readonly env: Readonly<Record<string, string>>;
+  readonly #hasRealNodes: boolean;
+  readonly #host: string;
   readonly #port: number;
   readonly #servers: ChildProcess[] = [];
 
-  private constructor(dir: string, port: number) {
+  private constructor(dir: string, port: number, hasRealNodes: boolean) {
     this.dir = dir;
+    this.#hasRealNodes = hasRealNodes;
+    this.#host = hasRealNodes ? API_ADDRESS : '127.0.0.1';
     this.#port = port;
     this.kubeconfig = join(dir, 'admin.kubeconfig');
     this.tls = { cert: join(dir, 'tls.crt'), key: join(dir, 'tls.key') };
     this.env = { KUBECONFIG: this.kubeconfig, HOME: dir, PATH: `${REMOTE_BIN}:${process.env.PATH}` };
   }
 
-  static async start(): Promise<ControlPlane> {
-    const plane = new ControlPlane(await mkdtemp(join(tmpdir(), 'vlog-dr-kubernetes-')), await freePort());
+  static async start({ hasRealNodes = false }: Options = {}): Promise<ControlPlane> {
+    const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-kubernetes-'));
+    const plane = new ControlPlane(dir, hasRealNodes ? 443 : await freePort(), hasRealNodes);
     try {
       await plane.#start();
     } catch (error) {
@@ -78,7 +98,7 @@ export class ControlPlane {
     const { cert, key } = this.tls;
     await output('openssl', [
       ...['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-days', '1', '-subj', '/CN=test'],
-      ...['-addext', 'subjectAltName=IP:127.0.0.1', '-out', cert, '-keyout', key],
+      ...['-addext', `subjectAltName=IP:${this.#host}`, '-out', cert, '-keyout', key],
     ]);
     const token = randomUUID();
     await writeFile(file('tokens.csv'), `${token},admin,admin,system:masters\n`);
@@ -97,9 +117,9 @@ export class ControlPlane {
     start(
       'apiserver',
       join(REMOTE_BIN, 'kube-apiserver'),
-      ...[`--etcd-servers=${etcd}`, '--bind-address=127.0.0.1', `--secure-port=${this.#port}`],
+      ...[`--etcd-servers=${etcd}`, `--bind-address=${this.#host}`, `--secure-port=${this.#port}`],
       ...[
-        '--advertise-address=127.0.0.1',
+        `--advertise-address=${this.#host}`,
         '--endpoint-reconciler-type=none',
         '--service-cluster-ip-range=10.0.0.0/24',
       ],
@@ -110,25 +130,25 @@ export class ControlPlane {
       ],
       ...[`--service-account-key-file=${key}`, `--service-account-signing-key-file=${key}`],
       ...['--service-account-issuer=test', '--authorization-mode=RBAC'],
-      // Without its controller, the finalizer that this plugin adds would keep claims forever.
-      '--disable-admission-plugins=StorageObjectInUseProtection',
-      // The test's kubelet speaks WebSocket, so the API server must not translate exec streams to SPDY.
-      '--feature-gates=TranslateStreamCloseWebsocketRequests=false',
+      ...(this.#hasRealNodes ? ['--kubelet-preferred-address-types=InternalIP'] : FOR_TEST_KUBELET),
     );
     await eventually('the API server', async () => {
       await new Promise((resolve) => setTimeout(resolve, 1_000));
       return await succeeds(this.kubectl('get', '--raw=/readyz'));
     });
+    const common = [`--kubeconfig=${this.kubeconfig}`, '--secure-port=0', '--leader-elect=false'];
     start(
       'controllers',
       join(REMOTE_BIN, 'kube-controller-manager'),
-      ...[`--kubeconfig=${this.kubeconfig}`, '--secure-port=0', '--leader-elect=false'],
-      `--controllers=${CONTROLLERS.join(',')}`,
+      ...common,
+      this.#hasRealNodes ? `--root-ca-file=${cert}` : `--controllers=${CONTROLLERS.join(',')}`,
+      `--flex-volume-plugin-dir=${file('volume-plugins')}`,
     );
+    if (this.#hasRealNodes) start('scheduler', join(REMOTE_BIN, 'kube-scheduler'), ...common);
   }
 
   #writeKubeconfig(file: string, token: string): Promise<void> {
-    const cluster = { server: `https://127.0.0.1:${this.#port}`, 'certificate-authority': this.tls.cert };
+    const cluster = { server: `https://${this.#host}:${this.#port}`, 'certificate-authority': this.tls.cert };
     const config = {
       apiVersion: 'v1',
       kind: 'Config',

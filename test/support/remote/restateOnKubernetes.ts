@@ -3,12 +3,23 @@ import { IMAGE, PULL_SECRET, TOLERATION } from './kubelet.ts';
 /** The pods' claims are named `storage-POD`, and nodes advertise `POD.restate-cluster`, in both layouts. */
 export const PODS = ['restate-0', 'restate-1', 'restate-2'];
 
+/** Fields that are added to those of the layout, or that replace them. */
+interface Overrides {
+  readonly settings?: Readonly<Record<string, string>>;
+  readonly container?: object;
+  readonly pod?: object;
+}
+
 /**
  * The objects that matter to vlog-dr, as Restate's operator or its Helm chart lays them out. The operator
  * sets the base directory, calls the fabric port `metrics`, and closes the network. The chart relies on
  * Restate's default directory.
  */
-export function restateObjects(namespace: string, layout: 'operator' | 'chart'): object[] {
+export function restateObjects(
+  namespace: string,
+  layout: 'operator' | 'chart',
+  overrides: Overrides = {},
+): object[] {
   const isOperator = layout === 'operator';
   const labels = isOperator
     ? { 'app.kubernetes.io/name': 'restate', 'app.kubernetes.io/instance': namespace }
@@ -25,6 +36,7 @@ export function restateObjects(namespace: string, layout: 'operator' | 'chart'):
     RESTATE_DISABLE_TELEMETRY: 'true',
     RESTATE_ROCKSDB_TOTAL_MEMORY_SIZE: '96 MiB',
     ...(isOperator && { RESTATE_BASE_DIR: '/restate-data' }),
+    ...overrides.settings,
   };
   const container = {
     name: 'restate',
@@ -38,6 +50,7 @@ export function restateObjects(namespace: string, layout: 'operator' | 'chart'):
       { name: 'storage', mountPath: '/restate-data' },
       { name: 'tmp', mountPath: '/tmp' },
     ],
+    ...overrides.container,
   };
   const pod = {
     containers: [container],
@@ -45,6 +58,7 @@ export function restateObjects(namespace: string, layout: 'operator' | 'chart'):
     tolerations: [TOLERATION],
     imagePullSecrets: [PULL_SECRET],
     terminationGracePeriodSeconds: 10,
+    ...overrides.pod,
   };
   const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
   const statefulSet = {
