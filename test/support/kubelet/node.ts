@@ -55,7 +55,10 @@ export class RealCluster {
     return join(this.#dir, 'volumes', `${namespace}-${claim}`);
   }
 
-  /** Creates an empty local volume that only this claim can bind. */
+  /**
+   * Creates a claim with an empty local volume, and waits until they are bound. If the scheduler sees a pod
+   * before that, it may not try the pod again for minutes.
+   */
   async createVolume(namespace: string, claim: string): Promise<void> {
     const path = this.volume(namespace, claim);
     await mkdir(path);
@@ -72,6 +75,14 @@ export class RealCluster {
         nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [isOnNode] }] } },
       },
     });
+    await this.plane.apply({
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: { name: claim, namespace },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+    });
+    const isBound = '--for=jsonpath={.status.phase}=Bound';
+    await this.plane.kubectl('-n', namespace, 'wait', isBound, '--timeout=2m', `pvc/${claim}`);
   }
 
   /** Deletes a claim, its volume and its files. It waits until no pod uses the claim. */

@@ -33,6 +33,7 @@ export class RestatePods {
 
   /** Starts the nodes on new, empty volumes. They do not provision a cluster. */
   async startEmpty(): Promise<void> {
+    await this.#cluster.plane.apply(restrictedNamespace(this.namespace));
     for (const pod of PODS) await this.#cluster.createVolume(this.namespace, `storage-${pod}`);
     await this.#cluster.plane.apply(...this.#listObjects());
     await this.awaitNodes();
@@ -159,7 +160,7 @@ export class RestatePods {
         ports: [{ name: 'node', port: 5122 }],
       },
     };
-    return [restrictedNamespace(namespace), headless, ...workload];
+    return [headless, ...workload];
   }
 }
 
