@@ -5,9 +5,6 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { stringify } from 'yaml';
 
-/** The address at which containers reach the servers of a test. `.ci/with-docker` sets it. */
-export const HOST_ADDRESS = process.env.TEST_DOCKER_HOST_ADDRESS ?? '';
-
 export interface ShellResult {
   readonly code: number | null;
   readonly stdout: string;

@@ -2,12 +2,12 @@ import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { METADATA_DIRECTORY } from '../../../src/engines/restate/nodes/dataLayout.ts';
 import { HttpApi, type HttpRequest } from '../../../src/lab/sandbox/restate/http.ts';
+import type { Outside } from '../containers/outside.ts';
 import { realClock } from '../realClock.ts';
 import { succeeds } from '../remote/processes.ts';
 import { PODS, restateObjects } from '../remote/restateOnKubernetes.ts';
 import { eventually } from '../restate.ts';
 import { type RealCluster, TAG } from './node.ts';
-import type { Outside } from './outside.ts';
 
 export const KEYS = [...'abcdef'];
 

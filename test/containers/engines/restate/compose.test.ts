@@ -2,7 +2,7 @@ import { copyFile, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ComposeProject } from '../../../support/containers/compose.ts';
-import { CREDENTIALS, Shop } from '../../../support/containers/shop.ts';
+import { Shop } from '../../../support/containers/shop.ts';
 import { readShellBlocks } from '../../../support/manual.ts';
 import { describeWith } from '../../../support/programs.ts';
 
@@ -52,7 +52,8 @@ async function loseEverything(): Promise<void> {
 
 describeWith(['docker', 'minio'], 'a Restate cluster that is set up as docs/containers.md says', () => {
   beforeEach(async () => {
-    [shop, dr] = [await Shop.create(), await ComposeProject.create('dr', CREDENTIALS)];
+    shop = await Shop.create();
+    dr = await ComposeProject.create('dr', shop.storeVariables);
     await shop.open();
     await copyFile(COMPOSE_FILE, join(dr.dir, 'compose.yaml'));
     await dr.must(configure);

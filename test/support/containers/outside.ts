@@ -13,8 +13,8 @@ const SERVICE = new URL('../../../dist/bundle/restateService.js', import.meta.ur
 export type Outside = Awaited<ReturnType<typeof startOutside>>;
 
 /**
- * Starts the servers that outlive the cluster, at an address that pods can reach: the application, and MinIO
- * with the buckets `backups` and `snapshots`.
+ * Starts the servers that outlive the cluster, at an address that containers can reach: the application, and
+ * MinIO with the buckets `backups` and `snapshots`.
  */
 export async function startOutside(dir: string) {
   const host = process.env.TEST_DOCKER_HOST_ADDRESS;
