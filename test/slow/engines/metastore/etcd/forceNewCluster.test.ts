@@ -135,7 +135,7 @@ describeWith(['etcd', 'etcdctl'], 'all members and their data are gone', () => {
   );
 
   it.runIf(hasTurn())(
-    'chooses the newest old copy, skips a damaged one, and completes the chain from a newer repository',
+    'chooses the newest old copy, skips a damaged one with a consent, and completes the chain from a newer repository',
     async () => {
       sandbox = await CliSandbox.up(
         ...['--servers', '4', '--metastore', 'etcd', '--repo', 'file:///REPO', '--repo-mode', 'required'],
@@ -170,7 +170,16 @@ describeWith(['etcd', 'etcdctl'], 'all members and their data are gone', () => {
       expect(plan.rebuild.logs[0]?.segments.at(-1)?.evidence.join()).toContain('snapshot');
 
       await sandbox.must(0, 'sandbox', 'start', ...dead);
-      const forced = await sandbox.json<Plan>(0, ...APPLY, ...given, '--grow-to', '1');
+      expect((await sandbox.must(4, ...APPLY, ...given)).stderr).toContain('--set-aside');
+      const forced = await sandbox.json<Plan>(
+        0,
+        ...APPLY,
+        ...given,
+        '--set-aside',
+        damaged,
+        '--grow-to',
+        '1',
+      );
       expect(forced.start).toBe('survivor');
       await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
       await everythingAcknowledgedIsThere();
