@@ -53,7 +53,7 @@ export const forceNewCluster = [
       ['--old-metastore-destroyed', 'confirm that the old MetaStore can no longer accept writes'],
       [
         '--set-aside <MEMBER>',
-        'consent to going on without the data of this member, observer or copy; may be repeated',
+        'consent to continuing without the data of this member, observer or copy; may be repeated',
         'repeat',
       ],
       [

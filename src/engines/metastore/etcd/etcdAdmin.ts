@@ -296,7 +296,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     }
   }
 
-  /** Where the members run in containers, usually no machine has etcd installed. */
+  /** If the members run in containers, usually no machine has etcd installed. */
   async #fetchInstallation(): Promise<Installation[]> {
     const dir = await this.#work.reserve('programs');
     return (await this.#hosts?.fetchPrograms?.(PROGRAMS, dir)) ? await listInstallations(dir) : [];

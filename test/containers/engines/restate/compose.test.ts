@@ -74,7 +74,7 @@ describeWith(['docker', 'minio'], 'a Restate cluster that is set up as docs/cont
     await expect.poll(listProblems, PATIENCE).toEqual([]);
   });
 
-  test('is told the new fingerprint if its configuration is read-only', async () => {
+  test('gets the new fingerprint from assess if its configuration is read-only', async () => {
     await dr.write('compose.override.yaml', { services: { 'vlog-dr': { volumes: ['.:/etc/vlog-dr:ro'] } } });
     await loseEverything();
     const said = await runPlaybook('restate-all-disks-lost', { disks: 'gone', moment: 'latest' });

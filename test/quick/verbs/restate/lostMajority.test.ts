@@ -131,7 +131,7 @@ describe('empty-nodes, if it cannot archive the records of the survivors', () =>
     await expect(save('complete')).rejects.toMatchObject({ code: 'E_STILL_NEEDED' });
   });
 
-  test('goes on if its plan has said that their work may be lost', async () => {
+  test('continues if its plan has said that their work may be lost', async () => {
     const { warnings, problems } = await save('incomplete');
     expect(problems).toMatch(/cannot be archived.*may not have that work/);
     expect(problems).not.toContain('archived first');
