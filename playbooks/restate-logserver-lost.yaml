@@ -31,7 +31,9 @@ steps:
     id: back
     phase: activation
     title: Wait for the nodes, or continue without them
-    why: If a node returns with its directory, nothing is lost. If the directory is gone, waiting does not help.
+    why: >-
+      If a node returns with its directory, nothing is lost. If the directory is gone, waiting does not help, even if the node
+      was started again with an empty one.
     question: Can the unreachable nodes return with their directories?
     show: servers
     options:
@@ -41,9 +43,9 @@ steps:
           Nothing is lost or changed. You start the nodes or mount their disks elsewhere, and the playbook waits until they
           respond.
       - id: gone
-        title: No, they are permanently lost - continue without them
+        title: No, their directories are permanently lost
         consequence: >-
-          If the logs can be sealed without those nodes, nothing is lost. Otherwise the records that only they held are
+          The nodes are replaced. If the logs can be sealed without them, nothing is lost. Otherwise the records that only they held are
           given up. You see the first lost record and must type a confirmation before anything is changed.
     recommended: wait
   - do: manual
@@ -91,6 +93,20 @@ steps:
       Some nodes may already be declared lost, but no record was deleted. Resume the playbook to continue from where it
       stopped.
     undo: This cannot be undone. A node that was declared lost stays out of the logs.
+  - do: run
+    id: rejoin
+    phase: recovery
+    title: Let the nodes that have lost their disks join again
+    when: { answer: { back: gone }, finding: STORAGE_DATA_LOSS, not: { finding: LOGLET_UNSEALABLE } }
+    each: { of: server, finding: STORAGE_DATA_LOSS }
+    why: >-
+      The node was started with an empty disk, and Restate has stopped it. It joins again under its name, and gets copies of
+      the records and partitions.
+    command: repair --rejoin ${server}
+    needs: { metaStore: [ok, degraded], not: { finding: [LOGLET_UNSEALABLE, WRONG_CLUSTER] } }
+    verify: { not: { finding: STORAGE_DATA_LOSS } }
+    ifItFails: No data is lost. Calls continue with fewer copies.
+    undo: This cannot be undone. The node can no longer return with its old directory.
   - do: manual
     id: replaced
     phase: recovery

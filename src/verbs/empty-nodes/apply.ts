@@ -35,7 +35,9 @@ export function emptyNodesSteps(plan: Draft<EmptyNodesPlan>): Procedure<Emptying
       },
       missing !== undefined && {
         name: 'save the survivors',
-        describe: `Back up the metadata and the newest records of ${all}, and flush the partition state to disk.`,
+        describe:
+          `${plan.mustArchive ? 'Back' : 'If possible, back'} up the metadata and the newest records of ${all}, ` +
+          'and flush the partition state to disk.',
         run: saveSurvivors,
       },
       ...summarized(

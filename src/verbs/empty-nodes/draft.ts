@@ -192,7 +192,7 @@ function listRisks(
           ? 'The later records are archived first, but the restore uses only those that it can prove consistent.'
           : `The restored cluster ${stuck?.lostMajority ? 'may' : 'will'} not have that work.`),
     used.length > 0 &&
-      `${listed(used)} may hold the ONLY COPY of calls that the new cluster has accepted. ` +
+      `${listed(used)} may hold the ONLY COPY of calls that another cluster has accepted. ` +
         'The restored cluster will not have those calls.',
     nodes.length > 0 &&
       provisionsItself &&

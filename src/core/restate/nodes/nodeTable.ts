@@ -177,7 +177,8 @@ function strangerIn(claim: Claim, identity: ClusterIdentity): Problem[] {
   const says = `${claim.from} belongs to another cluster: ${differs} as recorded by ${identity.from}.`;
   if (claim.source !== 'store') return [contradiction(says)];
   const advice =
-    'That cluster was newly provisioned, with new node ids and chains. ' +
+    'If a restore has created that cluster, set `cluster.fingerprint` to it, and change nothing else. ' +
+    'Otherwise it was newly provisioned, with new node ids and chains. ' +
     'Nodes that join it overwrite their old log-stores. ' +
     'Stop the nodes, move the metadata directories of that store aside, and plan again.';
   return [contradiction(`${says} ${advice}`)];

@@ -44,6 +44,11 @@ export interface Remains {
   /** The logs that end before a record that the repository knows of. */
   readonly shortLogs: readonly number[];
   /**
+   * Present if a restore has replaced the cluster, and no node says which of the two it belongs to. Short logs
+   * then prove no loss, because they may be those of this successor.
+   */
+  readonly successor?: bigint;
+  /**
    * Whether a surviving metadata store has marked every log-server as `data-loss`. Such nodes exit when they
    * start.
    */
@@ -75,14 +80,14 @@ export function judgeRemains(remains: Remains): LossKind | undefined {
       : undefined;
   }
   if (isMarkedLost) return 'marked';
-  if (hasOwn) return shortLogs.length > 0 ? 'short' : undefined;
+  if (hasOwn) return shortLogs.length > 0 && remains.successor === undefined ? 'short' : undefined;
   return logServers.some(({ holds }) => holds === 'nothing') ? 'empty' : undefined;
 }
 
 /**
  * A renamed node also starts empty, but its old data is then likely to be in the directory of its old name.
  */
-function isAccidental(other: OtherCluster, clusterName: string): boolean {
+export function isAccidental(other: OtherCluster, clusterName: string): boolean {
   const { name, isInUse, mayHaveOldRecords, renamedTo } = other;
   return name === clusterName && !isInUse && !mayHaveOldRecords && renamedTo === undefined;
 }

@@ -198,6 +198,7 @@ export class Scan {
   }
 
   #addIndexed(logId: number, { index, newest }: IndexedSpan): void {
+    this.#newestAt = Math.max(this.#newestAt, toMilliseconds({ createdAt: newest }));
     if (!this.#ends.has(logId))
       this.readableUntil = Math.max(this.readableUntil, toMilliseconds({ createdAt: newest }) - 1);
     for (const { lsn, createdAt, facts } of index) {

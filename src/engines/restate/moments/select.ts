@@ -145,6 +145,9 @@ export async function selectTime(
 }
 
 /** Chooses between the cut that was found and an earlier, proven one. */
+/** The start of a warning that the result of a restore repeats. */
+export const HAS_LATER_WORK = 'The cut also has some of the work';
+
 async function selectCut(
   connection: RestateConnection,
   found: Restorable,
@@ -156,7 +159,7 @@ async function selectCut(
   const { mayReach = cut.at } = cut;
   const later =
     mayReach - cut.at > NEGLIGIBLE_MS &&
-    `The cut also has some of the work between this moment and ${formatTime(mayReach)}. ` +
+    `${HAS_LATER_WORK} between this moment and ${formatTime(mayReach)}. ` +
       'Check before you repeat a call of that period.';
   if (cut.proof !== undefined)
     return await toSelected(backups, found, { warnings: listOf(later, ...warnings) });

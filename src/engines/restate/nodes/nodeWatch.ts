@@ -149,7 +149,7 @@ class Confirmation {
     await makeDirectory(dirname(this.#file));
     reporter.note(
       `${problem} When you have checked on its host that it has stopped, ` +
-        `run this on the machine of vlog-dr:\n    ${shellText(['touch', this.#file])}`,
+        `run this on the machine or in the container of vlog-dr:\n    ${shellText(['touch', this.#file])}`,
     );
     return false;
   }

@@ -7,6 +7,7 @@ import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { NODES, type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
 import { listLineage } from '../../../repository/restate/bases/origins.ts';
+import { findSuccession } from '../../../repository/restate/succession.ts';
 import type { NodeLocation } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodeNodes, decodeSet } from '../format/decode.ts';
@@ -25,14 +26,22 @@ interface Search extends RestateContext {
 /** Examines what the nodes still hold of a backed-up cluster. Changes nothing. */
 export async function observeRemains(search: Search): Promise<Remains> {
   const { backedUp } = search;
-  const nodes = await Promise.all((await observeAllNodes(search)).map((node) => examineNode(search, node)));
+  const observed = await observeAllNodes(search);
+  const nodes = await Promise.all(observed.map((node) => examineNode(search, node)));
   const isComparable =
     nodes.some(({ holds }) => holds === 'this cluster') && nodes.every(({ other }) => other === undefined);
+  const shortLogs = isComparable ? await listShortLogs(search) : [];
+  const isJoined = observed.some((node) => cachedNodes(node)?.fingerprint === backedUp.fingerprint);
+  const { current = backedUp.fingerprint } =
+    shortLogs.length > 0 && !isJoined && search.backups
+      ? await findSuccession(search.backups, backedUp.fingerprint)
+      : {};
   return {
+    ...(current !== backedUp.fingerprint && { successor: current }),
     clusterName: search.name,
     nodes,
     hadRecords: backedUp.dataUntil !== undefined || backedUp.ends.some(({ end }) => end > 1n),
-    shortLogs: isComparable ? await listShortLogs(search) : [],
+    shortLogs,
     isMarkedLost: isMarkedLost(await readExternalNodes(search), backedUp.fingerprint),
   };
 }

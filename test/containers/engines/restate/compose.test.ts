@@ -101,8 +101,7 @@ describeWith(['docker', 'minio'], 'a Restate cluster that is set up as docs/cont
     await shop.project.must('docker compose up -d');
     await expect.poll(listProblems, PATIENCE).toContain('STORAGE_DATA_LOSS');
 
-    const repair = await run('repair --rejoin restate-3 --apply --yes');
-    expect(repair.code, repair.stdout + repair.stderr).toBe(0);
+    await runPlaybook('restate-logserver-lost', { back: 'gone' });
     const verify = await run('verify');
     expect(verify.code, verify.stdout).toBe(0);
     await shop.count();

@@ -1,5 +1,11 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { holdsData, judgeRemains, type LossKind, type Remains } from '../../../restate/nodes/remains.ts';
+import {
+  holdsData,
+  isAccidental,
+  judgeRemains,
+  type LossKind,
+  type Remains,
+} from '../../../restate/nodes/remains.ts';
 import { inflect, listed, listOf, logsText, momentText } from '../../../text.ts';
 import { type Finding, type FindingCode, severityOf } from '../../finding.ts';
 
@@ -100,7 +106,14 @@ function describeLoss(kind: LossKind, { nodes, shortLogs }: Remains): string {
  * If the nodes belong to the cluster that was restored from the configured one, this replaces all other
  * findings. Their remedies would treat the restored nodes as intruders.
  */
-function reportSuccessor({ nodes }: Remains): Finding[] | undefined {
+function reportSuccessor({ nodes, successor }: Remains): Finding[] | undefined {
+  if (successor !== undefined) {
+    const serverIds = nodes.filter(holdsData).map(({ name }) => name);
+    const message =
+      `A restore has replaced this cluster, and ${listed(serverIds)} may hold the data of the restored one. ` +
+      `Set \`cluster.fingerprint\` to "${successor}", and assess again. Do not empty the nodes before that.`;
+    return [{ code: 'CLUSTER_REPLACED', serverIds, message }];
+  }
   const restored = nodes.filter(({ other }) => other?.restoredAt !== undefined);
   const { fingerprint, restoredAt } = restored[0]?.other ?? {};
   if (restoredAt === undefined) return undefined;
@@ -112,12 +125,26 @@ function reportSuccessor({ nodes }: Remains): Finding[] | undefined {
   return [{ code: 'CLUSTER_REPLACED', serverIds: names, message }];
 }
 
+/** The other findings are left out, because they may rest on the metadata store of that node's own cluster. */
+function reportProvisionedItself(name: string): Finding {
+  const rejoin = nextCommand('repair', '--rejoin', name);
+  const message =
+    `${name} has started with an empty disk, and has formed a cluster of its own, which has no services. ` +
+    `The other nodes still have their data. Stop ${name}, and set \`auto-provision = false\` on it. ` +
+    `If its old disk is lost, then run \`${rejoin}\`.`;
+  return { code: 'WRONG_CLUSTER', serverIds: [name], message };
+}
+
 /** Adds what the repository knows to the findings about nodes of another cluster. */
 function explainOtherCluster(
   findings: readonly Finding[],
-  { nodes }: Remains,
+  { nodes, clusterName }: Remains,
   { dataUntil }: StoredCluster,
 ): Finding[] {
+  const [stray, ...others] = nodes.filter(({ holds }) => holds !== 'this cluster');
+  const isAlone = others.length === 0 && nodes.length > 2;
+  if (isAlone && stray?.other && !stray.other.mayHaveWork && isAccidental(stray.other, clusterName))
+    return [reportProvisionedItself(stray.name)];
   return findings.map((finding) => {
     const { code, serverIds, message } = finding;
     const node = nodes.find(({ name, address }) => serverIds?.includes(name) || serverIds?.includes(address));

@@ -13,6 +13,7 @@ import { describeUnknownRelease } from '../../../../core/restate/nodes/compatibi
 import type { CopyMapping, DeploymentMapping } from '../../../../core/restate/restore/target.ts';
 import { formatReplication } from '../../../../core/restate/values.ts';
 import { durationText, listOf, plural, truncateLines } from '../../../../core/text.ts';
+import { HAS_LATER_WORK } from '../../../../engines/restate/moments/select.ts';
 import { describeUnconfirmed } from '../../../../engines/restate/observe/tails.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import { bytesText } from '../../../../system/progress.ts';
@@ -110,6 +111,7 @@ export function restoredClusterText(
     silent.some(({ isUnknown }) => !isUnknown) &&
       plan.destination !== undefined &&
       `Check that every node can read its snapshots from ${plan.destination}.`,
+    plan.problems.find((problem) => problem.startsWith(HAS_LATER_WORK)),
     ...describeApplication(application),
     ...describeFailing(restored.failingInvocations),
     ...describeReplayedEdits(plan.replayedEdits ?? [], plan.at).map((problem) => `WARN: ${problem}`),
