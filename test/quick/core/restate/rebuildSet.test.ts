@@ -114,7 +114,7 @@ describe('the cluster identity of the registers', () => {
     [
       'a newly provisioned store',
       found('store', 'the store', { fingerprint: 5n }),
-      'That cluster was newly provisioned',
+      'it was newly provisioned',
     ],
   ])('%s is refused', (_, stranger, words) => {
     const set = rebuilt({

@@ -142,6 +142,33 @@ describe('assess does not report a total loss', () => {
     expect(codes).not.toContain('CLUSTER_LOST');
   });
 
+  test('if nodes without metadata may hold the shorter logs of a restored cluster', async () => {
+    const backups = await backUpLab();
+    const source = { fingerprint: String(FINGERPRINT), at: BACKED_UP_AT };
+    const origin = { fingerprint: String(NEW_FINGERPRINT), replaces: source.fingerprint, source };
+    await writeOrigin(backups.repository, { ...origin, restoredAt: BACKED_UP_AT + 1 });
+    await backups.write(
+      { name: 'lab', fingerprint: NEW_FINGERPRINT },
+      clusterRegisters(NEW_FINGERPRINT),
+      'store',
+    );
+    const { codes, text } = await assess(await depsFor(waitingNodes({ 1: 9n, 2: 9n, 3: 9n }), backups));
+    expect(codes).toEqual(['CLUSTER_REPLACED']);
+    expect(text).toContain(`to "${NEW_FINGERPRINT}", and assess again`);
+  });
+
+  test('if one node has provisioned itself on an empty disk', async () => {
+    const [own, stray] = [
+      runningCluster(clusterRegisters(FINGERPRINT, { hasServices: true })),
+      provisioned(),
+    ];
+    const observe = async () => [(await stray.observe())[0], ...(await own.observe()).slice(1)];
+    const observeNode = (address: string) => (address.includes('n1') ? stray : own).observeNode(address);
+    const { codes, text } = await assess(await depsFor({ ...stray, observe, observeNode }));
+    expect(codes).toEqual(['WRONG_CLUSTER']);
+    expect(text).toContain('`vlog-dr repair --rejoin n1`');
+  });
+
   test('if the cluster was restored, and only this configuration is out of date', async () => {
     const { codes, text } = await assess(await depsFor(provisioned(), await withRestoredSuccessor()));
     expect(codes).not.toContain('CLUSTER_LOST');
