@@ -7,6 +7,7 @@ import { onTestFinished } from 'vitest';
 import type { EtcdTls } from '../etcd.ts';
 
 const KEY = {
+  listOffsets: 2,
   metadata: 3,
   offsetFetch: 9,
   findCoordinator: 10,
@@ -16,6 +17,7 @@ const KEY = {
 };
 /** The only version that is offered of each request. */
 const OFFERED = [
+  [KEY.listOffsets, 2],
   [KEY.metadata, 2],
   [KEY.offsetFetch, 3],
   [KEY.findCoordinator, 1],
