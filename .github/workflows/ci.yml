@@ -85,6 +85,7 @@ jobs:
           - previous-restate
           - etcd
           - native
+          - power
           - restate-1
           - restate-2
           - remedies

@@ -1,0 +1,52 @@
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, expect, test } from 'vitest';
+import { replaceFile } from '../../../../src/system/durableFile.ts';
+import { Disk } from '../../../support/power/disk.ts';
+import { expectRecovered, RECOVERIES } from '../../../support/power/recoveries.ts';
+import { PoweredSite } from '../../../support/power/site.ts';
+import { describeWith } from '../../../support/programs.ts';
+
+let site: PoweredSite | undefined;
+afterEach(async () => {
+  await site?.down();
+  site = undefined;
+});
+
+describeWith(['tmpfs', 'mkfs.ext4', 'etcd', 'etcdctl', 'zookeeper'], 'a power cut', () => {
+  test('loses a file that was not flushed, and keeps one that was', async ({ onTestFinished }) => {
+    const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-test-'));
+    await mkdir(join(dir, 'disk'));
+    const disk = await Disk.create(join(dir, 'image'), join(dir, 'disk'));
+    onTestFinished(() => disk.remove().then(() => rm(dir, { recursive: true })));
+    await replaceFile(join(disk.dir, 'flushed'), 'kept');
+    await writeFile(join(disk.dir, 'unflushed'), 'kept');
+    await disk.photograph();
+    await disk.revert();
+    expect(await readFile(join(disk.dir, 'flushed'), 'utf8')).toBe('kept');
+    expect(await readFile(join(disk.dir, 'unflushed'), 'utf8').catch(() => '')).not.toBe('kept');
+  });
+
+  test('under load loses no acknowledged entry, and after a backup no object', async () => {
+    site = await PoweredSite.up('--metastore', 'file');
+    for (const acknowledged of [200, 600, 1_000]) {
+      await site.sandbox.startLoad('1').acknowledged(acknowledged);
+      await site.cutAndBoot();
+      await site.must('reconfigure 1 --apply --yes');
+      await site.expectAcknowledged();
+    }
+    await site.must('backup --data');
+    await site.cutAndBoot();
+    await site.must('backups verify --data');
+  });
+
+  test.each(RECOVERIES)('after $name undoes nothing', async (recovery) => {
+    site = await PoweredSite.up(...recovery.flags);
+    await site.append(40);
+    await recovery.cause(site);
+    await site.must(recovery.command);
+    await site.cutAndBoot();
+    await expectRecovered(site, recovery);
+  });
+});
