@@ -40,6 +40,14 @@ async function followAdvice(): Promise<string[]> {
   return followed;
 }
 
+async function expectAllCopies(): Promise<void> {
+  const { stdout } = await run('verify');
+  expect(stdout).toContain('Checked which reachable nodes hold each record');
+  expect(stdout).not.toContain('TOO FEW COPIES');
+  // A node asks for new metadata only every ten seconds, and `verify` warns until it has.
+  await expect.poll(async () => (await run('verify')).code, PATIENCE).toBe(0);
+}
+
 async function loseEverything(): Promise<void> {
   await shop.count();
   const countedAt = Date.now();
@@ -102,8 +110,7 @@ describeWith(['docker', 'minio'], 'a Restate cluster that is set up as docs/cont
     await expect.poll(listProblems, PATIENCE).toContain('STORAGE_DATA_LOSS');
 
     await runPlaybook('restate-logserver-lost', { back: 'gone' });
-    const verify = await run('verify');
-    expect(verify.code, verify.stdout).toBe(0);
+    await expectAllCopies();
     await shop.count();
   });
 
@@ -122,8 +129,7 @@ describeWith(['docker', 'minio'], 'a Restate cluster that is set up as docs/cont
     await expect.poll(listProblems, PATIENCE).toEqual(['SEGMENT_UNDER_REPLICATED']);
 
     expect(await followAdvice()).toContain('vlog-dr repair');
-    const verify = await run('verify');
-    expect(verify.code, verify.stdout).toBe(0);
+    await expectAllCopies();
     await shop.count();
   });
 
