@@ -8,7 +8,7 @@ severity: critical
 drivers: [restate]
 minutes: { least: 3, most: 60 }
 appliesWhen:
-  finding: [LOGLET_UNSEALABLE, SERVER_UNREACHABLE]
+  finding: [LOGLET_UNSEALABLE, SERVER_UNREACHABLE, STORAGE_DATA_LOSS]
   metaStore: [ok, degraded]
   not: { finding: WRONG_CLUSTER }
 now: >-
@@ -61,7 +61,7 @@ steps:
       Restate stops a node that `vlog-dr assess` reports with STORAGE_DATA_LOSS.
       If such a node has the directory that it last ran with, start it with:
         $ vlog-dr repair --readmit NAME --apply
-    check: { not: { finding: [SERVER_UNREACHABLE, LOGLET_UNSEALABLE] } }
+    check: { not: { finding: [SERVER_UNREACHABLE, LOGLET_UNSEALABLE, STORAGE_DATA_LOSS] } }
     ifItFails: Nothing was changed. The logs are still waiting for the nodes.
     undo: There is nothing to undo.
   - do: run

@@ -125,7 +125,7 @@ function reportSuccessor({ nodes, successor }: Remains): Finding[] | undefined {
   return [{ code: 'CLUSTER_REPLACED', serverIds: names, message }];
 }
 
-/** The other findings are left out, because they may rest on the metadata store of that node's own cluster. */
+/** The other findings are left out, because they may come from the metadata store of that node's own cluster. */
 function reportProvisionedItself(name: string): Finding {
   const rejoin = nextCommand('repair', '--rejoin', name);
   const message =
