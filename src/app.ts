@@ -211,14 +211,14 @@ export async function createApp(
     startWatchdog: (command) => startWatchdog(command, io.env),
     runSelf: (command, signal) =>
       runSubprocess({ program: process.execPath, args: [BIN, ...command], cwd: io.cwd, env: io.env, signal }),
-    runShell: (command, env) => {
+    runShell: (command, env, signal) => {
       const inherited = Object.entries(withoutOurs(io.env)).filter(([name]) => !name.startsWith('RESTATE'));
       return runSubprocess({
         program: '/bin/sh',
         args: ['-c', command],
         cwd: io.cwd,
         env: { ...Object.fromEntries(inherited), ...env },
-        signal: io.signal,
+        signal,
         onOutput: (text) => void io.stderr.write(text),
       });
     },

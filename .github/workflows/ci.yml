@@ -84,8 +84,10 @@ jobs:
           - slow-restate
           - previous-restate
           - etcd
+          - zookeeper
           - native
           - power
+          - restate-power
           - restate-1
           - restate-2
           - remedies

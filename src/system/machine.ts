@@ -45,6 +45,7 @@ export function systemRandom(): Random {
 }
 
 export const BIN = packagePath('bin/vlog-dr.js');
+const WATCHDOG_START_MS = 60_000;
 
 /**
  * Starts a watchdog: a vlog-dr command that acts if this process dies. The watchdog waits for its standard
@@ -62,10 +63,11 @@ export async function startWatchdog(
     stdio: ['pipe', 'pipe', 'ignore'],
   });
   child.stdin.on('error', () => undefined);
+  const timer = setTimeout(() => child.kill('SIGKILL'), WATCHDOG_START_MS);
   const isReady = await Promise.race([
     once(child.stdout, 'data').then(() => true),
     succeeds(once(child, 'close')).then(() => false),
-  ]);
+  ]).finally(() => clearTimeout(timer));
   if (!isReady) return undefined;
   child.unref();
   return () => void child.stdin.end();

@@ -140,5 +140,5 @@ export interface Drivers {
    * Runs an operator's shell command, whose output goes to stderr. The variables of this program and of
    * Restate's tools are replaced by `env`, so that the command does not address the live cluster by accident.
    */
-  runShell(command: string, env: Readonly<Record<string, string>>): Promise<Exited>;
+  runShell(command: string, env: Readonly<Record<string, string>>, signal: AbortSignal): Promise<Exited>;
 }

@@ -1,7 +1,9 @@
 import { omitUndefined } from '../../core/compare.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { isFailure } from '../../core/errors.ts';
+import { DAY_MS } from '../../core/quantities.ts';
 import type { TestRestore } from '../../core/testRestore.ts';
+import { durationText } from '../../core/text.ts';
 import type { AnyConnection } from '../../engines/clusters/connection.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
@@ -18,6 +20,7 @@ export interface TestOutcome {
 }
 
 const MOST_PROBLEMS = 10;
+const CHECK_LIMIT_MS = DAY_MS;
 
 /** Runs the operator's check command on the restored data, and returns the problem if it fails. */
 export async function runCheck(
@@ -26,8 +29,10 @@ export async function runCheck(
   env: Readonly<Record<string, string>>,
 ): Promise<string[]> {
   if (command === undefined) return [];
-  const { ok, status, lastLine } = await app.runShell(command, env);
+  const deadline = AbortSignal.timeout(CHECK_LIMIT_MS);
+  const { ok, status, lastLine } = await app.runShell(command, env, AbortSignal.any([app.signal, deadline]));
   app.signal.throwIfAborted();
+  if (deadline.aborted) return [`The check command did not finish within ${durationText(CHECK_LIMIT_MS)}.`];
   // The command is not repeated, because it may contain a secret.
   return ok ? [] : [`The check command ended with ${status}${lastLine === '' ? '.' : `: ${lastLine}`}`];
 }

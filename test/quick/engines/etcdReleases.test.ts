@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -31,10 +31,9 @@ test.each([
   expect([status, stdout]).toEqual([obstacle === '' ? 0 : 1, expect.stringContaining(obstacle)]);
 });
 
-test('does not call a data directory damaged if etcd 3.6 refuses its keys of the v2 API', async () => {
-  const error = 'detected disallowed custom content in v2store for stage --v2-deprecation=write-only';
-  const fatal = JSON.stringify({ level: 'fatal', msg: 'discovery failed', error });
-  const dir = await install({ etcd: `echo '${fatal}' >&2; exit 1` });
+/** Reads a data directory with an etcd 3.6 that runs this script. */
+async function readWithEtcd(script: string) {
+  const dir = await install({ etcd: script });
   const name = join(dir, 'data');
   for (const part of ['snap', 'wal']) await mkdir(join(name, 'member', part), { recursive: true });
   await writeFile(join(name, 'member', 'snap', 'db'), '');
@@ -47,8 +46,23 @@ test('does not call a data directory damaged if etcd 3.6 refuses its keys of the
   const source = { origin: 'data directory', name } as const;
   const read = () =>
     copySurvivor(context as never, {} as never, { ...source, mayBeFile: false }, join(dir, 'copy'));
-  expect(await readSurvivor({ read }, source)).toEqual({
-    ...source,
-    problem: expect.stringContaining('etcd 3.5'),
-  });
+  return { dir, survivor: await readSurvivor({ read }, source) };
+}
+
+const failWith = (level: string, error: string) =>
+  `echo '${JSON.stringify({ level, msg: 'failed', error })}' >&2; exit 1`;
+
+test.each([
+  ['fatal', 'detected disallowed custom content in v2store for stage --v2-deprecation=write-only'],
+  ['panic', 'detected disallowed v2 WAL for stage --v2-deprecation=write-only'],
+])('does not call a data directory damaged if etcd 3.6 ends with the %s "%s"', async (level, error) => {
+  const { survivor } = await readWithEtcd(failWith(level, error));
+  expect(survivor).toMatchObject({ problem: expect.stringContaining('etcd 3.5') });
+  expect(survivor.contents).toBeUndefined();
+});
+
+test('lets etcd 3.6 open the directory of a cluster with several learners', async () => {
+  const { dir } = await readWithEtcd(`echo "$@" >"$(dirname "$0")/flags"; exit 1`);
+  const [, limit] = /--max-learners (\d+)/.exec(await readFile(join(dir, 'flags'), 'utf8')) ?? [];
+  expect(Number(limit)).toBeGreaterThan(10);
 });

@@ -1,10 +1,12 @@
 import { createServer, type RequestListener } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { RepositoryFull } from '../../../src/core/errors.ts';
 import { toPortError } from '../../../src/repository/backends/bucketFailures.ts';
 import { probeListingOrder } from '../../../src/repository/backends/listingOrder.ts';
 import { createS3Client } from '../../../src/repository/backends/s3/client.ts';
 import { describeS3Failure } from '../../../src/repository/backends/s3/failures.ts';
+import { S3Locks } from '../../../src/repository/backends/s3/locks.ts';
 import { openS3Repository } from '../../../src/repository/backends/s3/s3.ts';
 import { EncryptedRepository } from '../../../src/repository/signed/encryptedRepository.ts';
 import { listenForTest } from '../../support/loopback.ts';
@@ -44,6 +46,37 @@ test('a download that ends early fails', async () => {
     response.write(Buffer.alloc(300_000), () => response.socket.end());
   });
   await expect(repository.get('k')).rejects.toMatchObject({ name: 'PortError' });
+});
+
+test.each([
+  [403, 'QuotaExceeded'],
+  [400, 'XMinioAdminBucketQuotaExceeded'],
+  [507, 'XMinioStorageFull'],
+])('a write that fails with %i %s means that the repository is full', async (status, code) => {
+  const repository = await open((_, response) =>
+    response.writeHead(status).end(`<Error><Code>${code}</Code></Error>`),
+  );
+  await expect(repository.put('k', Buffer.of(1))).rejects.toBeInstanceOf(RepositoryFull);
+});
+
+test('the locks of 130,000 objects are read once, and again only when they are about to end', async () => {
+  const DAY = 86_400_000;
+  let [now, requests] = [0, 0];
+  const versions = {
+    history: async () => {
+      requests += 1;
+    },
+    findHidden: async () => undefined,
+    readLock: async () => ({ until: now + 30.5 * DAY }),
+  };
+  const bucket = { serverTime: () => now };
+  const locks = new S3Locks({ bucket, versions, prefix: '', retention: { days: 30 } } as never);
+  const keys = Array.from({ length: 130_000 }, (_, index) => `key-${index}`);
+  for (now = 0; now < DAY / 8; now += DAY / 24) await locks.extend(keys);
+  expect(requests).toBe(keys.length);
+  now = DAY;
+  await locks.extend(keys.slice(0, 10));
+  expect(requests).toBe(keys.length + 10);
 });
 
 test.each([301, 302, 307, 308])('status %i is reported as a redirect, with the region', async (status) => {

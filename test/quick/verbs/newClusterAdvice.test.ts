@@ -73,6 +73,14 @@ test.each<[string, ForceNewClusterPlan, RegExp]>([
   expect(advice).not.toMatch(/--(apply|accept|old-metastore|set-aside)/);
 });
 
+test('does not ask again for a copy that the operator has passed', () => {
+  const survivors = [{ origin: 'snapshot', name: '/m1.db', chosen: true }];
+  const hosts: Host[] = [{ ...DAMAGED, risk: 'unread' }, EMPTY, EMPTY];
+  const plan = aPlan('survivor', hosts, { survivors, needs: ['--set-aside m1'] });
+  const command = typedIn(['force-new-cluster', '--snapshot', '/m1.db']);
+  expect(forceNewClusterKind.wayWithoutLoss?.(plan, command)).toContain('--snapshot /m1.db --set-aside m1`');
+});
+
 const COPY = { survivors: [{ origin: 'data directory', name: '/m1-copy', chosen: true }] };
 
 test.each<[string, ForceNewClusterPlan]>([

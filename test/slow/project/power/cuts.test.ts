@@ -41,6 +41,17 @@ describeWith(['tmpfs', 'mkfs.ext4', 'etcd', 'etcdctl', 'zookeeper'], 'a power cu
     await site.must('backups verify --data');
   });
 
+  test('after a seal leaves the loglet sealed', async () => {
+    site = await PoweredSite.up('--metastore', 'file');
+    await site.append(40);
+    await site.must('seal 1 --apply --yes');
+    await site.cutAndBoot();
+    const { logs } = JSON.parse(await site.must('assess --json', [3]));
+    expect(logs[0].segments.at(-1)).toMatchObject({ state: 'sealed' });
+    await site.must('reconfigure 1 --apply --yes');
+    await site.expectAcknowledged();
+  });
+
   test.each(RECOVERIES)('after $name undoes nothing', async (recovery) => {
     site = await PoweredSite.up(...recovery.flags);
     await site.append(40);

@@ -5,6 +5,8 @@ import { parse, stringify } from 'yaml';
 import type { Assessment } from '../../../../../src/core/findings/assessment.ts';
 import { logId } from '../../../../../src/core/ids.ts';
 import type { PlaceReport } from '../../../../../src/core/placement/members.ts';
+import { EtcdCalls } from '../../../../../src/engines/metastore/etcd/cluster.ts';
+import { EtcdGateway } from '../../../../../src/log/metastore/etcd/gateway.ts';
 import type { ForceNewClusterPlan } from '../../../../../src/verbs/force-new-cluster/schema.ts';
 import { aChain } from '../../../../support/chains.ts';
 import { CliSandbox } from '../../../../support/cli.ts';
@@ -45,6 +47,15 @@ describeWith(['etcd', 'etcdctl'], 'an etcd whose first member is a learner that 
     expect(afterVoter.metaStore.quorum).toBe('lost');
     const afterLearner = await sandbox.json<PlaceReport>(0, 'place', '--lose', 'server=m1');
     expect(afterLearner.metaStore.quorum).toBe('kept');
+  });
+
+  test('names the limit of learners if another one is added', async ({ onTestFinished }) => {
+    const calls = new EtcdCalls((url) => new EtcdGateway({ endpoints: [url], requestTimeoutMs: 5_000 }));
+    onTestFinished(() => calls.close());
+    const voter = { name: 'm2', clientUrl: etcd.endpointOf('m2'), peerUrl: etcd.peerOf('m2') };
+    // etcd gives another reason until its members have been connected for five seconds.
+    const add = () => calls.addLearner(voter, 'http://127.0.0.1:1').catch(String);
+    await expect.poll(add, { interval: 500 }).toContain('Promote or remove a learner');
   });
 
   test('accepts a write that is sent to the learner first', async () => {

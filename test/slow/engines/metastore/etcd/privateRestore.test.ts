@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -8,12 +9,26 @@ import {
 } from '../../../../../src/engines/metastore/etcd/private/database.ts';
 import { openMetaStoreAdmin } from '../../../../../src/engines/metastore/openAdmin.ts';
 import { systemClock } from '../../../../../src/system/machine.ts';
+import { freePorts } from '../../../../../src/system/network.ts';
 import { base64, Etcd } from '../../../../support/etcd.ts';
 import { describeWith } from '../../../../support/programs.ts';
 import { output } from '../../../../support/remote/processes.ts';
 
 const MEMBER = { origin: 'member', name: 'm1' } as const;
 const RUN = { runId: 'run' };
+
+async function openAdmin(etcd: Etcd, settings: object) {
+  const config = {
+    cluster: { id: 'orders' },
+    stateDir: join(etcd.dir, 'state'),
+    timeouts: { requestMs: 30_000 },
+    metaStore: { kind: 'etcd', endpoints: etcd.endpoints, prefix: '/ours', ...settings },
+  };
+  const context = { clock: systemClock, reporter: { warn: expect.unreachable } };
+  const admin = await openMetaStoreAdmin(config as never, context as never);
+  onTestFinished(() => admin.close());
+  return admin;
+}
 
 /** An etcd of one member, whose host vlog-dr cannot reach. */
 async function startSite(...flags: string[]) {
@@ -38,24 +53,7 @@ async function startSite(...flags: string[]) {
       await etcdctl('snapshot', 'save', join(etcd.dir, name));
       return join(etcd.dir, name);
     },
-    async openAdmin(settings = {}) {
-      const config = {
-        cluster: { id: 'orders' },
-        stateDir: join(etcd.dir, 'state'),
-        timeouts: { requestMs: 30_000 },
-        metaStore: {
-          kind: 'etcd',
-          endpoints: etcd.endpoints,
-          prefix: '/ours',
-          members: [first],
-          ...settings,
-        },
-      };
-      const context = { clock: systemClock, reporter: { warn: expect.unreachable } };
-      const admin = await openMetaStoreAdmin(config as never, context as never);
-      onTestFinished(() => admin.close());
-      return admin;
-    },
+    openAdmin: (settings = {}) => openAdmin(etcd, { members: [first], ...settings }),
     async restartFrom(snapshot: string) {
       await etcd.kill('m1');
       await rm(etcd.dataDirOf('m1'), { recursive: true });
@@ -144,6 +142,24 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
     const dataDir = site.etcd.dataDirOf('m1');
     await truncate(databaseFile(dataDir), 65_536);
     await expect(admin.read({ origin: 'data directory', name: dataDir })).rejects.toMatchObject(refusal);
+  }, 120_000);
+
+  it('reads a member that serves gRPC and HTTP on separate ports', async ({ skip }) => {
+    const { stdout, stderr } = spawnSync('etcd', ['--help'], { encoding: 'utf8' });
+    skip(!(stdout + stderr).includes('--listen-client-http-urls'), '`npm run test:etcd` has this setting');
+    const [port] = await freePorts(1);
+    const clientUrl = `http://127.0.0.1:${port}`;
+    const etcd = await Etcd.start({
+      members: 1,
+      wait: false,
+      flags: ['--listen-client-http-urls', clientUrl],
+    });
+    onTestFinished(() => etcd.stop());
+    const put = () => etcd.call('/v3/kv/put', { key: base64('/other') }, clientUrl).catch(() => undefined);
+    await expect.poll(put).toHaveProperty('header');
+    const members = [{ name: 'm1', clientUrl, peerUrl: etcd.peerOf('m1') }];
+    const admin = await openAdmin(etcd, { endpoints: [clientUrl], members });
+    expect(await admin.read(MEMBER)).toMatchObject({ sound: true, otherKeys: 1 });
   }, 120_000);
 
   it('notices a key that is missing, older or damaged in the result', async () => {
