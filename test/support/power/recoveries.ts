@@ -7,8 +7,6 @@ export interface Recovery {
   /** The options of the sandbox. */
   readonly flags: readonly string[];
   readonly command: string;
-  /** The processes that start after a cut in the middle of the recovery. The default is all. */
-  readonly booted?: readonly string[];
   cause(site: PoweredSite): Promise<void>;
   check?(site: PoweredSite): Promise<void>;
 }
@@ -20,7 +18,6 @@ function lostMajority(product: string): Recovery {
     name: `force-new-cluster on ${product}`,
     flags: ['--metastore', product],
     command: 'force-new-cluster --old-metastore-destroyed --apply --yes',
-    booted: SERVERS,
     cause: async ({ sandbox }) => void (await sandbox.must(0, 'sandbox', 'lose-metastore', '--keep', '1')),
   };
 }

@@ -11,6 +11,7 @@ export const SERVERS = ['s1', 's2', 's3'];
 /** A native sandbox in which each LogServer and the MetaStore have a disk of their own. */
 export class PoweredSite extends PowerGrid {
   readonly sandbox: CliSandbox;
+  #enabled: string[] | undefined;
 
   private constructor(sandbox: CliSandbox) {
     super(sandbox);
@@ -40,13 +41,16 @@ export class PoweredSite extends PowerGrid {
     await this.must(`verify --acked ${this.sandbox.file('acked.jsonl')}`);
   }
 
-  /** Starts the named processes, or all of them. */
-  async boot(ids: readonly string[] = []): Promise<void> {
-    const { logServers, metaStore } = JSON.parse(
-      (await this.sandbox.run(['sandbox', 'status', '--json'])).stdout,
-    );
-    const members = [...metaStore.members, ...logServers];
-    await this.sandbox.must(0, 'sandbox', 'start', ...(ids.length > 0 ? ids : members.map(({ id }) => id)));
+  /** Cuts the power. As on real hosts, the next boot starts the processes that were running. */
+  override async cut(): Promise<void> {
+    const running = (await this.#listProcesses()).filter(({ state }) => state === 'running');
+    this.#enabled = running.map(({ id }) => id);
+    await super.cut();
+  }
+
+  async boot(): Promise<void> {
+    const ids = this.#enabled ?? (await this.#listProcesses()).map(({ id }) => id);
+    await this.sandbox.must(0, 'sandbox', 'start', ...ids);
   }
 
   async cutAndBoot(): Promise<void> {
@@ -65,6 +69,12 @@ export class PoweredSite extends PowerGrid {
   async down(): Promise<void> {
     await this.remove();
     await this.sandbox.down();
+  }
+
+  async #listProcesses(): Promise<{ id: string; state: string }[]> {
+    const { stdout } = await this.sandbox.run(['sandbox', 'status', '--json']);
+    const { logServers, metaStore } = JSON.parse(stdout);
+    return [...metaStore.members, ...logServers];
   }
 
   async #format(id: string): Promise<void> {

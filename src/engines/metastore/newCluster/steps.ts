@@ -216,7 +216,7 @@ export async function membersThatServe(
       message: `${ill.map(({ name, state, detail }) => `${name}: ${state === 'serves' ? 'it belongs to another cluster' : detail}`).join('; ')}. The new cluster holds the registers, but these members do not serve them.`,
       hint: ill.some(({ differsFrom }) => differsFrom !== undefined)
         ? `A new member replays etcd's log, so the others may be the ones that have missed writes. To find out, ${COMPARE_STOPPED}`
-        : 'Check the logs of these members, and resume the run. Completed steps are not repeated.',
+        : 'Start these members if they are stopped, or check their logs. Then resume the run. Completed steps are not repeated.',
     });
   const others = observed.filter((one) => one.state !== 'silent' && !names.has(one.name));
   return {

@@ -51,6 +51,9 @@ async function cutAfterStep({ command, codes, cause }: Recovery, step: number): 
     await sandbox.check();
     expect(await sandbox.panics()).toEqual([]);
     return wasCut;
+  } catch (error) {
+    console.error((await sandbox.said(/\S/)).join('\n'));
+    throw error;
   } finally {
     await grid.remove();
     await sandbox.down();

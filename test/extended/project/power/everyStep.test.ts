@@ -10,7 +10,7 @@ async function cutAfterStep(recovery: Recovery, step: number): Promise<boolean> 
     await site.append(40);
     await recovery.cause(site);
     if (!(await site.cutAfterStep(recovery.command, step))) return false;
-    await site.boot(recovery.booted);
+    await site.boot();
     await site.resume();
     await expectRecovered(site, recovery);
     return true;
