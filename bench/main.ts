@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util';
 import { append } from './append.ts';
 import { backupFollow } from './backupFollow.ts';
 import { data } from './data.ts';
+import { distance } from './distance.ts';
 import { forceNewCluster } from './forceNewCluster.ts';
 import type { Benchmark, Outcome, Setting } from './harness/benchmark.ts';
 import { describeMachine } from './harness/machine.ts';
@@ -40,6 +41,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   nativeAge,
   data,
   totalLoss,
+  distance,
   restateArchive,
   restateAge,
   restateRestore,

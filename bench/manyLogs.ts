@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { sumBy } from '../src/core/compare.ts';
 import { logId } from '../src/core/ids.ts';
-import { limitRequests } from '../src/repository/limited.ts';
 import { TaskPool } from '../src/system/concurrency.ts';
 import { BASELINE, buildBaseline } from './harness/baseline.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
@@ -86,12 +85,9 @@ async function rebuild({ dir, config }: BenchCluster): Promise<{ ms: number; req
  * Logs that are created concurrently share their requests. `sandbox up --logs` creates only a few at a time.
  */
 const CREATED_AT_A_TIME = 250;
-const REPOSITORY_REQUESTS = 32;
 
 async function createLogs(cluster: BenchCluster, count: number): Promise<void> {
-  const snapshots = cluster.connection.cluster.snapshots?.through((repository) =>
-    limitRequests(repository, REPOSITORY_REQUESTS),
-  );
+  const { snapshots } = cluster.connection.cluster;
   const logIds = Array.from({ length: count }, (_, index) => logId(String(index + 1)));
   await TaskPool.each(logIds, CREATED_AT_A_TIME, (id) => cluster.create(id, snapshots && { snapshots }));
 }

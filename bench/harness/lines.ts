@@ -7,6 +7,11 @@ export function atMost(what: string, ours: Measured, limit: number): Line {
   return { what, ours, goal: { says, met: ours.median <= limit } };
 }
 
+export function atLeast(what: string, ours: Measured, limit: number): Line {
+  const says = `≥ ${limit.toLocaleString('en')} ${ours.unit}`;
+  return { what, ours, goal: { says, met: ours.median >= limit } };
+}
+
 /** A figure beside that of a peer. `limit` applies to the ratio of their medians. */
 export function compare(
   what: string,

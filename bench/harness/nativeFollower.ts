@@ -26,7 +26,7 @@ const PATIENCE_MS = 180_000;
 /** Starts `backup --follow --data` with a trace of its requests. */
 export async function startNativeFollower(
   { defer, quick }: Setting,
-  cluster: BenchCluster,
+  cluster: Pick<BenchCluster, 'dir' | 'config'>,
   ...flags: string[]
 ): Promise<NativeFollower> {
   const [port] = await freePorts(1);

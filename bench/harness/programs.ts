@@ -52,6 +52,8 @@ export async function runProgram(
     readonly stdoutFile?: string;
     readonly mayFail?: boolean;
     readonly env?: NodeJS.ProcessEnv;
+    /** Receives all that the program has printed to stderr so far. */
+    readonly onStderr?: (text: string) => void;
   } = {},
 ): Promise<Ran> {
   const file = options.stdoutFile === undefined ? undefined : await open(options.stdoutFile, 'w');
@@ -67,6 +69,7 @@ export async function runProgram(
   });
   child.stderr?.on('data', (chunk) => {
     stderr += chunk;
+    options.onStderr?.(stderr);
   });
   const looking = setInterval(() => {
     residentMb = Math.max(residentMb, residentPeakMb(child.pid));

@@ -61,6 +61,11 @@ export interface StripePart {
   readonly count: number;
 }
 
+export interface RepairOptions {
+  /** The preceding entries are still under way, so a server may wait for them before it refuses with `gap`. */
+  readonly mayWait?: boolean;
+}
+
 /**
  * One LogServer. Every call that changes control state carries the caller's generation. The server refuses a
  * lower generation than its own with `staleGeneration`, and durably adopts a higher one before it executes
@@ -155,7 +160,12 @@ export interface LogServer {
   close(generation: Generation, logletId: LogletId, close: CloseRecord): Promise<Answer<LogletState>>;
 
   /** Adds entries to a sealed copy, at its local tail. Never counts toward an acknowledgement. */
-  repair(generation: Generation, logletId: LogletId, entries: readonly Entry[]): Promise<Answer<LogletState>>;
+  repair(
+    generation: Generation,
+    logletId: LogletId,
+    entries: readonly Entry[],
+    options?: RepairOptions,
+  ): Promise<Answer<LogletState>>;
 
   /** Records the log's trim point, then drops the data below it. */
   trim(generation: Generation, logId: LogId, trimPoint: Position): Promise<Answer<LogTrim>>;
@@ -168,6 +178,12 @@ export interface LogServer {
 
   /** Returns the states of these loglets. Each loglet that is not provisioned here gets its own refusal. */
   states(logletIds: readonly LogletId[]): Promise<SealedLoglet[]>;
+
+  /** Returns the size that a `repair` of these entries has on the network. Only a remote server has this call. */
+  measureRepair?(entries: readonly Entry[]): Promise<number>;
+
+  /** Sends a request of this size, at most 512 KiB, that changes nothing. Only a remote server has this call. */
+  sendPadding?(bytes: number): Promise<void>;
 
   /**
    * A cheap form of `states` for frequent polls. With the cursor of an earlier reply, it omits the loglets that

@@ -52,24 +52,42 @@ export class TaskPool {
   }
 }
 
-/** Limits how many tasks run at once, first come first served. A task that fails does not stop the others. */
+/** Like `Promise.all`, but throws only after all tasks have ended, so that none changes anything after a failure. */
+export async function together<const T extends readonly unknown[]>(
+  tasks: T,
+): Promise<{ -readonly [K in keyof T]: Awaited<T[K]> }> {
+  await Promise.allSettled(tasks);
+  return await Promise.all(tasks);
+}
+
+/**
+ * Limits the total weight of the tasks that run at once, first come first served. A task that fails does not stop
+ * the others.
+ */
 export class Semaphore {
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiting: { readonly weight: number; readonly begin: () => void }[] = [];
+  readonly #most: number;
   #free: number;
 
   constructor(most: number) {
+    this.#most = most;
     this.#free = most;
   }
 
-  async take<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#free > 0) this.#free -= 1;
-    else await new Promise<void>((begin) => this.#waiting.push(begin));
+  /** A task that weighs more than the limit runs alone. */
+  async take<T>(work: () => Promise<T>, fullWeight = 1): Promise<T> {
+    const weight = Math.min(fullWeight, this.#most);
+    if (this.#waiting.length === 0 && this.#free >= weight) this.#free -= weight;
+    else await new Promise<void>((begin) => this.#waiting.push({ weight, begin }));
     try {
       return await work();
     } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#free += 1;
-      else next();
+      this.#free += weight;
+      for (let next = this.#waiting[0]; next && next.weight <= this.#free; next = this.#waiting[0]) {
+        this.#waiting.shift();
+        this.#free -= next.weight;
+        next.begin();
+      }
     }
   }
 }

@@ -18,9 +18,7 @@ export const ADVICE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'count objects as held without comparing them',
     profiles: ['mixed'],
-    edits: [
-      { code: "{ segment, objects, depth: 'held' }", instead: "{ segment, objects: [], depth: 'held' }" },
-    ],
+    edits: [{ code: "compareWith(objects, 'held')", instead: "compareWith([], 'held')" }],
   },
   {
     name: 'prove a rebuild that ends below the backup',

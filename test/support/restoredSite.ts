@@ -28,6 +28,9 @@ import { MemoryMetaStore } from './memory/metaStore.ts';
 import { operationsOn } from './recovery.ts';
 import { newJournal, wipe } from './repairs.ts';
 
+/** A restore's requests are no larger than objects, so a kill can leave even a short log partly copied. */
+const OBJECT_BYTES = 100;
+
 let sites = 0;
 
 /** A cluster and its configuration. The servers format every new disk with the first cluster's id. */
@@ -82,7 +85,7 @@ export class RestoredSite {
     const { clock, random, servers } = this.world;
     const location = { repository: withInheritance(wrap(this.world.repository)), clusterId: configured };
     const writtenBy = 'a test';
-    const archive = new LogArchive(location);
+    const archive = new LogArchive({ ...location, objectBytes: OBJECT_BYTES });
     const cluster = operationsOn(this.world, {
       archive,
       name: this.name,

@@ -13,7 +13,8 @@ import type { RestorePoint } from '../../repository/restorePoint.ts';
 import type { AnyConnection } from '../clusters/connection.ts';
 import { openPoints } from '../clusters/connection.ts';
 import { requireNative } from '../native/load/choosePoint.ts';
-import { heldLog, mapLimit } from '../native/observe/observePoint.ts';
+import { eachLog } from '../native/manyLogs.ts';
+import { heldLog } from '../native/observe/observePoint.ts';
 import { describeArchive } from '../restate/archive/summary.ts';
 import { verifyRestatePoint } from '../restate/backup/pointVolumes.ts';
 import { restatePoint } from '../restate/moments/points.ts';
@@ -144,6 +145,6 @@ async function findNewestPoint(
   const point = requireNative(await points.find('latest', connection.cluster.clusterId));
   const { intact } = await KnownDamage.read(points.repository, point.cluster.id);
   const resolver = await openResolver(intact, point);
-  const logs = await mapLimit(point.logs, (log) => heldLog(resolver, log));
+  const logs = await eachLog(point.logs, (log) => heldLog(resolver, log));
   return { point, problems: logs.flatMap(({ problems }) => problems) };
 }

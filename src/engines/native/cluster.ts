@@ -15,8 +15,8 @@ import type { ChainCache, MetaStore } from '../../log/metaStore.ts';
 import { readRestoreStatus } from '../../log/restoreState.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
-import { TaskPool } from '../../system/concurrency.ts';
 import type { Clock, Random, Reporter } from '../../system/ports.ts';
+import { eachLog } from './manyLogs.ts';
 
 /** The ensemble for ZooKeeper loglets. */
 export interface Ensemble {
@@ -84,9 +84,6 @@ export function logContext(
   };
 }
 
-/** If a MetaStore is asked for a thousand registers at once, some requests time out and it looks broken. */
-const REGISTERS_AT_A_TIME = 32;
-
 const NOT_INTERRUPTED = new NoChange('Nothing was changed, and no append was interrupted.');
 
 /** The chains of all registers, or of one log alone. */
@@ -95,7 +92,7 @@ export async function readRegisters(
   only?: LogId,
 ): Promise<Chain[]> {
   const logs = only === undefined ? await metaStore.list() : [only];
-  const chains = await TaskPool.each(logs, REGISTERS_AT_A_TIME, (logId) => metaStore.get(logId));
+  const chains = await eachLog(logs, (logId) => metaStore.get(logId));
   return chains.filter((chain) => chain !== undefined);
 }
 

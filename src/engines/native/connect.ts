@@ -17,6 +17,7 @@ import { rememberRepository } from '../../repository/backends/file.ts';
 import { withWaitLimit } from '../../repository/backends/waitLimit.ts';
 import { watchDamage } from '../../repository/checks/reportDamage.ts';
 import { repositoryIdentity } from '../../repository/identity.ts';
+import { limitProbes } from '../../repository/limited.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { withInheritance } from '../../repository/native/inheritance/view.ts';
 import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
@@ -38,6 +39,9 @@ interface OpenConnection {
 
 /** How long a repository that is not required may delay a connection or a reconfiguration by throttling. */
 const THROTTLED_MS = 500;
+
+/** A recovery observes the cluster three times, and each probe of the repository takes 16 requests in series. */
+const PROBE_VALID_MS = 30_000;
 
 /** A driver for each part of the cluster. Only those that the configuration names are loaded. */
 export function connect(config: Config, context: ConnectOptions): Promise<OpenConnection> {
@@ -63,7 +67,7 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
   const isNew = context.create && found && (await mayBeMade(found, { clusterId, logServers, metaStore }));
   if (isNew) await found.close();
   const opened = isNew ? await openConfiguredRepository(config, true, context) : found;
-  const damage = opened && watchDamage(withInheritance(opened));
+  const damage = opened && watchDamage(withInheritance(limitProbes(opened, clock, PROBE_VALID_MS)));
   const repository = damage?.repository;
   // A log that requires its repository recognizes it by its identity, and reports an empty one more precisely.
   if (context.create && repository && config.repository?.mode !== 'required')

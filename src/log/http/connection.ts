@@ -42,6 +42,10 @@ export interface Call {
   readonly contentType?: string;
   /** The preferred content type of the response, if the server offers several. */
   readonly accept?: string;
+  /** Further request headers. */
+  readonly headers?: Readonly<Record<string, string>>;
+  /** The body may take longer than the timeout to arrive, so the call waits while the server shows signs of life. */
+  readonly isUpload?: boolean;
   /** Whether the request changes state. If so, a lost response leaves the outcome unknown. */
   readonly changes?: boolean;
   /** Overrides the default timeout for this server. */
@@ -55,7 +59,12 @@ export interface Call {
 export interface Reply {
   readonly status: number;
   readonly body: Buffer;
+  /** The server accepts request bodies that are compressed with Brotli. */
+  readonly acceptsBrotli?: boolean;
 }
+
+/** Starts looking for signs of life, each of which restarts a call's timeout. Returns a function that stops it. */
+export type Watch = (restart: () => void) => () => void;
 
 const NONE: Credentials = {};
 
@@ -104,14 +113,16 @@ export class Connection {
   }
 
   /**
-   * Returns the complete response, within `withinMs` if that is given. It avoids a stream and an
+   * Returns the complete response, unless no part of it arrives for `withinMs`. It avoids a stream and an
    * `AbortSignal` per request, which would cost more than a small call itself.
    */
-  ask(call: Call, withinMs?: number): Promise<Reply> {
+  ask(call: Call, withinMs?: number, watch?: Watch): Promise<Reply> {
     let timer: NodeJS.Timeout | undefined;
+    const stopWatching = watch?.(() => timer?.refresh());
     return new Promise<Reply>((resolve, reject) => {
       const chunks: Buffer[] = [];
       let status = 0;
+      let acceptsBrotli = false;
       let sending: Dispatcher.DispatchController | undefined;
       let late: Error | undefined;
       // If there is no connection yet, wait for the connect to fail: only that error proves that nothing was
@@ -126,15 +137,22 @@ export class Connection {
           sending = controller;
           if (late !== undefined) controller.abort(late);
         },
-        onResponseStart: (_, statusCode) => {
+        onResponseStart: (_, statusCode, headers) => {
           this.#hasAnswered = true;
           status = statusCode;
+          acceptsBrotli = headers['accept-encoding'] === 'br';
         },
-        onResponseData: (_, chunk) => void chunks.push(chunk),
-        onResponseEnd: () => resolve({ status, body: Buffer.concat(chunks) }),
+        onResponseData: (_, chunk) => {
+          timer?.refresh();
+          chunks.push(chunk);
+        },
+        onResponseEnd: () => resolve({ status, body: Buffer.concat(chunks), acceptsBrotli }),
         onResponseError: (_, error) => reject(this.#explainHangUp(call, error)),
       });
-    }).finally(() => clearTimeout(timer));
+    }).finally(() => {
+      stopWatching?.();
+      clearTimeout(timer);
+    });
   }
 
   /**
@@ -150,21 +168,24 @@ export class Connection {
     return new Error(message, { cause: error });
   }
 
-  #requestOptions({ path, body, timeoutMs, timeoutFactor, accept, contentType = 'application/json' }: Call) {
+  #requestOptions(call: Call) {
+    const { path, body, timeoutMs, timeoutFactor, accept, contentType = 'application/json' } = call;
     const { token } = this.credentials();
     if (token !== undefined && this.#isOverheard) throw overheard(this.#origin);
     const headers = {
+      ...call.headers,
       ...(accept === undefined ? {} : { accept }),
       ...(body === undefined ? {} : { 'content-type': contentType }),
       ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
     };
     const extendedMs = timeoutFactor === undefined ? undefined : timeoutFactor * this.#timeoutMs;
+    const headersTimeout = call.isUpload ? 0 : (timeoutMs ?? extendedMs);
     return {
       origin: this.#origin,
       path,
       method: body === undefined ? 'GET' : 'POST',
       headers,
-      ...omitUndefined({ body, headersTimeout: timeoutMs ?? extendedMs, bodyTimeout: extendedMs }),
+      ...omitUndefined({ body, headersTimeout, bodyTimeout: extendedMs }),
     };
   }
 

@@ -3,8 +3,8 @@ import type { Span } from '../../core/archive.ts';
 import type { Entry } from '../../core/chain.ts';
 import { crc32c, toJson } from '../../core/codec/common.ts';
 import { Descriptors } from '../../core/codec/descriptor.ts';
-import { logletStateSchema, serverStatusSchema } from '../../core/codec/shapes.ts';
-import { chunked, omitUndefined } from '../../core/compare.ts';
+import { serverStatusSchema } from '../../core/codec/shapes.ts';
+import { chunked } from '../../core/compare.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
 import { NotOffered } from '../../core/errors.ts';
 import { type Generation, sameGeneration } from '../../core/generation.ts';
@@ -25,6 +25,7 @@ import type {
   StripePart,
   Tails,
 } from '../logServer.ts';
+import { STREAMED_BODY_BYTES } from '../wire/callStream.ts';
 import { decodeRead, encodeFrame, FRAME_TYPE } from '../wire/frames.ts';
 import {
   appendOutcomeSchema,
@@ -39,7 +40,8 @@ import { type BatchedCall, batchCalls } from './batchedCalls.ts';
 import { Batcher } from './batches.ts';
 import type { Call } from './connection.ts';
 import { Inventories } from './inventories.ts';
-import { encodeRepair } from './repairFrames.ts';
+import { logletPath } from './logletPath.ts';
+import { Repairs } from './repairs.ts';
 import { replySchema } from './sharedReplies.ts';
 import {
   answerAlike,
@@ -57,11 +59,6 @@ interface HttpLogServerOptions extends Omit<TransportOptions, 'requestTimeoutMs'
   readonly appendTimeoutMs?: number;
   /** A shared cache, so that a descriptor that several servers report is held in memory only once. */
   readonly descriptors?: Descriptors;
-  /**
-   * After one timeout, fail fast until the server responds again. This suits commands that make many calls in
-   * sequence.
-   */
-  readonly waitOnce?: boolean;
 }
 
 const LOGLETS_REMEMBERED = 256;
@@ -73,10 +70,13 @@ export class HttpLogServer implements LogServer {
   readonly #transport: Transport;
   readonly #inventories: Inventories;
   readonly #appendTimeoutMs: number;
+  readonly #repairs: Repairs;
   readonly #statuses = new Batcher<null, ServerStatus>({
     send: async (askers) => {
       const call = this.#reading('status', '/v1/status');
-      const status = decode(call, serverStatusSchema, await this.#transport.ask(call));
+      const reply = await this.#transport.ask(call);
+      this.#repairs.acceptsBrotli = reply.acceptsBrotli === true;
+      const status = decode(call, serverStatusSchema, reply);
       return askers.map(() => status);
     },
     weigh: () => 0,
@@ -98,14 +98,11 @@ export class HttpLogServer implements LogServer {
   readonly #appends = new Map<LogletId, Batcher<readonly Uint8Array[], AppendOutcome>>();
 
   constructor(options: HttpLogServerOptions) {
-    const { serverId, requestTimeoutMs = 5_000, appendTimeoutMs, waitOnce, descriptors } = options;
+    const { serverId, requestTimeoutMs = 5_000, appendTimeoutMs, descriptors } = options;
     this.serverId = serverId;
     this.#appendTimeoutMs = appendTimeoutMs ?? Math.max(15_000, requestTimeoutMs);
-    this.#transport = new Transport({
-      ...options,
-      requestTimeoutMs,
-      ...(waitOnce === true && { probePath: '/v1/status' }),
-    });
+    this.#transport = new Transport({ ...options, requestTimeoutMs, probePath: '/v1/status' });
+    this.#repairs = new Repairs(serverId, this.#transport, requestTimeoutMs);
     this.#inventories = new Inventories(serverId, this.#transport, descriptors ?? new Descriptors());
     const send = (call: Call) => this.#transport.ask(call);
     this.#batches = new Map(
@@ -188,14 +185,17 @@ export class HttpLogServer implements LogServer {
     return this.#json('close', { generation, logletId, close });
   }
 
-  async repair(
-    generation: Generation,
-    logletId: LogletId,
-    entries: readonly Entry[],
-  ): Promise<Answer<LogletState>> {
-    const { number, recoveryId } = generation;
-    const call = this.#framed('repair', logletId, encodeRepair(entries), { generation: number, recoveryId });
-    return decodeAnswer(call, logletStateSchema, await this.#transport.ask(call));
+  repair(...request: Parameters<LogServer['repair']>): Promise<Answer<LogletState>> {
+    return this.#repairs.send(...request);
+  }
+
+  measureRepair(entries: readonly Entry[]): Promise<number> {
+    return this.#repairs.measure(entries);
+  }
+
+  async sendPadding(bytes: number): Promise<void> {
+    const body = toJson({ logletIds: [] }).padEnd(bytes);
+    await this.#transport.ask({ ...this.#reading('states', '/v1/states'), body, isUpload: true });
   }
 
   trim(generation: Generation, logId: LogId, trimPoint: Position): Promise<Answer<LogTrim>> {
@@ -349,24 +349,17 @@ export class HttpLogServer implements LogServer {
     return { subject: `${this.serverId} ${what}`, path };
   }
 
-  #framed(what: 'append' | 'store' | 'repair', logletId: LogletId, frame: Buffer, query: object = {}): Call {
+  #framed(what: 'append' | 'store', logletId: LogletId, frame: Buffer, query: object = {}): Call {
     return {
       subject: `${this.serverId} ${what}`,
       path: logletPath(logletId, what, query),
       body: frame,
       contentType: FRAME_TYPE,
       changes: true,
-      isStreamable: what !== 'repair',
+      isStreamable: true,
+      isUpload: what === 'append' && frame.length > STREAMED_BODY_BYTES,
     };
   }
-}
-
-/**
- * Parameters that are `undefined` are left out, because a server of an earlier release rejects unknown ones.
- */
-function logletPath(logletId: LogletId, call: string, query: object): string {
-  const parameters = new URLSearchParams(omitUndefined(query) as Record<string, string>);
-  return `/v1/loglets/${logletId}/${call}${parameters.size > 0 ? `?${parameters}` : ''}`;
 }
 
 /** A server's answer for one loglet, in a call that covers many. */

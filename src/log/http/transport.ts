@@ -12,11 +12,13 @@ import { type Call, Connection, type ConnectionOptions, type Reply, toFailure } 
 
 export interface TransportOptions
   extends Pick<ConnectionOptions, 'url' | 'requestTimeoutMs' | 'credentials'> {
+  /** The path of a read-only request that shows whether the server is alive. */
+  readonly probePath: string;
   /**
-   * The path of a read-only request that probes an unresponsive server. If it is set, such a server costs
-   * only one timeout in total.
+   * After one timeout, fail fast until the server responds again. This suits commands that make many calls in
+   * sequence.
    */
-  readonly probePath?: string;
+  readonly waitOnce?: boolean;
 }
 
 /**
@@ -24,6 +26,10 @@ export interface TransportOptions
  * which it waits for other servers, which means one append per loglet.
  */
 const CONNECTIONS = { own: 32, behind: 512 };
+
+/** A server gives up on a request that it has not received within this time. */
+const LONGEST_UPLOAD_MS = 60_000;
+const PROBES_PER_TIMEOUT = 4;
 
 /**
  * Sends requests to one server over keep-alive connections. It never retries, because only the caller knows
@@ -35,15 +41,17 @@ export class Transport {
   readonly #behind: Connection;
   readonly #streams: StreamKeeper;
   readonly #silence: Silence | undefined;
+  readonly #probePath: string;
+  #probing: Promise<unknown> | undefined;
   /**
    * A call's timeout starts only when it can be sent. Otherwise, when a thousand logs reconfigure at once, a
    * busy server would look unreachable.
    */
   readonly #turns = { own: new Semaphore(CONNECTIONS.own), behind: new Semaphore(CONNECTIONS.behind) };
 
-  constructor({ probePath: path, ...options }: TransportOptions) {
-    if (path !== undefined)
-      this.#silence = new Silence(() => this.#connection.ask({ subject: 'probe', path }, this.#timeoutMs));
+  constructor({ probePath, waitOnce, ...options }: TransportOptions) {
+    if (waitOnce === true) this.#silence = new Silence(() => this.#probe());
+    this.#probePath = probePath;
     this.#timeoutMs = options.requestTimeoutMs;
     this.#connection = new Connection({ ...options, connections: CONNECTIONS.own });
     this.#behind = new Connection({ ...options, connections: CONNECTIONS.behind });
@@ -62,7 +70,9 @@ export class Transport {
     const answersBefore = this.#silence?.answers;
     try {
       const withinMs = call.timeoutMs ?? (call.timeoutFactor ?? 1) * this.#timeoutMs;
-      const reply = await this.#streams.ask(call, withinMs, connection);
+      const reply = await (call.isUpload
+        ? connection.ask(call, withinMs, (restart) => this.#watchUpload(restart))
+        : this.#streams.ask(call, withinMs, connection));
       this.#silence?.answered();
       return assertAnswered(call, reply);
     } catch (error) {
@@ -70,6 +80,37 @@ export class Transport {
       if (call.timeoutMs === undefined) this.#silence?.heard(error, answersBefore);
       throw toFailure(call, error);
     }
+  }
+
+  /**
+   * The progress of an upload cannot be seen here, because the kernel, a tunnel or a proxy takes megabytes at once.
+   * The server's answers to probes therefore distinguish a slow link from a dead server.
+   */
+  #watchUpload(restart: () => void): () => void {
+    const endsAt = performance.now() + LONGEST_UPLOAD_MS;
+    let isOver = false;
+    const onAnswer = (): void => {
+      this.#silence?.answered();
+      if (!isOver && performance.now() < endsAt) restart();
+    };
+    const probe = (): void => void this.#probe().then(onAnswer, () => undefined);
+    const timer = setInterval(probe, this.#timeoutMs / PROBES_PER_TIMEOUT).unref();
+    return () => {
+      isOver = true;
+      clearInterval(timer);
+    };
+  }
+
+  /** Concurrent callers share one request. It must not queue behind the uploads. */
+  #probe(): Promise<unknown> {
+    this.#probing ??= this.#sendProbe().finally(() => {
+      this.#probing = undefined;
+    });
+    return this.#probing;
+  }
+
+  async #sendProbe(): Promise<Reply> {
+    return await this.#behind.ask({ subject: 'probe', path: this.#probePath }, this.#timeoutMs);
   }
 
   /** Resolves once the response headers have arrived, and streams the body in chunks. */

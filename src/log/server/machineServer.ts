@@ -5,7 +5,7 @@ import type { Descriptor } from '../../core/descriptor.ts';
 import type { Generation } from '../../core/generation.ts';
 import type { ClusterId, LogletId, StoreId } from '../../core/ids.ts';
 import type { ServerStatus } from '../../core/logletState.ts';
-import type { Answer } from '../logServer.ts';
+import type { Answer, RepairOptions } from '../logServer.ts';
 import type { CommandKind, Commands, Replies } from './machine/commands.ts';
 import type { ServerRecord } from './store.ts';
 
@@ -53,7 +53,7 @@ export abstract class MachineServer {
     generation: Generation,
     logletId: LogletId,
     entries: readonly Entry[],
-    { isVerified = false }: Pick<Commands['repair'], 'isVerified'> = {},
+    { isVerified = false }: RepairOptions & Pick<Commands['repair'], 'isVerified'> = {},
   ): Promise<Replies['repair']> {
     return this.run('repair', { generation, logletId, entries, isVerified });
   }

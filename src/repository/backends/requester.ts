@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { isPortError, messageOf, NoCredentials, PortError } from '../../core/errors.ts';
+import { Semaphore } from '../../system/concurrency.ts';
 import { systemClock } from '../../system/machine.ts';
 import { type Clock, steadyClock } from '../../system/ports.ts';
 import { rest, retry } from '../../system/retry.ts';
@@ -41,6 +42,12 @@ const RETRIES: Retries = { everyMs: 200, busyForMs: 10_000, busyEveryMs: 200 };
 /** There is no limit on the total time, because one attempt may take long while it makes progress. */
 const ATTEMPTS = 3;
 
+/**
+ * Further requests wait here, where their timeout has not begun. A storage client must therefore allow this many
+ * connections.
+ */
+export const REQUESTS_AT_A_TIME = 128;
+
 /** After the first request to a server has timed out, further requests fail immediately for this long. */
 const SILENCE_MS = 30_000;
 
@@ -56,6 +63,7 @@ export class Requester {
   readonly #firstAnswerMs: number;
   readonly #clock: Clock;
   readonly #throttling: Throttling;
+  readonly #turns = new Semaphore(REQUESTS_AT_A_TIME);
   readonly #closing = new AbortController();
   /** Aborted when the repository is closed or the process is interrupted. */
   readonly #ending: AbortSignal;
@@ -109,9 +117,8 @@ export class Requester {
       if (!this.#hasAnswered) await this.#prepare(subject);
       const renewals = this.#renewals;
       try {
-        const result = await withTimeout(
-          this.#hasAnswered ? this.#requestTimeoutMs : this.#firstAnswerMs,
-          request,
+        const result = await this.#turns.take(() =>
+          withTimeout(this.#hasAnswered ? this.#requestTimeoutMs : this.#firstAnswerMs, request),
         );
         this.#hasAnswered = true;
         this.#throttling.served();

@@ -3,19 +3,36 @@ import { withMethods } from '../../system/ports.ts';
 import type { Repository } from '../repository.ts';
 
 /** The folders of restore points, of periods, and of one period's batches. Their listings are always read to the end. */
-const SAVED =
+const FOLDER_OF_CUTS =
   /^(?:restore-points\/|(?:restore-points|moments)\/[^/]+\/|clusters\/[^/]+\/(?:incomplete\/)?(?:moments|batches\/[^/]+)\/)$/;
+const RECORD_OF_RESTORE = /(?:\.restore|\/origin\.json)$/;
 
-/** Returns a view that lists each folder of cuts only once. It misses later changes, so it serves a single choice. */
+/**
+ * Returns a view that lists each folder of cuts, and reads each record of a restore, only once. It misses later
+ * changes, so it serves a single decision. A failed request is not saved.
+ */
 export function withSavedListings(repository: Repository): Repository {
-  const saved = new Map<string, readonly string[]>();
+  const listings = new Map<string, Promise<readonly string[]>>();
+  const records = new Map<string, Promise<Uint8Array | undefined>>();
   return withMethods(repository, {
     async *list(prefix, range) {
-      if (!SAVED.test(prefix)) return yield* repository.list(prefix, range);
+      if (!FOLDER_OF_CUTS.test(prefix)) return yield* repository.list(prefix, range);
       const request = JSON.stringify([prefix, range?.after, range?.before]);
-      const keys = saved.get(request) ?? (await toArray(repository.list(prefix, range)));
-      saved.set(request, keys);
-      yield* keys;
+      yield* await once(listings, request, () => toArray(repository.list(prefix, range)));
     },
+    get: (key) =>
+      RECORD_OF_RESTORE.test(key) ? once(records, key, () => repository.get(key)) : repository.get(key),
   });
+}
+
+/** Concurrent callers share one request. */
+function once<T>(saved: Map<string, Promise<T>>, name: string, request: () => Promise<T>): Promise<T> {
+  const result =
+    saved.get(name) ??
+    request().catch((error: unknown) => {
+      saved.delete(name);
+      throw error;
+    });
+  saved.set(name, result);
+  return result;
 }

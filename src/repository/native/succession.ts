@@ -29,8 +29,11 @@ const PARALLEL_REQUESTS = 8;
 
 /** Reads the origins of all restored clusters, including copies and unfinished restores. */
 export async function readOrigins(repository: Repository): Promise<Origin[]> {
-  const recorded = (await unlessSigned(listRecords(repository))).map(({ clusterId }) => clusterId);
-  const clusters = new Set([...(await unlessSigned(clustersIn(repository))), ...recorded]);
+  const [records, stored] = await Promise.all([
+    unlessSigned(listRecords(repository)),
+    unlessSigned(clustersIn(repository)),
+  ]);
+  const clusters = new Set([...stored, ...records.map(({ clusterId }) => clusterId)]);
   const found = await TaskPool.each([...clusters], PARALLEL_REQUESTS, (clusterId) =>
     // Unrelated clusters may share the repository, with keys or permissions of their own.
     ignoreDrError(() => ignorePortError(() => readOrigin(repository, clusterId), 'denied')),

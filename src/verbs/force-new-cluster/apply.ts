@@ -12,6 +12,7 @@ import {
   VERIFY_MEMBERS,
 } from '../../engines/metastore/newCluster/steps.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
+import { eachLog } from '../../engines/native/manyLogs.ts';
 import type { ExtraEvidence } from '../../engines/native/observe/observe.ts';
 import { proveRegisters } from '../../engines/native/registers/rebuild.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -100,8 +101,8 @@ async function verifyMembers(
   const { members, strangers } = await membersThatServe(admin, expected);
   const registers = admin.registers(expected.serving);
   try {
-    for (const log of expected.filled) {
-      if ('failed' in log) continue;
+    await eachLog(expected.filled, async (log) => {
+      if ('failed' in log) return;
       const { logId, version } = log;
       const chain = await registers.get(logId);
       if (
@@ -116,7 +117,7 @@ async function verifyMembers(
             `${version}. The cluster that this run saved holds the correct version.`,
         });
       await registers.proveWritable(logId);
-    }
+    });
   } finally {
     await registers.close();
   }

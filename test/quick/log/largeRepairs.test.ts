@@ -56,7 +56,9 @@ it('stores the entries of a repair in the usual form, without copying them', () 
 });
 
 it('rejects a repair whose entry was damaged before it was framed', () => {
-  expect(() => decodeRepair(encodeRepair([{ ...entry(0n), crc: 1 }]))).toThrow('entry 0 fails its checksum');
+  expect(() => decodeRepair(encodeRepair([{ ...entry(0n), crc: 1 }]).plain)).toThrow(
+    'entry 0 fails its checksum',
+  );
 });
 
 it('shares a frame only among repairs that start together', async () => {
@@ -64,5 +66,5 @@ it('shares a frame only among repairs that start together', async () => {
   expect(encodeRepair(chunk)).toBe(encodeRepair(chunk));
   await Promise.resolve();
   chunk.pop();
-  expect(decodeRepair(encodeRepair(chunk)).entries).toHaveLength(1);
+  expect(decodeRepair(encodeRepair(chunk).plain).entries).toHaveLength(1);
 });

@@ -40,6 +40,7 @@ const INNER_LAYERS = {
     'daemon/',
   ],
   'src/engines/native/': [
+    'manyLogs.ts',
     'cluster.ts',
     'connection.ts',
     'client/',

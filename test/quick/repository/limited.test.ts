@@ -1,10 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
-import { limitProbes, limitRequests } from '../../../src/repository/limited.ts';
+import { limitProbes } from '../../../src/repository/limited.ts';
 import { mapAhead } from '../../../src/system/concurrency.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 
-test('reading ahead keeps the order, and the repository sees no more than the allowed requests', async () => {
+test('reading ahead keeps the order, and stays within its limit', async () => {
   const repository = new MemoryRepository();
   let [running, most] = [0, 0];
   vi.spyOn(repository, 'get').mockImplementation(async (key) => {
@@ -14,10 +14,9 @@ test('reading ahead keeps the order, and the repository sees no more than the al
     running -= 1;
     return Buffer.from(key);
   });
-  const limited = limitRequests(repository, 4);
   const keys = Array.from({ length: 20 }, (_, index) => String(index));
   const read: string[] = [];
-  for await (const bytes of mapAhead(keys, 10, (key) => limited.get(key))) read.push(String(bytes));
+  for await (const bytes of mapAhead(keys, 4, (key) => repository.get(key))) read.push(String(bytes));
   expect(read).toEqual(keys);
   expect(most).toBe(4);
 });

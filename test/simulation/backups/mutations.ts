@@ -8,8 +8,8 @@ export function mutation(name: string, code: string, instead: string): Mutation 
 export const BACKUP_MUTATIONS: readonly Mutation[] = [
   mutation(
     'backup: a point begins at the trim point that the log has after the upload',
-    'await describeLog(deps, { chain, end })',
-    `await requireRegister(deps.cluster, logId).then(({ trimPoint }) =>
+    '(log) => describeLog(deps, log)',
+    `({ chain, end }) => requireRegister(deps.cluster, chain.logId).then(({ trimPoint }) =>
       describeLog(deps, { chain: { ...chain, trimPoint: trimPoint < end ? trimPoint : end }, end }))`,
   ),
   mutation(

@@ -3,8 +3,8 @@ import { type Chain, type RegisterState, registerState } from '../../../core/cha
 import { DrError, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { describeRef } from '../../../repository/native/snapshots/read.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
 import type { BackedUpCluster } from '../cluster.ts';
+import { eachLog } from '../manyLogs.ts';
 import { ownRepository, toRequirement } from '../observe/ownRepository.ts';
 import { PastVersions, saveBeside, versionsInHistory } from './versions.ts';
 
@@ -30,9 +30,6 @@ export const chainsBackupSchema = z.object({
 });
 type ChainsBackup = z.output<typeof chainsBackupSchema>;
 
-/** S3 has high latency but handles concurrent requests well. */
-const LOGS_AT_A_TIME = 16;
-
 interface BackupOptions {
   /** The logs to back up. Defaults to every log that the MetaStore or the repository knows. */
   readonly logs?: readonly LogId[];
@@ -50,7 +47,7 @@ export async function backupNow(deps: BackedUpCluster, options: BackupOptions = 
   const asked = options.logs;
   const chains = await readRegisters(deps, asked ?? (await knownLogs(deps)), asked !== undefined);
   const repositoryId = await ownRepository(snapshots, chains.flatMap(toRequirement));
-  const logs = await TaskPool.each(chains, LOGS_AT_A_TIME, (chain) => backupLog(deps, chain));
+  const logs = await eachLog(chains, (chain) => backupLog(deps, chain));
   return {
     ok: logs.every(({ outcome }) => outcome !== 'refused'),
     repository: snapshots.repository.url,
@@ -73,7 +70,7 @@ async function readRegisters(
 ): Promise<Chain[]> {
   const chains: Chain[] = [];
   const lost: string[] = [];
-  const found = await TaskPool.each(logs, LOGS_AT_A_TIME, async (logId) => {
+  const found = await eachLog(logs, async (logId) => {
     const chain = await deps.metaStore.get(logId);
     return { logId, chain, newest: await deps.snapshots.newest(logId) };
   });

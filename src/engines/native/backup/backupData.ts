@@ -10,11 +10,12 @@ import { describeReplies } from '../../../log/askAll.ts';
 import type { SegmentRef } from '../../../repository/native/data/format.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { type DataBackup, logContext } from '../cluster.ts';
+import { eachLog, Room } from '../manyLogs.ts';
 import { type Extent, observeExtents } from '../observe/extents.ts';
 import { findLogGaps } from '../observe/gaps.ts';
 import { backupSegment, type SegmentOutcome } from './backupSegment.ts';
 
-/** The number of concurrent uploads. A backup holds each of these objects in memory twice. */
+/** The number of concurrent uploads of one log. A backup holds each of these objects in memory twice. */
 const UPLOADS = 4;
 /** The number of segments processed concurrently, so that the round trips for many small segments overlap. */
 const SEGMENTS = 4;
@@ -26,21 +27,23 @@ const MOST_ROUNDS = 3;
  * logs, and an unreadable segment does not stop the other segments.
  */
 export async function backupData(deps: DataBackup, logs: readonly LogId[]): Promise<LogDataBackup[]> {
-  const results: LogDataBackup[] = [];
-  for (const logId of logs) {
+  const shared = { ...deps, room: new Room() };
+  return await eachLog(logs, async (logId) => {
     const stage = deps.cluster.reporter.stage(`backing up the entries of log ${logId}`);
     try {
-      const result = await backupLog(deps, logId, (detail) => stage.update(detail));
+      const result = await backupLog(shared, logId, (detail) => stage.update(detail));
       stage.done(`${plural(result.sentObjects, 'object')}, ${result.sentBytes} bytes`);
-      results.push(result);
+      return result;
     } catch (error) {
       stage.failed(messageOf(error));
       if (!(error instanceof DrError)) throw error;
-      const problem = { code: error.code, message: error.message };
-      results.push({ logId, ...NOTHING, problem });
+      return { logId, ...NOTHING, problem: { code: error.code, message: error.message } };
     }
-  }
-  return results;
+  });
+}
+
+interface SharedBackup extends DataBackup {
+  readonly room: Room;
 }
 
 const NOTHING = {
@@ -57,7 +60,7 @@ const NOTHING = {
 
 /** A trim deletes entries that a backup was about to read, so the backup starts again with the new chain. */
 async function backupLog(
-  deps: DataBackup,
+  deps: SharedBackup,
   logId: LogId,
   report: (detail: string) => void,
 ): Promise<LogDataBackup> {
@@ -79,7 +82,7 @@ async function backupLog(
 }
 
 async function backupChain(
-  deps: DataBackup,
+  deps: SharedBackup,
   chain: Chain,
   progress: (segment: Segment, object: DataObject) => void,
 ): Promise<ChainOutcome> {

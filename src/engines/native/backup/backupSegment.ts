@@ -11,7 +11,8 @@ import { listHidden, listLoglet } from '../../../repository/native/moments/store
 import type { TaskPool } from '../../../system/concurrency.ts';
 import { readSpan, type Unread } from '../client/readSpan.ts';
 import type { DataBackup } from '../cluster.ts';
-import { type Comparison, compareWithBackup } from '../observe/compareBackup.ts';
+import type { Room } from '../manyLogs.ts';
+import { type Comparison, compareWithBackup, type Depth } from '../observe/compareBackup.ts';
 import { findAbsent } from '../observe/gaps.ts';
 
 interface SegmentWork extends DataBackup {
@@ -25,6 +26,7 @@ interface SegmentWork extends DataBackup {
   readonly final: boolean;
   /** The upload pool that all segments share. */
   readonly uploads: TaskPool;
+  readonly room: Room;
   readonly progress: (segment: Segment, object: DataObject) => void;
 }
 
@@ -105,14 +107,23 @@ export async function backupSegment(work: SegmentWork): Promise<SegmentOutcome> 
 async function compare(work: SegmentWork, objects: readonly DataObject[]): Promise<Comparison> {
   const { archive, chain, segment } = work;
   const damaged = await listHidden(archive, { logId: chain.logId, logletId: segment.logletId });
-  const ofDamaged = await compareWithBackup(work, chain, { segment, objects: damaged, depth: 'all' });
+  const compareWith = (some: readonly DataObject[], depth: Depth): Promise<Comparison> =>
+    work.room.take(weighLargest(some), () =>
+      compareWithBackup(work, chain, { segment, objects: some, depth }),
+    );
+  const ofDamaged = await compareWith(damaged, 'all');
   if (ofDamaged.difference !== undefined || ofDamaged.rolledBack !== undefined) return ofDamaged;
-  return await compareWithBackup(work, chain, { segment, objects, depth: 'held' });
+  return await compareWith(objects, 'held');
+}
+
+/** A comparison holds only a few objects at a time. */
+function weighLargest(objects: readonly DataObject[]): number {
+  return objects.reduce((most, { sizeBytes }) => Math.max(most, sizeBytes), 0);
 }
 
 /** Frequent backups leave many small objects. Only the newest are merged, because a follower merges a backlog. */
 async function mergeNewest(
-  { archive, chain, segment, wanted, progress }: SegmentWork,
+  { archive, chain, segment, wanted, room, progress }: SegmentWork,
   stored: readonly DataObject[],
 ): Promise<MergeOutcome | undefined> {
   const planner = new MergePlanner({
@@ -122,7 +133,8 @@ async function mergeNewest(
   for (const object of coverageOf(stored, wanted).used) if (object.to <= wanted.to) planner.add(object);
   const span = planner.finish().at(-1);
   if (span === undefined) return undefined;
-  const result = await mergeObjects(archive, { logId: chain.logId, logletId: segment.logletId, ...span });
+  const merge = () => mergeObjects(archive, { logId: chain.logId, logletId: segment.logletId, ...span });
+  const result = await room.take(archive.objectBytes, merge);
   if (result.outcome === 'merged') progress(segment, result.object);
   return result;
 }
@@ -137,7 +149,17 @@ async function fillAround(work: SegmentWork, span: Span, added: DataObject[]): P
 }
 
 /** Uploads a span as one or more objects, and resolves when all of them are durable. */
-async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<Unread | undefined> {
+function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<Unread | undefined> {
+  const { segment, cluster, room } = work;
+  const reading = readSpan(storesOf(segment, cluster.logServers), gap, cluster.clock);
+  return room.takeForReading(gap.to - gap.from, reading, (chunks) => upload(work, { gap, chunks }, added));
+}
+
+async function upload(
+  work: SegmentWork,
+  { gap, chunks }: { readonly gap: Span; readonly chunks: ReturnType<typeof readSpan> },
+  added: DataObject[],
+): Promise<Unread | undefined> {
   const pending: Promise<void>[] = [];
   /** The builders whose objects are durable, and whose memory can be reused. */
   const spare: DataObjectBuilder[] = [];
@@ -156,10 +178,9 @@ async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<
       return sent;
     });
   };
-  const reading = readSpan(storesOf(work.segment, work.cluster.logServers), gap, work.cluster.clock);
   let builder: DataObjectBuilder | undefined;
   for (;;) {
-    const read = await reading.next();
+    const read = await chunks.next();
     if (read.done === true) {
       if (builder !== undefined) await send(builder);
       await Promise.all(pending);

@@ -9,9 +9,9 @@ import { objectsIn } from '../../../repository/native/data/format.ts';
 import type { LogOfCut, NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { type Cluster, type DataBackup, readRegisters } from '../cluster.ts';
+import { eachLog } from '../manyLogs.ts';
 import { observeExtents } from '../observe/extents.ts';
 import { findLogGaps } from '../observe/gaps.ts';
-import { mapLimit } from '../observe/observePoint.ts';
 
 /** A backup can agree with its own manifests and still lack entries. Only the live log shows that. */
 
@@ -49,7 +49,7 @@ export async function comparePoint(cluster: Cluster, point: NativeCut): Promise<
     return { ends: new Map(), problems: [], warnings: [warning] };
   }
   const live = new Map(
-    await mapLimit(chains, async (chain) => [chain.logId, await observeLive(cluster, chain)] as const),
+    await eachLog(chains, async (chain) => [chain.logId, await observeLive(cluster, chain)] as const),
   );
   const problems: string[] = [];
   const unconfirmed: LogId[] = [];

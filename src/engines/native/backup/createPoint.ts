@@ -13,9 +13,9 @@ import type { NativePoint } from '../../../repository/restorePoint.ts';
 import type { CreatedPoint, NewPoint, RestorePoints } from '../../../repository/restorePoints.ts';
 import { type Cluster, type DataBackup, requireRegister } from '../cluster.ts';
 import { prepareRestoredBackup } from '../load/recordRestore.ts';
+import { eachLog } from '../manyLogs.ts';
 import { findLogGaps } from '../observe/gaps.ts';
 import { observe } from '../observe/observe.ts';
-import { mapLimit } from '../observe/observePoint.ts';
 import { assertCurrent } from '../registers/currentRegister.ts';
 import { backupData } from './backupData.ts';
 import { findMoment, type LogAtMoment } from './moment.ts';
@@ -141,10 +141,11 @@ async function saveLogs(deps: DataBackup, moment: readonly LogAtMoment[]): Promi
         `No restore point was created, because log ${conflict.logId} contradicts its backup. ` +
         `${conflict.problem.message}`,
     });
+  const described = await eachLog(moment, (log) => describeLog(deps, log));
   const logs: PointLog[] = [];
-  for (const { chain, end } of moment) {
+  for (const [index, { chain }] of moment.entries()) {
     const { logId } = chain;
-    const log = await describeLog(deps, { chain, end });
+    const log = described[index];
     if (log !== undefined) logs.push(log);
     else if ((await requireRegister(deps.cluster, logId)).trimPoint > chain.trimPoint)
       return overtakenByTrim(logId);
@@ -186,7 +187,7 @@ async function describeLog(
 async function findPruned(cluster: Cluster, logs: readonly PointLog[]): Promise<Overtaken | undefined> {
   const { snapshots } = cluster;
   if (snapshots === undefined) return undefined;
-  const found = await mapLimit(logs, async ({ logId, from }) => {
+  const found = await eachLog(logs, async ({ logId, from }) => {
     if ((await requireRegister(cluster, logId)).trimPoint <= from) return [];
     for await (const item of snapshots.list(logId))
       if ('document' in item) return item.document.chain.trimPoint > from ? [overtakenByTrim(logId)] : [];

@@ -11,7 +11,8 @@ import { storesOf } from '../../../log/loglets/kinds.ts';
 import type { LogServer, PausedLoglet } from '../../../log/logServer.ts';
 import { backOffMs } from '../../../system/retry.ts';
 import { type Cluster, logContext } from '../cluster.ts';
-import { mapLimit, readAllRegisters } from '../observe/observePoint.ts';
+import { eachLog } from '../manyLogs.ts';
+import { readAllRegisters } from '../observe/observePoint.ts';
 
 const MOST_TRIES = 5;
 /** The delay before the first retry, which lets concurrent reconfigurations finish. It doubles each time. */
@@ -95,7 +96,7 @@ async function withSequencers(cluster: Cluster, refused: ReadonlySet<LogletId>):
   ]);
   const running = new Set(live.candidates.map(({ incarnation }) => incarnation));
   const chains = [...registers.values()].filter((chain) => chain !== undefined);
-  return await mapLimit(chains, async (chain) => {
+  return await eachLog(chains, async (chain) => {
     const last = lastSegment(chain);
     const { logletId, sequencer } = last;
     const hasEnded = endOfSegment(last) !== undefined;

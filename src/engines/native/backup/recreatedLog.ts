@@ -2,15 +2,13 @@ import { type Chain, findSegment, registerState } from '../../../core/chain.ts';
 import { refusal } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/text.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
+import { eachLog } from '../manyLogs.ts';
 
 /**
  * After a total loss, a client without the repository can create a log again under its old name. A moment or a
  * restore point with that log could outrank those of the lost one, so none is recorded.
  */
-
-const LOGS_AT_A_TIME = 8;
 
 export function sharesLoglet(chain: Chain, segments: readonly { readonly logletId: LogletId }[]): boolean {
   return segments.some(({ logletId }) => findSegment(chain, logletId) !== undefined);
@@ -26,7 +24,7 @@ export async function isRecreated({ snapshots }: Cluster, chain: Chain): Promise
 }
 
 export async function assertNoneRecreated(cluster: Cluster, chains: readonly Chain[]): Promise<void> {
-  const found = await TaskPool.each(chains, LOGS_AT_A_TIME, (chain) => isRecreated(cluster, chain));
+  const found = await eachLog(chains, (chain) => isRecreated(cluster, chain));
   const logs = chains.filter((_, index) => found[index]).map(({ logId }) => logId);
   if (logs.length === 0) return;
   throw refusal('E_CONTRADICTION', {

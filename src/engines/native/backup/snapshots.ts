@@ -1,7 +1,6 @@
 import { logIdSchema } from '../../../core/codec/common.ts';
 import { DrError } from '../../../core/errors.ts';
 import { type LogId, recoveryId } from '../../../core/ids.ts';
-import { limitRequests } from '../../../repository/limited.ts';
 import type { SnapshotRef } from '../../../repository/native/snapshots/format.ts';
 import type { SnapshotItem } from '../../../repository/native/snapshots/read.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -43,23 +42,19 @@ export async function findSnapshot(
   });
 }
 
+/** The work on one log may read many long chains. */
 const LOGS_AT_A_TIME = 24;
-/** Below the 50 connections of the S3 client. */
-const REQUESTS_AT_A_TIME = 48;
 
 /**
  * Runs `work` for several logs at a time, and returns the results in order. Without `logs`, it covers every
- * log in the repository, and `work` also receives the log's documents as they were listed. `work` receives
- * dependencies that limit the total number of concurrent requests.
+ * log in the repository, and `work` also receives the log's documents as they were listed.
  */
 export async function mapLogs<R>(
   deps: ChainBackups,
   logs: readonly LogId[] | undefined,
   work: (deps: ChainBackups, logId: LogId, listed?: readonly SnapshotRef[]) => Promise<R>,
 ): Promise<R[]> {
-  const snapshots = deps.snapshots.through((repository) => limitRequests(repository, REQUESTS_AT_A_TIME));
-  const limited = { ...deps, snapshots };
-  if (logs !== undefined) return await TaskPool.each(logs, LOGS_AT_A_TIME, (logId) => work(limited, logId));
+  if (logs !== undefined) return await TaskPool.each(logs, LOGS_AT_A_TIME, (logId) => work(deps, logId));
   const pool = new TaskPool(LOGS_AT_A_TIME);
   const results: R[] = [];
   let count = 0;
@@ -67,7 +62,7 @@ export async function mapLogs<R>(
     for await (const [logId, listed] of deps.snapshots.listDocuments()) {
       const index = count++;
       await pool.begin(async () => {
-        results[index] = await work(limited, logId, listed);
+        results[index] = await work(deps, logId, listed);
       });
     }
   } finally {

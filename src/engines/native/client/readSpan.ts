@@ -13,10 +13,10 @@ export interface Unread extends Span {
   readonly replies: readonly Reply<unknown>[];
 }
 
-/** The number of concurrent reads, so that the server prepares a chunk while this process handles another. */
-const READS_AHEAD = 3;
-/** After a slower read, only one is started. Reads that shared a slow link could all reach their timeout. */
-const QUICK_READ_MS = 100;
+/** The number of concurrent reads doubles up to this limit, so that a distant server is kept busy. */
+const MOST_READS_AHEAD = 10;
+/** After a slower read, it is halved. More reads would only delay the other requests on a slow link. */
+const QUICK_READ_MS = 1_000;
 /** A read aims at a little less than one response holds, because the next entries may be larger. */
 const TARGET_BYTES = (7 / 8) * CHUNK_BYTES;
 
@@ -36,13 +36,14 @@ export async function* readSpan(
   const start = (from: Position, to: Position): PendingRead => startRead(loglet, { from, to }, clock);
   // The reads cover consecutive ranges. The first has no estimate of the entries' size, and asks for all.
   const pending = span.from < span.to ? [start(span.from, span.to)] : [];
+  let ahead = 0;
   for (let read = pending.shift(); read !== undefined; read = pending.shift()) {
     const found = await read.result;
     if (found.read === 'none') return { from: read.from, to: span.to, replies: found.replies };
     const next = read.from + BigInt(found.entries.length);
     if (next < read.to && pending.length > 0) pending.unshift(start(next, read.to));
     const count = estimateChunkLength(found.entries);
-    const ahead = found.tookMs < QUICK_READ_MS ? READS_AHEAD : 1;
+    ahead = Math.max(1, Math.min(found.tookMs < QUICK_READ_MS ? ahead * 2 : ahead / 2, MOST_READS_AHEAD));
     for (let from = pending.at(-1)?.to ?? next; from < span.to && pending.length < ahead; from += count)
       pending.push(start(from, smallest(from + count, span.to)));
     yield found.entries;

@@ -17,7 +17,7 @@ import { isNewStart } from '../../../repository/native/newStart.ts';
 import { withSavedListings } from '../../../repository/native/savedListings.ts';
 import { findLastCutTime } from '../../../repository/native/succession.ts';
 import type { Repository } from '../../../repository/repository.ts';
-import type { RestorePoints } from '../../../repository/restorePoints.ts';
+import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { isFingerprint } from '../../../repository/retentionPolicy.ts';
 import { ClusterHistories, type DescribedCluster } from './clusterHistories.ts';
 
@@ -34,10 +34,14 @@ export async function observeHistories(
   destination: Partial<Destination>,
   listed?: readonly ClusterId[],
 ): Promise<Histories> {
-  const reader = await ClusterHistories.read(withSavedListings(repository), destination);
+  const view = withSavedListings(repository);
+  const [reader, withCuts] = await Promise.all([
+    ClusterHistories.read(view, destination),
+    listed ?? listWithCuts(new RestorePoints(view)),
+  ]);
   const { lineage, points } = reader;
   const restored = lineage.listRestores().map(({ clusterId }) => clusterId);
-  const stored = [...(listed ?? (await listWithCuts(points))), ...restored];
+  const stored = [...withCuts, ...restored];
   const own = listOf(destination.clusterId, destination.formerId);
   const family = own.filter((id) => stored.includes(id)).flatMap((id) => lineage.listFamily(id));
   const clusters = new Map<ClusterId, ObservedCluster>();

@@ -62,12 +62,16 @@ export async function findPointToRestore(
   const doubts = await listDoubts(histories, selector, found);
   // A consent names a log, so nothing could accept the doubts about a cut without logs.
   if (doubts.length > 0 && found.cut.logs.length === 0) throw noCut(points, selector, doubts);
+  const [opened, replaces] = await Promise.all([
+    openCut(points.repository, { ...found.cut, doubts }),
+    histories.reader.listProgress(listReplaced(histories, found.history)),
+  ]);
   return {
-    ...(await openCut(points.repository, { ...found.cut, doubts })),
+    ...opened,
     leftBehind,
     newer: found.newer && { at: found.newer.at, incomplete: found.newer.incomplete },
     isOfSuccessor: histories.lineage.listSuccessors(target).includes(found.cut.cluster.id),
-    replaces: await histories.reader.listProgress(listReplaced(histories, found.history)),
+    replaces,
     notes: [...(await describeChoice(histories, found)), ...(await describeNamesakes(histories))],
   };
 }

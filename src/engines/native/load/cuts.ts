@@ -19,7 +19,12 @@ import {
   listArchivedClusters,
   newestFirst,
 } from '../../../repository/native/moments/moments.ts';
-import { listPeriods, outlinePeriods, readPeriod } from '../../../repository/native/moments/periods.ts';
+import {
+  listPeriods,
+  listRecentPeriods,
+  outlinePeriods,
+  readPeriod,
+} from '../../../repository/native/moments/periods.ts';
 import type { NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { withSavedListings } from '../../../repository/native/savedListings.ts';
 import { asSnapshot, findDocument } from '../../../repository/native/snapshots/read.ts';
@@ -57,6 +62,19 @@ export async function findNewestCut(
   if (cut === undefined) return assertUndamaged(damaged);
   const searched = new Map([[clusterId, damaged]]);
   return { ...cut, doubts: await findDoubts(repository, { at, searched, restores: [] }, cut) };
+}
+
+/**
+ * Fills a view of `withSavedListings` with the listings that a search for a cluster's cuts would make one after
+ * another. It ignores failures, because the search repeats a failed request.
+ */
+export async function listCutsAhead(points: RestorePoints, clusterId: ClusterId): Promise<void> {
+  const location = { repository: points.repository, clusterId };
+  await Promise.allSettled([
+    points.list(),
+    listRecentPeriods(location),
+    listPeriods(viewIncomplete(location)),
+  ]);
 }
 
 /** Call this if a search has found no cut. */

@@ -15,6 +15,7 @@ import { readOrigins } from '../../../repository/native/succession.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { viewUntrusted } from '../../../repository/signed/untrusted.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
 import { hasFormerId } from '../observe/formerStores.ts';
 import { readInventory } from '../observe/inventories.ts';
@@ -47,10 +48,13 @@ export async function observeEmptyServers(
   }
   const isRestoring = kind === 'copying' || kind === 'opening';
   if (!isRestoring && stores.some(({ pledged }) => pledged > 0)) return IN_USE;
-  for (const { serverId, clusterId: id, generation } of stores) {
-    const server = generation && logServers.get(serverId);
-    if (server && !isUntrimmed(await readInventory(id, () => server.inventory()))) return IN_USE;
-  }
+  const inventories = await Promise.all(
+    stores.map(async ({ serverId, clusterId: id, generation }) => {
+      const server = generation && logServers.get(serverId);
+      return server && (await readInventory(id, () => server.inventory()));
+    }),
+  );
+  if (inventories.some((inventory) => inventory !== undefined && !isUntrimmed(inventory))) return IN_USE;
   const unreachable = [...logServers.keys()].filter((id) => stores.every(({ serverId }) => serverId !== id));
   const unadmitted = stores.filter((one) => one.clusterId !== clusterId || one.generation === undefined);
   if (isRestoring) return { isLost: false, joining: unadmitted, unreachable };
@@ -97,7 +101,7 @@ export async function admitStores(
   { clusterId, logServers }: Cluster,
   stores: readonly { readonly server: ServerId; readonly storeId: StoreId }[],
 ): Promise<void> {
-  for (const { server: id, storeId } of stores) {
+  await TaskPool.each(stores, stores.length, async ({ server: id, storeId }) => {
     const replies = await askAll(logServers, [id], async (server) =>
       admitTo(server, {
         clusterId,
@@ -105,11 +109,11 @@ export async function admitStores(
         storeId: (await findMovedStore(server, clusterId)) ?? storeId,
       }),
     );
-    if (valuesIn(replies).length > 0) continue;
+    if (valuesIn(replies).length > 0) return;
     throw refusal(replies[0]?.kind === 'no' ? 'E_PLAN_OUT_OF_DATE' : 'E_UNREACHABLE', {
       message: `${id} was not admitted: ${describeReplies(replies)}.`,
     });
-  }
+  });
 }
 
 /** The default path of an ensemble contains the cluster's id, so a new id leads to another, empty store than the planned one. */

@@ -10,8 +10,8 @@ import { toReadError } from '../../../repository/native/resolve/resolution.ts';
 import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { type Cluster, requireArchive } from '../cluster.ts';
+import { eachLog, Room } from '../manyLogs.ts';
 
-const LOGS_AT_A_TIME = 4;
 const UPLOADS = 4;
 
 /**
@@ -27,13 +27,19 @@ export function testInheritable({ archive }: Resolver, log: LogOfCut): (need: Ne
   };
 }
 
+interface Inheriting {
+  /** The entries of the lost cluster. */
+  readonly resolver: Resolver;
+  readonly own: LogArchive;
+  readonly room: Room;
+}
+
 /**
  * Makes a point's entries the backup of the loglet into which they are restored. It uploads only the entries that
  * cannot be inherited, such as those of open batches. Idempotent. Throws `PortError`.
  */
 export async function inheritEntries(
-  source: Resolver,
-  own: LogArchive,
+  { resolver: source, own, room }: Inheriting,
   log: LogOfCut,
   { index, logletId, start }: Segment,
 ): Promise<Omit<ArchiveRef, 'repositoryId'>> {
@@ -52,7 +58,8 @@ export async function inheritEntries(
   const inheritance = await writeInheritance(own.repository, heir, source.archive.clusterId, inheritable);
   const held = await TaskPool.each(all, UPLOADS, async ({ need, piece, mayInherit }) => {
     if (mayInherit && inheritance?.findHolder(piece.object) !== undefined) return piece.object;
-    return await own.putObject(logId, logletId, await source.read(need, piece));
+    const upload = async () => await own.putObject(logId, logletId, await source.read(need, piece));
+    return await room.take(piece.object.sizeBytes, upload);
   });
   const spans = union(log.segments);
   const { digest } = await own.putManifest(
@@ -71,11 +78,11 @@ export interface RestoredCut {
 
 /** For logs whose entries are on the servers. A failure is only a warning, because a backup uploads what is missing. */
 export async function inheritAll({ cluster, point, resolver }: RestoredCut): Promise<void> {
+  const inheriting = { resolver, own: requireArchive(cluster), room: new Room() };
   const failure = await attempt(() =>
-    TaskPool.each(point.logs, LOGS_AT_A_TIME, async (log) => {
+    eachLog(point.logs, async (log) => {
       const first = (await cluster.metaStore.get(log.logId))?.segments[0];
-      if (first?.index === 0 && log.segments.length > 0)
-        await inheritEntries(resolver, requireArchive(cluster), log, first);
+      if (first?.index === 0 && log.segments.length > 0) await inheritEntries(inheriting, log, first);
     }),
   );
   if (isPortError(failure))

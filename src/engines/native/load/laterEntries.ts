@@ -18,10 +18,11 @@ import { documentRefs, findLastSnapshot } from '../../../repository/native/snaps
 import type { Repository } from '../../../repository/repository.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
+import { eachLog } from '../manyLogs.ts';
 import type { Difference } from '../observe/compareBackup.ts';
 import { displacedLines, toHolding } from '../observe/displacedEntries.ts';
 import type { ExportSummary } from '../observe/heldEntries.ts';
-import { mapLimit, type PointState } from '../observe/observePoint.ts';
+import type { PointState } from '../observe/observePoint.ts';
 
 type CutLog = Omit<OriginLog, 'logId'>;
 
@@ -107,7 +108,7 @@ export async function countLaterEntries(
     if (heldTo > log.end || isOverlapped) cuts.set(log.logId, toOriginLog(log));
     else cuts.delete(log.logId);
   }
-  const counts = await mapLimit([...cuts], async ([logId, cut]) => ({
+  const counts = await eachLog([...cuts], async ([logId, cut]) => ({
     logId,
     entries: Number(positionsIn(await listEntriesAfter(archive, logId, cut))),
   }));

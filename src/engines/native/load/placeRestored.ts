@@ -7,6 +7,7 @@ import { placeFirst } from '../../../log/client/createLog.ts';
 import type { LiveServers } from '../../../log/client/reconfigure/provision.ts';
 import { inBrackets } from '../../../log/client/reconfigure/provision.ts';
 import type { LogServer } from '../../../log/logServer.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
 
 /** Lists the reasons why the configured policy cannot place a restored log on these servers. Pure. */
@@ -36,11 +37,11 @@ export async function proveMayRestore(
   if (isPortError(error)) throw metaStoreFailed(error, NOTHING_CHANGED);
   // Ending a pause that never began needs the same role as a restore.
   const probe = (server: LogServer) => server.resume(random.ulid(), [logletId(random.ulid())]);
-  for (const server of logServers.values()) {
+  await TaskPool.each([...logServers.values()], logServers.size, async (server) => {
     const answer = await attempt(() => probe(server));
     if (isPortError(answer, 'denied'))
       throw refusal('E_DENIED', {
         message: `${server.serverId} does not let these credentials restore logs: ${answer.detail}.`,
       });
-  }
+  });
 }

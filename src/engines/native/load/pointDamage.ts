@@ -5,11 +5,12 @@ import type { Piece } from '../../../repository/native/resolve/cover.ts';
 import { listNeeds } from '../../../repository/native/resolve/needs.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Reporter } from '../../../system/ports.ts';
+import { eachLog } from '../manyLogs.ts';
 import type { PointState } from '../observe/observePoint.ts';
 import { testInheritable } from './inherit.ts';
 import type { OpenCut } from './openCut.ts';
 
-const LOGS_AT_A_TIME = 4;
+const SEGMENTS_AT_A_TIME = 8;
 
 export interface PointDamage {
   readonly unreadable: Map<LogId, Span[]>;
@@ -37,9 +38,9 @@ export async function findPointDamage(
     stage.update(`${bytes} bytes`);
   };
   const open = point.logs.filter(({ logId }) => !registers.has(logId));
-  const found = await TaskPool.each(open, LOGS_AT_A_TIME, async (log) => {
+  const found = await eachLog(open, async (log) => {
     const isInheritable = testInheritable(resolver, log);
-    const holes = await TaskPool.each(listNeeds(log), LOGS_AT_A_TIME, async (need) => {
+    const holes = await TaskPool.each(listNeeds(log), SEGMENTS_AT_A_TIME, async (need) => {
       const selected: Piece[] = [];
       const isSelected = (piece: Piece): boolean => {
         const isRead = suspects === undefined || suspects.has(piece.key) || !isInheritable(need, piece);

@@ -13,9 +13,16 @@ import { judgeRestore, refuseIfRestoring } from '../../../core/restoreStatus.ts'
 import { readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { recordNewStart } from '../../../repository/native/newStart.ts';
-import { listRecords, readOrigin, toOriginLog, writeOrigin } from '../../../repository/native/origins.ts';
+import {
+  listRecords,
+  type Origin,
+  readOrigin,
+  toOriginLog,
+  writeOrigin,
+} from '../../../repository/native/origins.ts';
 import type { NativeCut } from '../../../repository/native/resolve/needs.ts';
-import { measureBackups } from '../../../repository/native/succession.ts';
+import { withSavedListings } from '../../../repository/native/savedListings.ts';
+import { type MeasuredBackups, measureBackups } from '../../../repository/native/succession.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { Cluster } from '../cluster.ts';
 import { requireArchive } from '../cluster.ts';
@@ -147,27 +154,27 @@ async function writeState(
   state: RestoreState,
   logs: NativeCut['logs'],
 ): Promise<undefined> {
-  const { repository } = requireArchive(cluster);
+  const repository = withSavedListings(withCatalogue(requireArchive(cluster).repository, cluster.clock));
   const { clusterId, source, formerId, point, replaces, startedAt } = state;
-  const before = await readOrigin(repository, clusterId);
+  const measure = () => measureBackups(repository, source);
+  // Only a first record needs the measure, so at the end of a restore it is rarely taken.
+  const [before, measured] = await Promise.all([
+    readOrigin(repository, clusterId),
+    state.stage === 'copying' ? measure() : undefined,
+  ]);
   // A correction by the operator must stay, and so must the origin of a cluster that receives further logs.
   if (before?.intent?.isFinished) return;
-  const { lastAt: pointAt, logs: ends } = await measureBackups(
-    withCatalogue(repository, cluster.clock),
+  const describe = ({ lastAt: pointAt, logs: ends }: MeasuredBackups): Origin => ({
+    clusterId,
     source,
-  );
-  const origin =
-    before?.point.id === point.id && before.logs.length > 0
-      ? before
-      : {
-          clusterId,
-          source,
-          ...omitUndefined({ formerId: formerId ?? before?.formerId }),
-          point,
-          restoredAt: startedAt,
-          logs: logs.map(toOriginLog),
-          sourceHad: { pointAt, logs: ends },
-        };
+    ...omitUndefined({ formerId: formerId ?? before?.formerId }),
+    point,
+    restoredAt: startedAt,
+    logs: logs.map(toOriginLog),
+    sourceHad: { pointAt, logs: ends },
+  });
+  const isRecorded = before?.point.id === point.id && before.logs.length > 0;
+  const origin = isRecorded ? before : describe(measured ?? (await measure()));
   await writeOrigin(repository, {
     ...origin,
     intent: { name: cluster.name, replaces, isFinished: state.stage === 'finished' },

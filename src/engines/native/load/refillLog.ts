@@ -14,22 +14,25 @@ import {
   restoredLoglet,
 } from '../../../core/restorePoint.ts';
 import { plural } from '../../../core/text.ts';
-import { agreed, askAll, askStatus, describeReplies, valuesIn } from '../../../log/askAll.ts';
+import { agreed, askStatus, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import type { LogContext } from '../../../log/client/context.ts';
 import { firstChain, firstDescriptor, provisionFirst } from '../../../log/client/createLog.ts';
 import { replaceChain } from '../../../log/client/reconfigure/install.ts';
 import { type LiveServers, probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../log/loglets/kinds.ts';
-import { askStates, type Copy, stopIfFenced } from '../../../log/loglets/stores.ts';
-import { OBJECTS_AHEAD } from '../../../repository/native/data/logArchive.ts';
-import type { LogOfCut } from '../../../repository/native/resolve/needs.ts';
+import { askStates, type Copy } from '../../../log/loglets/stores.ts';
+import type { Piece } from '../../../repository/native/resolve/cover.ts';
+import type { LogOfCut, Need } from '../../../repository/native/resolve/needs.ts';
 import { listNeeds, narrowNeed } from '../../../repository/native/resolve/needs.ts';
 import { toReadError } from '../../../repository/native/resolve/resolution.ts';
 import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
 import { retry } from '../../../system/retry.ts';
+import { SendWindow } from '../../../system/sendWindow.ts';
+import { type CopyTargets, writeCopies } from '../client/writeCopies.ts';
 import { type Cluster, logContext, newLogIn, requireArchive } from '../cluster.ts';
+import { eachLog, READ_AHEAD_BYTES, Room } from '../manyLogs.ts';
 import { attachHistory } from './attachHistory.ts';
 import { CopyProgress, type SizedLog } from './copyProgress.ts';
 import type { RestoredCut } from './inherit.ts';
@@ -45,6 +48,8 @@ interface Refill {
   readonly log: LogOfCut;
   /** The name that the log gets. */
   readonly logId: LogId;
+  readonly window: SendWindow;
+  readonly room: Room;
   readonly progress: (entries: readonly Entry[]) => void;
   readonly onUnreadable: RefillRequest['onUnreadable'];
   readonly assertWanted: RefillRequest['assertWanted'];
@@ -59,9 +64,6 @@ const RETRYING = { attempts: 5, everyMs: (sleeps: number) => 1_000 * (sleeps + 1
 function mayPass(error: unknown): boolean {
   return error instanceof DrError ? error.code === 'E_UNREACHABLE' : isPortError(error) && error.isTransient;
 }
-
-/** The number of logs that are restored concurrently. Each downloads one object while it writes another. */
-const AT_A_TIME = 4;
 
 /**
  * `copy` writes the entries, but does not let the logs exist yet. `open` also copies any entries that are missing.
@@ -100,6 +102,7 @@ export async function refillLogs<Item>(
   );
   let [done, bytes] = [0, 0];
   const estimate = sizes && new CopyProgress(cluster.clock, sizes);
+  const [window, room] = [new SendWindow(cluster.clock, cluster.archive?.objectBytes), new Room()];
   const refill: RefillLog = async (source) => {
     const log = point.logs.find((one) => one.logId === source);
     if (log === undefined) return undefined;
@@ -120,12 +123,14 @@ export async function refillLogs<Item>(
       owner,
       log,
       logId: as ?? source,
+      window,
+      room,
       progress,
       assertWanted,
     };
     return await retry(cluster.clock, RETRYING, () => refillLog(request, goal), mayPass);
   };
-  await TaskPool.each(items, AT_A_TIME, async (item) => {
+  await eachLog(items, async (item) => {
     await run(item, refill);
     done += 1;
   });
@@ -171,12 +176,15 @@ async function refillLog(refill: Refill, goal: RefillGoal): Promise<void> {
   if (goal !== 'copy') await continueLog(ctx, chain, log.end);
 }
 
-async function inherit({ cluster, resolver, log }: Refill, descriptor: Descriptor): Promise<ArchiveRef> {
+async function inherit(
+  { cluster, resolver, log, room }: Refill,
+  descriptor: Descriptor,
+): Promise<ArchiveRef> {
   const repositoryId = await cluster.snapshots?.ensureRepositoryIdentity();
   if (repositoryId === undefined) throw new Error('a history cannot be attached without a repository');
   return {
     repositoryId,
-    ...(await inheritEntries(resolver, requireArchive(cluster), log, toSegment(descriptor))),
+    ...(await inheritEntries({ resolver, own: requireArchive(cluster), room }, log, toSegment(descriptor))),
   };
 }
 
@@ -242,68 +250,68 @@ async function fill(
   { logletId, generation }: Pick<Descriptor, 'logletId' | 'generation'>,
   copies: readonly Copy[],
 ): Promise<void> {
-  const { cluster, log } = refill;
+  const { cluster, log, window, room, progress } = refill;
   const tails = new Map(copies.map(({ serverId, state }) => [serverId, state.localTail]));
-  for await (const entries of readChunks(refill, [...tails.values()].reduce(smallest, log.end))) {
-    const last = entries.at(-1)?.position ?? log.from;
-    const lagging = [...tails].filter(([, tail]) => tail <= last).map(([serverId]) => serverId);
-    const replies = await askAll(cluster.logServers, lagging, (server) =>
-      server.repair(generation, logletId, entries),
-    );
-    stopIfFenced(generation, replies);
-    if (agreed(replies).size < lagging.length) throw await notEverywhere(refill, describeReplies(replies));
-    for (const reply of replies) if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
-    refill.progress(entries);
-  }
+  const targets: CopyTargets = {
+    servers: cluster.logServers,
+    serverIds: [...tails.keys()],
+    generation,
+    logletId,
+    window,
+    select: (serverId, entries) => {
+      const isHeld = (entries.at(-1)?.position ?? log.from) < (tails.get(serverId) ?? log.from);
+      return isHeld ? undefined : entries;
+    },
+    onWritten: progress,
+  };
+  const reads = await listReads(refill, [...tails.values()].reduce(smallest, log.end));
+  const bytes = sumBy(reads, ({ piece }) => piece.object.sizeBytes);
+  const replies = await room.take(bytes, () => writeCopies(targets, readObjects(refill, reads)));
+  if (agreed(replies).size < replies.length) throw await notEverywhere(refill, describeReplies(replies));
+  for (const reply of replies) if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
   const short = [...tails].filter(([, tail]) => tail !== log.end).map(([id]: [ServerId, Position]) => id);
   if (short.length > 0) throw await notEverywhere(refill, `${short.join(', ')} did not store all of them`);
 }
 
-/** The size limit of one request to a server. */
-const CHUNK = { bytes: 4 * 1024 * 1024, entries: 8_192 };
-
-/**
- * Yields the entries from a position on, in chunks that fit one request. Every manifest and object is checked
- * against its digest.
- */
-async function* readChunks(
-  { resolver, log, onUnreadable }: Refill,
-  from: Position,
-): AsyncGenerator<readonly Entry[]> {
-  for (const need of listNeeds(log).flatMap((whole) => narrowNeed(whole, [{ from, to: log.end }]))) {
-    const { pieces, holes } = await resolver.resolve(need);
-    const [hole] = holes;
-    if (hole !== undefined) {
-      const error = toReadError(log.logId, holes);
-      await onUnreadable?.(hole.problem?.key ?? error.subject, error);
-      throw error;
-    }
-    const downloads = mapAhead(pieces, OBJECTS_AHEAD, async (piece) => ({
-      piece,
-      entries: await attempt(() => resolver.read(need, piece), 'corrupt', 'notFound'),
-    }));
-    for await (const { piece, entries } of downloads) {
-      if (isPortError(entries)) {
-        await onUnreadable?.(piece.key, entries);
-        throw entries;
-      }
-      yield* splitIntoChunks(entries);
-    }
-  }
+interface ObjectRead {
+  readonly need: Need;
+  readonly piece: Piece;
 }
 
-function* splitIntoChunks(entries: readonly Entry[]): Generator<readonly Entry[]> {
-  let chunk: Entry[] = [];
-  let bytes = 0;
-  for (const entry of entries) {
-    chunk.push(entry);
-    bytes += entry.payload.length;
-    if (bytes < CHUNK.bytes && chunk.length < CHUNK.entries) continue;
-    yield chunk;
-    chunk = [];
-    bytes = 0;
+/** Finds the objects with the entries from a position on. Every manifest is checked against its digest. */
+async function listReads({ resolver, log, onUnreadable }: Refill, from: Position): Promise<ObjectRead[]> {
+  const needs = listNeeds(log).flatMap((whole) => narrowNeed(whole, [{ from, to: log.end }]));
+  const resolved = await TaskPool.each(needs, OBJECTS_AT_A_TIME, (need) => resolver.resolve(need));
+  const holes = resolved.flatMap((one) => one.holes);
+  const [hole] = holes;
+  if (hole === undefined)
+    return needs.flatMap((need, index) => resolved[index]?.pieces.map((piece) => ({ need, piece })) ?? []);
+  const error = toReadError(log.logId, holes);
+  await onUnreadable?.(hole.problem?.key ?? error.subject, error);
+  throw error;
+}
+
+/** One log must not take all connections to the repository. */
+const OBJECTS_AT_A_TIME = 32;
+
+/** Yields the entries of each object, after checking its digest. */
+async function* readObjects(
+  { resolver, onUnreadable }: Refill,
+  reads: readonly ObjectRead[],
+): AsyncGenerator<readonly Entry[]> {
+  const download = async ({ need, piece }: ObjectRead) => ({
+    key: piece.key,
+    entries: await attempt(() => resolver.read(need, piece), 'corrupt', 'notFound'),
+  });
+  const weigh = ({ piece }: ObjectRead): number =>
+    Math.max(piece.object.sizeBytes, READ_AHEAD_BYTES / OBJECTS_AT_A_TIME);
+  for await (const { key, entries } of mapAhead(reads, READ_AHEAD_BYTES, download, weigh)) {
+    if (isPortError(entries)) {
+      await onUnreadable?.(key, entries);
+      throw entries;
+    }
+    yield entries;
   }
-  if (chunk.length > 0) yield chunk;
 }
 
 /**

@@ -11,6 +11,7 @@ import type { Piece } from '../../../repository/native/resolve/cover.ts';
 import { listArchivedNeeds } from '../../../repository/native/resolve/needs.ts';
 import { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import { eachLog } from '../manyLogs.ts';
 
 /** A chain only claims that the repository holds a restored segment. This file checks the claim (protocol §9). */
 
@@ -18,8 +19,6 @@ interface ArchivedSegment {
   readonly logId: LogId;
   readonly segment: Segment;
 }
-
-const PARALLEL_MANIFESTS = 8;
 
 /**
  * Reads the manifest of each archive and lists its objects. Like a copy on a server, an object is taken to be
@@ -37,9 +36,7 @@ export async function listArchives(
     // The new archive has no cached manifest, which would hide its loss.
     const resolver = new Resolver(new LogArchive(withoutCatalogue(source)));
     await resolver.outline();
-    return await TaskPool.each(segments, PARALLEL_MANIFESTS, (one) =>
-      examine(resolver, one, ({ key }) => damage.has(key)),
-    );
+    return await eachLog(segments, (one) => examine(resolver, one, ({ key }) => damage.has(key)));
   });
 }
 

@@ -16,6 +16,7 @@ import type { RepositoryGuarantees } from '../../../repository/repository.ts';
 import { classifyAccessFailure } from '../../../system/accessFailure.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
+import { LOGS_AT_A_TIME } from '../manyLogs.ts';
 
 /**
  * Collects a server's inventory into one value. Digests are recomputed: a copy whose descriptor does not
@@ -86,9 +87,6 @@ export interface RepositoryView extends ReadChains {
   /** The generation numbers that recoveries have claimed in the repository, ascending. */
   readonly numbersTaken: readonly number[];
 }
-
-/** S3 has high latency but handles concurrent requests well. */
-const LOGS_AT_A_TIME = 16;
 
 /**
  * Reads the newest snapshot of every log, and checks whether the repository can hold a fence. It writes only

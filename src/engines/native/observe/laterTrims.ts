@@ -7,13 +7,11 @@ import { sameGeneration } from '../../../core/generation.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
 import { documentRefs } from '../../../repository/native/snapshots/read.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
 import type { BackedUpCluster, Cluster } from '../cluster.ts';
+import { eachLog } from '../manyLogs.ts';
 import { toEvidence } from './inventories.ts';
 
 type Backups = Pick<BackedUpCluster, 'snapshots' | 'archive'>;
-
-const LOGS_AT_A_TIME = 4;
 
 /**
  * Adds the evidence with which a rebuild undoes the latest trims of a log that survives only in the repository.
@@ -31,7 +29,7 @@ export async function withTrimsUndone(
   const surviving = listSurvivingLogs(observation);
   const rejected = [...observation.rejected];
   let view: Promise<Backups['archive']> | undefined;
-  const found = await TaskPool.each(trimmed, LOGS_AT_A_TIME, async ({ chain }) => {
+  const found = await eachLog(trimmed, async ({ chain }) => {
     if (surviving.has(chain.logId)) return [];
     const loglets = new Set(
       backedUp.flatMap(({ logId, logletId }) => (logId === chain.logId ? logletId : [])),

@@ -14,6 +14,7 @@ import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
+import { eachLog } from '../manyLogs.ts';
 
 /** One log of a point, as the repository holds it. */
 export interface HeldLog {
@@ -48,7 +49,7 @@ export interface PointState {
   readonly candidates: LiveServers['candidates'];
 }
 
-/** The number of logs that are observed concurrently. */
+/** The limit of `mapLimit`, which serves for the segments or pages of one log. */
 const CONCURRENCY = 8;
 
 /**
@@ -63,8 +64,10 @@ export async function observePoint(
   const { archive } = resolver;
   const { repository } = archive;
   const stage = cluster.reporter.stage('inspecting the repository');
-  const logs = await mapLimit(point.logs, (log) => heldLog(resolver, log));
-  const knownLogs = await toArray(loggedIds(archive));
+  const [logs, knownLogs] = await Promise.all([
+    eachLog(point.logs, (log) => heldLog(resolver, log)),
+    toArray(loggedIds(archive)),
+  ]);
   stage.done(`${plural(logs.length, 'log')}`);
   const registers = [...(await readAllRegisters(cluster))];
   const live = await probeServers(cluster, cluster.clusterId);
@@ -87,9 +90,7 @@ export async function observePoint(
 export async function readAllRegisters({
   metaStore,
 }: Pick<Cluster, 'metaStore'>): Promise<ReadonlyMap<LogId, Chain | undefined>> {
-  return new Map(
-    await mapLimit(await metaStore.list(), async (id) => [id, await metaStore.get(id)] as const),
-  );
+  return new Map(await eachLog(await metaStore.list(), async (id) => [id, await metaStore.get(id)] as const));
 }
 
 /** Resolves one log without reading its objects. */

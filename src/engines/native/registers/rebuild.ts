@@ -4,7 +4,6 @@ import type { LogPlan, Rebuild } from '../../../core/reconstruct/rebuild.ts';
 import { logsText } from '../../../core/text.ts';
 import { askAll, describeReplies } from '../../../log/askAll.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
-import { limitRequests } from '../../../repository/limited.ts';
 import { answerTogether } from '../../../system/answerTogether.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
@@ -16,10 +15,6 @@ import type { RebuildInput } from './restoreRegister.ts';
  * run.
  */
 export const LOGS_REBUILT_AT_A_TIME = 350;
-/**
- * The limit on concurrent requests to the repository. Unlike requests to the servers, they cannot be batched.
- */
-const REPOSITORY_REQUESTS = 32;
 
 /**
  * Checks that the registers are writable before anything is sealed. Otherwise, if the MetaStore were down,
@@ -48,7 +43,7 @@ export function withBatchedReplies<Input extends RebuildInput>(input: Input): In
   const { cluster } = input;
   const into = answerTogether(input.into, ['get', 'compareAndSet', 'proveWritable'], cluster.clock);
   const snapshots = cluster.snapshots?.through((repository) =>
-    answerTogether(limitRequests(repository, REPOSITORY_REQUESTS), ['get', 'putIfAbsent'], cluster.clock),
+    answerTogether(repository, ['get', 'putIfAbsent'], cluster.clock),
   );
   // Chains are cached only if they are written to the cluster's own MetaStore, so the two must stay the same
   // object.

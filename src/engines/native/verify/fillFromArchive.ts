@@ -1,15 +1,11 @@
-import { holds, type Span } from '../../../core/archive.ts';
-import { type Entry, findSegment } from '../../../core/chain.ts';
-import { smallest, sumBy } from '../../../core/compare.ts';
-import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
-import { LIMITS } from '../../../core/limits.ts';
+import type { Span } from '../../../core/archive.ts';
+import { smallest } from '../../../core/compare.ts';
+import type { Position, ServerId } from '../../../core/ids.ts';
+import type { LogletState } from '../../../core/logletState.ts';
 import type { SegmentRepair } from '../../../core/repair.ts';
-import { isOwn, placeholder, storedStripes } from '../../../core/stripes.ts';
-import { agreed, askAll } from '../../../log/askAll.ts';
-import { readArchived } from '../../../log/loglets/archive.ts';
-import { readCopy } from '../../../log/loglets/readCopy.ts';
-import { askStates, stopIfFenced } from '../../../log/loglets/stores.ts';
-import { reportDamage } from '../../../repository/checks/reportDamage.ts';
+import { askStates } from '../../../log/loglets/stores.ts';
+import type { CopyTargets } from '../client/writeCopies.ts';
+import { copySpan, toStripe } from './copySpan.ts';
 import type { LogRepairInput } from './repairInput.ts';
 
 /**
@@ -32,67 +28,51 @@ export async function fillFromArchive(
     ...stripes.keys(),
     ...[...copies, ...newCopies].flatMap(({ sources }) => sources),
   ]);
-  const tails = new Map<ServerId, Position>();
+  const states = new Map<ServerId, LogletState>();
   for (const reply of await askStates(servers, [...holders], logletId))
-    if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
+    if (reply.kind === 'yes') states.set(reply.serverId, reply.value);
   const isStriped = [...stripes.values()].some((stripe) => stripe !== undefined);
 
   let added = 0;
-  for (;;) {
-    const targets = [...tails].filter(([id]) => stripes.has(id));
-    const from = targets.map(([, tail]) => tail).reduce(smallest, end);
-    if (from === end) return added;
-    // A copy that is further ahead waits until the others have reached it.
-    const to = targets.map(([, tail]) => (tail > from ? tail : end)).reduce(smallest, end);
-    const ahead = isStriped ? [] : [...tails].filter(([, tail]) => tail > from).map(([id]) => id);
-    const copy = await readCopy({ servers, serverIds: ahead, logletId }, { from, to, determined: true });
-    const entries =
-      copy.read === 'entries' ? copy.entries : await readRestored(input, logletId, { from, to });
-    if (entries === undefined) return added;
-
-    const lagging = targets.filter(([, tail]) => tail === from).map(([id]) => id);
-    const replies = await askAll(servers, lagging, (server) =>
-      server.repair(generation, logletId, toStripe(input, logletId, stripes.get(server.serverId), entries)),
-    );
-    stopIfFenced(generation, replies);
-    for (const reply of replies) {
-      if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
-      else tails.delete(reply.serverId);
-    }
-    added += entries.length * agreed(replies).size;
-    await input.pace.spend(lagging.length * sumBy(entries, ({ payload }) => payload.length));
+  const onWritten: CopyTargets['onWritten'] = (entries, serverIds) => {
+    const from = entries[0]?.position ?? end;
+    added += entries.length * serverIds.length;
     input.onRestored?.(input.chain.logId, { from, to: from + BigInt(entries.length) });
     progress(`segment ${index}, position ${from} of ${end}, ${input.pace.rate}`);
+  };
+  const select: CopyTargets['select'] = (id, entries) => toStripe(input, logletId, stripes.get(id), entries);
+  for (;;) {
+    const round = planRound(states, stripes, end);
+    if (round === undefined) return added;
+    const { span, serverIds } = round;
+    const ahead = [...states].filter(([, { localTail }]) => localTail > span.from && !isStriped);
+    const sources = { servers, serverIds: ahead.map(([id]) => id), logletId };
+    const targets = { servers, serverIds, generation, logletId, window: input.window, select, onWritten };
+    const { replies } = await copySpan(input, { sources, targets, span });
+    if (replies.length === 0) return added;
+    for (const reply of replies) {
+      if (reply.kind === 'yes') states.set(reply.serverId, reply.value);
+      else states.delete(reply.serverId);
+    }
   }
 }
 
-/** Reads the next entries from the segment's archive, if it has one that holds them. */
-export async function readRestored(
-  { cluster, chain }: LogRepairInput,
-  logletId: LogletId,
-  span: Span,
-): Promise<readonly Entry[] | undefined> {
-  const { archive } = cluster;
-  const segment = findSegment(chain, logletId);
-  if (archive === undefined || segment?.archive === undefined || !holds(segment.archive.spans, span.from))
-    return undefined;
-  const onDamage = (key: string, problem: string) =>
-    reportDamage(cluster, archive, new Map([[key, problem]]));
-  const entries = await readArchived({ archive, logId: chain.logId, onDamage }, segment, span);
-  return entries.slice(0, LIMITS.batchEntries);
-}
-
-/** Replaces the entries of other stripes with placeholders. */
-export function toStripe(
-  { chain }: LogRepairInput,
-  logletId: LogletId,
-  index: number | undefined,
-  entries: readonly Entry[],
-): readonly Entry[] {
-  const segment = findSegment(chain, logletId);
-  if (index === undefined || segment === undefined) return entries;
-  const stripe = storedStripes(segment.nodeset).find((one) => one?.index === index);
-  return entries.map((entry) =>
-    isOwn(entry.position, segment.start, stripe) ? entry : placeholder(entry.position),
-  );
+/**
+ * Chooses the copies with the lowest tail. They are filled up to the tail of the next copy, which then joins them, or
+ * up to the first position that one of them skips.
+ */
+function planRound(
+  states: ReadonlyMap<ServerId, LogletState>,
+  wanted: ReadonlyMap<ServerId, unknown>,
+  end: Position,
+): { readonly span: Span; readonly serverIds: readonly ServerId[] } | undefined {
+  const targets = [...states].filter(([id]) => wanted.has(id));
+  const from = targets.map(([, { localTail }]) => localTail).reduce(smallest, end);
+  if (from === end) return undefined;
+  const to = targets
+    .flatMap(([, { localTail, corrupt = [] }]) => [localTail, ...corrupt.map((skipped) => skipped.from)])
+    .filter((position) => position > from)
+    .reduce(smallest, end);
+  const lagging = targets.filter(([, { localTail }]) => localTail === from);
+  return { span: { from, to }, serverIds: lagging.map(([id]) => id) };
 }

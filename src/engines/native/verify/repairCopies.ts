@@ -1,10 +1,11 @@
-import { holds, positionsIn, without } from '../../../core/archive.ts';
+import { positionsIn, type Span, without } from '../../../core/archive.ts';
 import { type Chain, findSegment } from '../../../core/chain.ts';
-import { omitUndefined, smallest, sumBy } from '../../../core/compare.ts';
+import { omitUndefined, smallest } from '../../../core/compare.ts';
 import { buildStandIn, type Descriptor } from '../../../core/descriptor.ts';
 import { attempt, DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { Generation } from '../../../core/generation.ts';
 import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
+import type { LogletState } from '../../../core/logletState.ts';
 import {
   type CopyRepair,
   type Delivery,
@@ -18,12 +19,13 @@ import {
 import { plural } from '../../../core/text.ts';
 import { askAll, describeReplies, REFUSED, valuesIn } from '../../../log/askAll.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
-import { readCopy } from '../../../log/loglets/readCopy.ts';
 import { askStates, stopIfFenced } from '../../../log/loglets/stores.ts';
 import type { Refusal } from '../../../log/logServer.ts';
+import type { CopyTargets } from '../client/writeCopies.ts';
 import type { Cluster } from '../cluster.ts';
 import { compareCopies } from '../observe/compareCopies.ts';
-import { fillFromArchive, readRestored, toStripe } from './fillFromArchive.ts';
+import { copySpan, toStripe } from './copySpan.ts';
+import { fillFromArchive } from './fillFromArchive.ts';
 import type { LogRepairInput } from './repairInput.ts';
 
 /**
@@ -50,12 +52,12 @@ export async function deliver(
         (id) => id !== to,
       );
       const descriptor = await chooseDescriptor(input, segment, [to, ...sources]);
-      const from = await provisionCopy(logServers, generation, { descriptor, copy });
+      const provisioned = await provisionCopy(logServers, generation, { descriptor, copy });
       const filled = segment.archive && (await fillTogether(input, segment, to, progress));
-      const tail = filled?.tail ?? from;
-      await copyEntries(input, { logletId, target: to, sources, stripe }, { from: tail, to: end });
+      const state = filled?.state ?? provisioned;
+      await copyEntries(input, { logletId, target: to, sources, stripe }, listLacking(state, end));
       await assertEqual(logServers, generation, { segment, copy });
-      added += (filled?.added ?? 0) + Number(end - tail);
+      added += (filled?.added ?? 0) + Number(end - state.localTail);
     } catch (error) {
       if (!isPortError(error)) throw error;
       failed.push(`segment ${segment.index}: ${error.message}`);
@@ -68,13 +70,13 @@ export async function deliver(
   throw new PortError('unavailable', { subject: `copying to ${to}`, message: failed.join('; ') });
 }
 
-/** The first step that reaches a restored segment fills all of its copies. `tail` is the end of that step's own copy. */
+/** The first step that reaches a restored segment fills all of its copies. `state` is that of the step's own copy. */
 async function fillTogether(
   input: LogRepairInput,
   segment: SegmentRepair,
   target: ServerId,
   progress: (detail: string) => void,
-): Promise<{ readonly tail: Position | undefined; readonly added: number }> {
+): Promise<{ readonly state: LogletState | undefined; readonly added: number }> {
   const { logServers } = input.cluster;
   for (const copy of segment.newCopies)
     await ignorePortError(async () => {
@@ -85,7 +87,7 @@ async function fillTogether(
     });
   const added = await fillFromArchive(input, segment, progress);
   const [state] = valuesIn(await askStates(logServers, [target], segment.logletId));
-  return { tail: state?.localTail, added };
+  return { state, added };
 }
 
 /**
@@ -140,12 +142,12 @@ async function chooseDescriptor(
   return buildStandIn(chain, segment, archive.restoredKind ?? 'striped');
 }
 
-/** Provisions the new copy, and returns the first position that it lacks. */
+/** Provisions the new copy, and returns its state. */
 async function provisionCopy(
   servers: Cluster['logServers'],
   generation: Generation,
   { descriptor, copy }: { readonly descriptor: Descriptor; readonly copy: NewCopy },
-): Promise<bigint> {
+): Promise<LogletState> {
   const { to, from, close, lost } = copy;
   const { logletId } = descriptor;
   const replies = await askAll(servers, [to.serverId], (server) =>
@@ -158,7 +160,7 @@ async function provisionCopy(
   );
   stopIfFenced(generation, replies);
   const [reply] = replies;
-  if (reply?.kind === 'yes') return reply.value.localTail;
+  if (reply?.kind === 'yes') return reply.value;
   throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(replies) });
 }
 
@@ -170,48 +172,35 @@ interface CopyTask {
   readonly stripe?: number | undefined;
 }
 
-/**
- * Copies [from, to) to a sealed copy, holding one chunk in memory at a time. It is idempotent: entries that
- * the target already has are compared, not written. All copies of a loglet hold the same entry at a position,
- * because a single sequencer assigned each position once.
- */
-async function copyEntries(
-  input: LogRepairInput,
-  task: CopyTask,
-  { from, to }: { readonly from: Position; readonly to: Position },
-): Promise<void> {
-  const servers = input.cluster.logServers;
-  const { generation } = input.chain;
-  const sources = { servers, serverIds: task.sources, logletId: task.logletId, stripe: task.stripe };
-  let next = from;
-  while (next < to) {
-    const chunk = await readCopy(sources, { from: next, to, determined: true });
-    const read =
-      chunk.read === 'entries' ? chunk.entries : await readRestored(input, task.logletId, { from: next, to });
-    const entries = read && toStripe(input, task.logletId, task.stripe, read);
-    if (entries === undefined)
-      throw new PortError('unavailable', {
-        subject: `repair of ${task.logletId}`,
-        message: `position ${next} is no longer available from any of ${task.sources.join(', ')}`,
-      });
-    const replies = await askAll(servers, [task.target], (server) =>
-      server.repair(generation, task.logletId, entries),
-    );
-    stopIfFenced(generation, replies);
+/** Copies spans to a sealed copy. It is idempotent: entries that the target already has are compared, not written. */
+async function copyEntries(input: LogRepairInput, task: CopyTask, spans: readonly Span[]): Promise<void> {
+  const { logletId, target, stripe } = task;
+  const { cluster, chain, window } = input;
+  const servers = cluster.logServers;
+  const sources = { servers, serverIds: task.sources, logletId, stripe };
+  const select: CopyTargets['select'] = (_, entries) => toStripe(input, logletId, stripe, entries);
+  const targets = { servers, serverIds: [target], generation: chain.generation, logletId, window, select };
+  const subject = `repair of ${logletId}`;
+  for (const span of spans) {
+    const { replies, unavailable } = await copySpan(input, { sources, targets, span });
     const [reply] = replies;
     if (reply?.kind === 'no') throw refusalError(task, reply.refusal);
-    if (reply?.kind !== 'yes')
-      throw new PortError('unavailable', {
-        subject: `repair of ${task.logletId}`,
-        message: `${task.target} is unreachable`,
-        ...(reply?.error && { cause: reply.error }),
-      });
-    next += BigInt(entries.length);
-    // Skip the lost positions that the copy was provisioned without, because no source has them.
-    next = reply.value.corrupt?.find((span) => holds([span], next))?.to ?? next;
-    await input.pace.spend(sumBy(entries, ({ payload }) => payload.length));
+    if (reply?.kind === 'nothing') {
+      const message = `${target} is unreachable`;
+      throw new PortError('unavailable', { subject, message, ...(reply.error && { cause: reply.error }) });
+    }
+    if (unavailable === undefined) continue;
+    const message = `position ${unavailable} is no longer available from any of ${task.sources.join(', ')}`;
+    throw new PortError('unavailable', { subject, message });
   }
 }
+
+/** The positions beyond a copy's tail, up to `to`. A copy skips the lost ones that it was provisioned without. */
+function listLacking({ localTail, corrupt = [] }: CopyState, to: Position): Span[] {
+  return localTail < to ? without({ from: localTail, to }, corrupt) : [];
+}
+
+type CopyState = Pick<LogletState, 'localTail' | 'corrupt'>;
 
 function refusalError({ logletId, target }: CopyTask, refusal: Refusal): Error {
   if (refusal.code === 'conflict')
@@ -248,13 +237,15 @@ export async function repairCopy(
   const task = { logletId, target, sources, stripe };
   // Seal the copy first. If no reachable server has the successor, no close record could be built, so a store
   // that missed the end of the segment is still unsealed.
-  await input.cluster.logServers.get(target)?.seal(input.chain.generation, [logletId]);
-  for (const span of damaged) await copyEntries(input, task, span);
+  const [sealed] =
+    (await input.cluster.logServers.get(target)?.seal(input.chain.generation, [logletId])) ?? [];
+  await copyEntries(input, task, damaged);
   const healed = Number(positionsIn(damaged));
   if (missing === undefined) return { added: 0, healed };
   const filled = segment.archive && (await fillTogether(input, segment, target, progress));
-  const from = smallest(filled?.tail ?? missing.from, missing.to);
-  await copyEntries(input, task, { from, to: missing.to });
+  const from = smallest(filled?.state?.localTail ?? missing.from, missing.to);
+  const corrupt = sealed?.answer.ok ? (sealed.answer.value.corrupt ?? []) : [];
+  await copyEntries(input, task, listLacking({ localTail: from, corrupt }, missing.to));
   return { added: (filled?.added ?? 0) + Number(missing.to - from), healed };
 }
 

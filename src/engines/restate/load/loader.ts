@@ -11,6 +11,7 @@ import { FREEZE_REASON, toFedLoglet } from '../../../core/restate/standby/standb
 import { type ClusterNode, RULES, SCHEMA } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
+import { SendWindow } from '../../../system/sendWindow.ts';
 import type { RestateContext } from '../context.ts';
 import { encodeNoLeader, listFillersAndProbes } from '../format/commands.ts';
 import { type Progress, readRecords, type Source } from '../moments/source.ts';
@@ -163,6 +164,7 @@ export class Loader {
     const { source, logs, plannedAt } = this.#load;
     const { loglets } = this.layOut(members).placement;
     const logsAtATime = countLogsAtATime(logs.length);
+    const window = new SendWindow(clock);
     const work = { title: 'storing the records', total: countRecords(logs), unit: 'records' } as const;
     await withProgress(this.#context, work, (advance) =>
       TaskPool.each(logs, logsAtATime, async (cut) => {
@@ -178,6 +180,7 @@ export class Loader {
             records: readRecords(source, log, cut.end),
             extra: { batches: this.#listExtraRecords(cut), createdAt: plannedAt * 1_000 },
             batchesAtATime: Math.ceil(BATCHES_AT_A_TIME / logsAtATime),
+            window,
             advance,
           },
         );

@@ -5,6 +5,7 @@ import type { Loglet } from '../../../core/restate/values.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
+import type { SendWindow } from '../../../system/sendWindow.ts';
 import type { RecordAccess } from '../cluster.ts';
 import { encodeStoredRecords } from '../format/storedRecords.ts';
 
@@ -17,22 +18,25 @@ export interface Refill {
   readonly records: AsyncIterable<readonly ArchivedRecord[]>;
   /** Batches of records to append after the restored ones, and their creation time in milliseconds. */
   readonly extra: { readonly batches: readonly (readonly NewRecord[])[]; readonly createdAt: number };
-  /** The number of batches in flight. A larger record counts as several batches. */
+  /** The greatest number of batches in flight. A larger record counts as several batches. */
   readonly batchesAtATime: number;
+  /** Shared by the logs that are stored together. */
+  readonly window: SendWindow;
   readonly advance: (records: number) => void;
 }
 
 /** Stores a log's records on every node of a new loglet, and seals it. Storing them again is harmless. */
 export async function refillLoglet(
   { access, clock }: { readonly access: RecordAccess; readonly clock: Clock },
-  { loglet, holders, records, extra, batchesAtATime, advance }: Refill,
+  { loglet, holders, records, extra, batchesAtATime, window, advance }: Refill,
 ): Promise<void> {
   const pipeline = new StorePipeline(clock, holders);
   let firstOffset = 1n;
   const storeNext = async ({ count, encoded }: EncodedBatch): Promise<number> => {
     const request = { firstOffset, encoded };
     firstOffset += BigInt(count);
-    await pipeline.send((address) => access.storeEncoded(address, loglet, request));
+    const transmit = await window.reserve(encoded.length * holders.length);
+    await transmit(() => pipeline.send((address) => access.storeEncoded(address, loglet, request)));
     return count;
   };
   const batches = pipeline.pace(encodeBatches(records));

@@ -94,7 +94,9 @@ export const ENDPOINTS = {
   repair: {
     url: '/v1/loglets/:logletId/repair',
     role: 'operate',
-    summary: 'Add entries to a sealed copy.',
+    summary:
+      'Add entries to a sealed copy. The body may have `Content-Encoding: br`. ' +
+      'With `Prefer: wait=SECONDS`, the server waits for preceding entries before it refuses with `gap`.',
     query: generationQuerySchema,
     body: entries,
     reply: json(logletStateSchema),

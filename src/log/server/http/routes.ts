@@ -9,6 +9,7 @@ import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
+import { decompress } from '../../../system/compression.ts';
 import type { Answer, SealedLoglet, StripePart } from '../../logServer.ts';
 import type { Outcome } from '../../serving/access.ts';
 import { sendBatch } from '../../serving/batch.ts';
@@ -44,6 +45,7 @@ import { listQuarantine } from '../inventory.ts';
 import type { LogServerNode } from '../node.ts';
 import { ENDPOINTS, type Endpoint, openApiDocument } from './openapi.ts';
 import { pagedInventory } from './pagedInventory.ts';
+import { RepairOrder } from './repairOrder.ts';
 
 /** Registers every endpoint, with the URL and the role from its description. */
 export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Registry): void {
@@ -63,14 +65,13 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
       const { status, body } = await ENTRY_CALLS[call](node, request);
       return sendJson(reply.code(status), body);
     });
-  on('repair', async ({ params, query, body }, reply) => {
+  const repairs = new RepairOrder();
+  on('repair', async ({ params, query, body, headers }, reply) => {
     const logletId = logletIn(params);
     const { generation: number, recoveryId } = parse(generationQuerySchema, 'query', query);
-    const { entries } = parseFrame(body, decodeRepair);
-    return sendAnswer(
-      reply,
-      await node.repair({ number, recoveryId }, logletId, entries, { isVerified: true }),
-    );
+    const { entries } = parseFrame(await expand(body, headers['content-encoding']), decodeRepair);
+    const repair = () => node.repair({ number, recoveryId }, logletId, entries, { isVerified: true });
+    return sendAnswer(reply.headers(ACCEPTS_BROTLI), await repairs.run(logletId, headers.prefer, repair));
   });
   on('read', async ({ params, query }, reply) => {
     const logletId = logletIn(params);
@@ -86,7 +87,7 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
     const { stripe } = parse(stripeQuerySchema, 'query', query);
     return sendAnswer(reply, await node.acknowledgedTail(logletIn(params), stripe));
   });
-  on('status', async (_, reply) => sendJson(reply, await node.status()));
+  on('status', async (_, reply) => sendJson(reply.headers(ACCEPTS_BROTLI), await node.status()));
   on('inventory', async ({ query: given, headers }, reply) => {
     const query = parse(inventoryQuerySchema, 'query', given);
     if (headers.accept !== INVENTORY_TYPE) return sendLines(reply, node.inventory(query));
@@ -113,6 +114,18 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
   on('openapi', async (_, reply) => {
     document ??= openApiDocument();
     return sendJson(reply, document);
+  });
+}
+
+/** Tells a client that it may compress the body of a repair (RFC 7694). */
+const ACCEPTS_BROTLI = { 'accept-encoding': 'br' };
+const USUAL_COMPRESSION_RATIO = 4;
+
+async function expand(body: unknown, encoding: string | undefined): Promise<unknown> {
+  if (encoding !== 'br' || !Buffer.isBuffer(body)) return body;
+  const expectedBytes = Math.min(USUAL_COMPRESSION_RATIO * body.length, FRAME_BYTES_LIMIT);
+  return await decompress(body, FRAME_BYTES_LIMIT, expectedBytes).catch(() => {
+    throw new BadRequest(`The body is not a Brotli stream of at most ${FRAME_BYTES_LIMIT} bytes.`);
   });
 }
 

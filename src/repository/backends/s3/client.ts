@@ -14,7 +14,7 @@ import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
 import { type Attempt, readChunks, SLICE_BYTES, streamUpload } from '../progress.ts';
 import { trustPrivateCa } from './privateCa.ts';
-import { EnvironmentAgent } from './proxyAgent.ts';
+import { EnvironmentAgent, POOL } from './proxyAgent.ts';
 
 export interface S3ClientOptions extends BucketOptions {
   readonly region?: string;
@@ -42,10 +42,8 @@ export function createS3Client(url: string, options: S3ClientOptions): S3Client 
     ...(needsAgent && { expectContinueHeader: false }),
     requestHandler: {
       connectionTimeout: Math.min(requestTimeoutMs, 5_000),
-      ...(needsAgent && {
-        httpAgent: new EnvironmentAgent(requestTimeoutMs),
-        httpsAgent: new EnvironmentAgent(requestTimeoutMs, secureContext),
-      }),
+      httpAgent: needsAgent ? new EnvironmentAgent(requestTimeoutMs) : POOL,
+      httpsAgent: needsAgent ? new EnvironmentAgent(requestTimeoutMs, secureContext) : POOL,
     },
   });
   signByChecksum(client);

@@ -1,4 +1,4 @@
-import { type ClientRequest, Agent as HttpAgent } from 'node:http';
+import { type AgentOptions, type ClientRequest, Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import type { Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
@@ -6,9 +6,10 @@ import { Agent, type AgentConnectOpts } from 'agent-base';
 import { HttpProxyAgent } from 'http-proxy-agent';
 import { HttpsProxyAgent } from 'https-proxy-agent';
 import { findProxy } from '../../../system/proxy.ts';
+import { REQUESTS_AT_A_TIME } from '../requester.ts';
 
-/** The settings of the SDK's own agents. */
-const POOL = { keepAlive: true, maxSockets: 50 } as const;
+/** The settings of every agent, including the SDK's own. */
+export const POOL: AgentOptions = { keepAlive: true, maxSockets: REQUESTS_AT_A_TIME };
 
 /**
  * Applies the proxy variables and a private CA, which the AWS SDK ignores. It decides for each host, because

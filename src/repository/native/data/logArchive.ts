@@ -79,6 +79,7 @@ export class LogArchive {
   readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
   readonly #others = new Map<ClusterId, LogArchive>();
   #compression: boolean | undefined;
+  #asking: Promise<boolean | undefined> | undefined;
 
   constructor(deps: ArchiveDeps) {
     this.repository = deps.repository;
@@ -225,8 +226,16 @@ export class LogArchive {
 
   /** Compresses an encoded object, unless compression is off for this repository. */
   async toStoredForm(bytes: Buffer): Promise<Buffer> {
-    this.#compression ??= await compressesByDefault(this.repository);
+    this.#compression ??= await this.#askForCompression();
     return this.#compression === true ? await compressObject(bytes) : bytes;
+  }
+
+  /** Concurrent uploads share one request. */
+  #askForCompression(): Promise<boolean | undefined> {
+    this.#asking ??= compressesByDefault(this.repository).finally(() => {
+      this.#asking = undefined;
+    });
+    return this.#asking;
   }
 
   /** Reads and fully verifies an object. Throws `corrupt` if it does not match its key, and `notFound` if it is gone. */

@@ -64,11 +64,11 @@ export async function writeInheritance(
     to: own.map(({ object }) => object.to).reduce(largest),
     objects: own.map(({ object }) => object.sha256.slice(0, INHERITED_DIGITS)),
   }));
-  const proposed = withDigest({ schemaVersion: 1, kind: 'inheritance', heir, source, loglets });
+  const proposed = withDigest({ schemaVersion: 1, kind: 'inheritance', heir, source, loglets } as const);
   let stored: InheritanceRecord | undefined;
   for (const key of listRecordKeys(heir)) {
-    await createObject(repository, key, encodeDocument(stored ?? proposed));
-    stored ??= await readRecord(repository, heir);
+    const { outcome } = await createObject(repository, key, encodeDocument(stored ?? proposed));
+    stored ??= outcome === 'created' ? proposed : await readRecord(repository, heir);
   }
   return stored && new Inheritance(stored);
 }

@@ -10,7 +10,7 @@ import type { Run } from './format.ts';
 import { listLoglet, type StoredLoglet } from './stored.ts';
 
 const ENTRY_HEAD_BYTES = 8;
-const LOGLETS_AT_A_TIME = 4;
+const LOGLETS_AT_A_TIME = 128;
 
 export function encodeEntries(entries: readonly Entry[]): Buffer {
   // A run stays in memory for minutes, so it must not retain a buffer of Node's shared pool.

@@ -5,6 +5,7 @@ import { ascending } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, type PortError } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
 import type { LogletLocation } from '../../../core/inheritance.ts';
+import { MIB } from '../../../core/quantities.ts';
 import { Semaphore, TaskPool } from '../../../system/concurrency.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import type { ObjectProblem } from '../../checks/problem.ts';
@@ -38,8 +39,8 @@ export interface ResolverOptions {
 const INTACT: Resolution = { pieces: [], holes: [], lost: [] };
 /** After each listing, `check` reads at most this many manifests that show no sign of a problem. */
 const MANIFESTS_PER_LISTING = 64;
-/** The number of objects that `verify` has in memory at once. */
-const DOWNLOADS = 4;
+/** The size of the objects that all calls of `verify` have in memory at once, and their number in one call. */
+const DOWNLOADS = { bytes: 32 * MIB, count: 32 };
 
 /**
  * Says where the entries of one cluster's backups can be read (protocol §9). A restore reads the pieces that it
@@ -58,7 +59,7 @@ export class Resolver {
   readonly damage: Map<string, string> = new Map();
   readonly #options: ResolverOptions;
   readonly #assembler: Assembler;
-  readonly #downloads = new Semaphore(DOWNLOADS);
+  readonly #downloads = new Semaphore(DOWNLOADS.bytes);
   readonly #unreadable = new Map<string, ObjectProblem>();
   readonly #manifests = new Map<string, readonly DataObject[]>();
   readonly #logs = new Recent<string, DataIndex>(Infinity);
@@ -174,11 +175,11 @@ export class Resolver {
     const settled = new Set(resolution.pieces.filter((piece) => !isSelected(piece)).map(({ key }) => key));
     for (;;) {
       const unread = resolution.pieces.filter(({ key, isAssembled }) => !isAssembled && !settled.has(key));
-      const results = await TaskPool.each(unread, DOWNLOADS, async (piece) => {
+      const results = await TaskPool.each(unread, DOWNLOADS.count, async (piece) => {
         const { holder, object } = piece;
         const download = () =>
           this.#tryToRead(piece, (archive) => archive.downloadObject(holder.logId, holder.logletId, object));
-        const entries = await this.#downloads.take(download);
+        const entries = await this.#downloads.take(download, object.sizeBytes);
         if (isPortError(entries)) return false;
         settled.add(piece.key);
         onRead?.(piece, entries);

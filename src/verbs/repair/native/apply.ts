@@ -12,6 +12,7 @@ import {
   type SegmentRepair,
 } from '../../../core/repair.ts';
 import { byName, capital, inflect, listOf, names, plural } from '../../../core/text.ts';
+import { eachLog, Room } from '../../../engines/native/manyLogs.ts';
 import { observeCluster } from '../../../engines/native/observe/clusterState.ts';
 import { recordCopies } from '../../../engines/native/verify/recordCopies.ts';
 import {
@@ -26,6 +27,7 @@ import type { Draft } from '../../../plans/plan.ts';
 import { applier, type Procedure, runSteps, summarized } from '../../../plans/steps.ts';
 import { type Step, type StepResult, stepResult } from '../../../runs/step.ts';
 import { Pace } from '../../../system/pace.ts';
+import { SendWindow } from '../../../system/sendWindow.ts';
 import type { Applying } from '../../planTarget.ts';
 import { draftRepair, type RepairPlan, type RepairResult } from './draft.ts';
 
@@ -48,13 +50,28 @@ export function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairRes
     if (step.result !== undefined) results.push(step.result);
     return { ...step, onError: noteFailure(step.name) };
   };
-  const repairLog = async (input: Input, planned: LogRepair): Promise<void> => {
-    const now = await readRemainingWork(input.cluster, planned).catch(
-      noteFailure(encodeLogStep({ logId: planned.logId, action: 'check' })),
-    );
-    const pace = new Pace(input.cluster.clock, plan.bandwidthMiB);
-    if (now !== undefined)
-      await runSteps(logSteps(now.log).map(tolerant), { ...input, chain: now.chain, pace });
+  const repairLogs = async (input: Input): Promise<void> => {
+    const { cluster } = input;
+    const { clock, archive } = cluster;
+    const shared = {
+      pace: new Pace(clock, plan.bandwidthMiB),
+      window: new SendWindow(clock, input.cluster.archive?.objectBytes),
+      room: new Room(),
+    };
+    await eachLog(plan.logs, async (planned) => {
+      const now = await readRemainingWork(cluster, planned).catch(
+        noteFailure(encodeLogStep({ logId: planned.logId, action: 'check' })),
+      );
+      if (now === undefined) return;
+      // An archive caches only a few objects, so logs that shared one would displace each other's.
+      const own = archive ? { ...cluster, archive: archive.withRepository(archive.repository) } : cluster;
+      await runSteps(logSteps(now.log).map(tolerant), {
+        ...input,
+        ...shared,
+        cluster: own,
+        chain: now.chain,
+      });
+    });
   };
   return {
     steps: [
@@ -68,7 +85,7 @@ export function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairRes
           run: ({ cluster }) => giveDescriptor(cluster, one),
         }),
       ),
-      ...plan.logs.map((log) => ({ inner: logSteps(log), run: (input: Input) => repairLog(input, log) })),
+      { inner: plan.logs.flatMap(logSteps), run: repairLogs },
     ],
     result: async ({ cluster }) => {
       const done = results.flatMap(({ optional }) => (optional as RepairCounts | undefined) ?? []);

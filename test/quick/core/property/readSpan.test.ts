@@ -50,8 +50,8 @@ test('yields each entry once and in order, up to the first damaged one, in any o
 });
 
 test.for([
-  { readMs: 10, ahead: 3 },
-  { readMs: 1_500, ahead: 1 },
+  { readMs: 10, ahead: [1, 2, 4, 8, 10, 10] },
+  { readMs: 1_500, ahead: [1, 1, 1, 1, 1, 1] },
 ])('keeps $ahead reads in progress if each takes $readMs ms', async ({ readMs, ahead }) => {
   const sizes = Array(100).fill(300_000);
   let requests = 0;
@@ -60,8 +60,8 @@ test.for([
     return serve(sizes, undefined, request);
   };
   const reading = readSpan({ read }, { from: 0n, to: 100n }, { now: () => requests * readMs });
-  for (let yielded = 1; yielded <= 10; yielded += 1) {
+  for (const [index, expected] of ahead.entries()) {
     await reading.next();
-    expect(requests).toBe(yielded + ahead);
+    expect(requests).toBe(index + 1 + expected);
   }
 });

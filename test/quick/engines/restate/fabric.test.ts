@@ -18,6 +18,7 @@ import {
   OversizedReply,
 } from '../../../../src/engines/restate/client/fabric/connection.ts';
 import { FRAME } from '../../../../src/engines/restate/client/fabric/frames.ts';
+import { LOOPBACK, Network } from '../../../support/distance/network.ts';
 
 interface Frame {
   hello?: object;
@@ -37,7 +38,7 @@ describe.each(['a channel', 'a direct connection'])('over %s', (kind) => {
   }
 
   /** Connects to a node that passes each frame to `onFrame`. */
-  async function connect(onFrame: (frame: Frame, stream: Stream) => void, timeoutMs = 30_000) {
+  async function connect(onFrame: (frame: Frame, stream: Stream) => void, timeoutMs = 30_000, uplink = 0) {
     const { serialize, deserialize } = FRAME;
     const server = new Server();
     const path = '/restate.core_node_svc.CoreNodeSvc/CreateConnection';
@@ -47,7 +48,12 @@ describe.each(['a channel', 'a direct connection'])('over %s', (kind) => {
       server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_, bound) => resolve(bound)),
     );
     onTestFinished(() => server.forceShutdown());
-    return await open(port, timeoutMs);
+    if (uplink === 0) return await open(port, timeoutMs);
+    const url = `http://127.0.0.1:${port}`;
+    const network = await Network.to(undefined, [url]);
+    onTestFinished(() => network.close());
+    network.distance = { ...LOOPBACK, uplink };
+    return await open(new URL(network.locate(url)).port, timeoutMs);
   }
 
   function replying(reply: (call: { id: number; sortCode?: string }, stream: Stream) => object | undefined) {
@@ -121,6 +127,20 @@ describe.each(['a channel', 'a direct connection'])('over %s', (kind) => {
     await expect(Promise.race([dropped, all])).rejects.toMatchObject({ failure: 'outcomeUnknown' });
     expect(await all).toHaveLength(20);
   });
+
+  test.runIf(kind === 'a direct connection')(
+    'lets a call wait while its bytes move, but no longer',
+    async () => {
+      const answerFirst = ({ datagram }, stream) => {
+        if (datagram === undefined) welcome(stream);
+        else if (datagram.call.id === 1)
+          stream.write({ datagram: { reply: { id: 1, payload: Buffer.of() } } });
+      };
+      const connection = await connect(answerFirst, 1_500, 300_000);
+      await connection.call({ ...CALL, payload: Buffer.alloc(1_000_000) });
+      await expect(connection.call(CALL)).rejects.toMatchObject({ failure: 'outcomeUnknown' });
+    },
+  );
 
   test('fails the calls in flight when the node closes the connection', async () => {
     const connection = await replying((_, stream) => void stream.end());

@@ -4,6 +4,8 @@ import { PortError } from '../../../../src/core/errors.ts';
 import { refillLoglet } from '../../../../src/engines/restate/load/records.ts';
 import { realClock } from '../../../support/realClock.ts';
 
+const UNLIMITED = { reserve: async () => (send) => send() };
+
 test.each([
   [100, 16],
   [1_048_576, 16],
@@ -28,7 +30,14 @@ test.each([
     const records = Array(count).fill([{ createdAt: 1n, keys: Buffer.of(), body: Buffer.alloc(size) }]);
     await refillLoglet(
       { access, clock: realClock },
-      { holders: ['n1'], records, extra: { batches: [] }, batchesAtATime: 16, advance() {} },
+      {
+        holders: ['n1'],
+        records,
+        extra: { batches: [] },
+        batchesAtATime: 16,
+        window: UNLIMITED,
+        advance() {},
+      },
     );
     expect(seen).toMatchObject({ most: expected, sealed: [count, count + 1] });
   },
@@ -53,7 +62,7 @@ async function refillWithFault(fault) {
   const records = Array(200).fill([{ createdAt: 1n, keys: Buffer.of(), body: Buffer.of(1) }]);
   await refillLoglet(
     { access, clock: realClock },
-    { holders: ['n1'], records, extra: { batches: [] }, batchesAtATime: 16, advance() {} },
+    { holders: ['n1'], records, extra: { batches: [] }, batchesAtATime: 16, window: UNLIMITED, advance() {} },
   );
   return requests;
 }

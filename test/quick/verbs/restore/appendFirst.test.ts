@@ -190,6 +190,8 @@ test('the entries after an accepted gap survive the next total loss', async () =
 test('the estimate of the copy grows with the bytes and with the entries', async () => {
   const plan = await (await lostSite()).plan('latest', FIRST);
   const estimate = (end) => orderText({ ...plan, logs: [{ ...plan.logs[0], bytes: 300 * 2 ** 20, end }] })[0];
-  expect(estimate(100_000n)).toContain('about 11.0 s');
-  expect(estimate(3_000_000n)).toContain('about 40.0 s');
+  expect(estimate(100_000n)).toContain('about 12.0 s');
+  expect(estimate(3_000_000n)).toContain('about 41.0 s');
+  const far = orderText({ ...plan, transferMs: 90_000 })[0];
+  expect(far).toContain("about 90.0 s over this machine's link");
 });

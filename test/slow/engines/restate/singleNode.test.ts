@@ -15,6 +15,7 @@ import { LocalNodeControl } from '../../../../src/engines/restate/nodes/local.ts
 import { GrpcRestateCluster } from '../../../../src/engines/restate/restateCluster.ts';
 import { freePorts } from '../../../../src/system/network.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
+import { SendWindow } from '../../../../src/system/sendWindow.ts';
 import { runCli } from '../../../support/cli.ts';
 import { realClock } from '../../../support/realClock.ts';
 import { eventually } from '../../../support/restate.ts';
@@ -208,6 +209,7 @@ test('a new loglet gets every record despite an earlier attempt, lost requests a
     records,
     extra: { batches: [] },
     batchesAtATime: 4,
+    window: new SendWindow(realClock),
     advance() {},
   };
   await refillLoglet({ access, clock: realClock }, refill);

@@ -37,6 +37,7 @@ export class OversizedReply extends Error {}
 
 interface PendingCall {
   readonly settle: (outcome: IncomingFrame | Error) => void;
+  readonly timer: NodeJS.Timeout;
   readonly maxReplyBytes: number;
 }
 
@@ -54,6 +55,9 @@ const DECLINED: Readonly<Record<number, string>> = {
 const UNRECOGNIZED = 7;
 /** The handshake's key in the map of pending calls. Call ids begin at 1. */
 const HANDSHAKE = 0;
+
+/** A transfer counts as moving if this much passes within one check. The node's pings are far smaller. */
+const PROGRESS = { bytes: 4_096, checksPerTimeout: 16 };
 
 interface Target {
   readonly address: string;
@@ -76,6 +80,8 @@ export class FabricConnection {
   readonly #pending = new Map<number, PendingCall>();
   /** The timers of the pending calls that are pipelined. */
   readonly #pipeline = new Map<number, NodeJS.Timeout>();
+  readonly #watch: NodeJS.Timeout;
+  #bytes = 0;
   #lastId = HANDSHAKE;
   #failure: Error | undefined;
 
@@ -100,6 +106,10 @@ export class FabricConnection {
     };
     this.#stream =
       'dialled' in route ? openDirectStream(route, listener) : openChannelStream(route, listener);
+    this.#watch = setInterval(
+      () => this.#checkProgress(),
+      target.timeoutMs / PROGRESS.checksPerTimeout,
+    ).unref();
   }
 
   get isOpen(): boolean {
@@ -126,6 +136,14 @@ export class FabricConnection {
   close(): void {
     this.#fail(new Error('the connection was closed'));
     this.#stream.close();
+  }
+
+  /** On a slow link, a large message delays every call behind it. A call therefore times out only if no bytes move. */
+  #checkProgress(): void {
+    const before = this.#bytes;
+    this.#bytes = this.#stream.countBytes?.() ?? 0;
+    if (this.#bytes - before >= PROGRESS.bytes)
+      for (const { timer } of this.#pending.values()) timer.refresh();
   }
 
   /** Declines a reply that is too large, or whose call has timed out. */
@@ -194,7 +212,7 @@ export class FabricConnection {
         else resolve(outcome);
       };
       if (this.#failure !== undefined) return settle(this.#failure);
-      this.#pending.set(id, { settle, maxReplyBytes });
+      this.#pending.set(id, { settle, timer, maxReplyBytes });
       if (call.isPipelined) this.#pipeline.set(id, timer);
       this.#stream.send(frame);
     });
@@ -202,6 +220,7 @@ export class FabricConnection {
 
   #fail(error: Error): void {
     this.#failure ??= error;
+    clearInterval(this.#watch);
     for (const { settle } of this.#pending.values()) settle(this.#failure);
   }
 }

@@ -31,14 +31,13 @@ const STATUSES = [
   'out of bounds',
   'malformed',
 ];
-const READ = 'GetRecords';
 const READ_BYTES = 4 * 1024 * 1024;
 /** A log-server declines the first call for a loglet while it loads it. */
 const TRIES = 5;
 const RETRY_MS = 100;
 
 /**
- * Reads and writes the records of a cluster through its fabric. Reads and pipelined stores share a separate
+ * Reads and writes the records of a cluster through its fabric. Reads and stores share a separate
  * connection to each node, so that a large message delays no other call.
  */
 export class Fabric implements RecordAccess {
@@ -63,7 +62,7 @@ export class Fabric implements RecordAccess {
       [4, isStrict ? from - 1n : from],
       [5, to],
     ];
-    const call = { service: SERVICE.logServerData, type: READ, changes: false, maxReplyBytes };
+    const call = { service: SERVICE.logServerData, type: 'GetRecords', changes: false, maxReplyBytes };
     const payload = encodeMessage(fields);
     try {
       const reply = await this.#callLogServer(address, { ...call, sortCode: logletId, payload }, ['ok']);
@@ -226,7 +225,7 @@ export class Fabric implements RecordAccess {
   }
 
   async #call(address: string, call: FabricCall): Promise<Message> {
-    const connection = await this.#connect(address, call.type === READ || call.isPipelined);
+    const connection = await this.#connect(address, call.service === SERVICE.logServerData);
     const reply = await retry(
       systemClock,
       { attempts: TRIES, everyMs: RETRY_MS },

@@ -12,6 +12,8 @@ import { UncompressedReplies } from '../uncompressedReplies.ts';
 export interface MessageStream {
   /** Sends the pieces as one message. */
   send(pieces: readonly Uint8Array[]): void;
+  /** The bytes that have passed in either direction, if the stream has a connection of its own. */
+  countBytes?(): number;
   close(): void;
 }
 
@@ -98,6 +100,7 @@ export function openDirectStream(endpoint: Endpoint, listener: StreamListener): 
       for (const piece of [prefix, ...pieces]) stream.write(piece);
       stream.uncork();
     },
+    countBytes: () => (session.socket?.bytesRead ?? 0) + (session.socket?.bytesWritten ?? 0),
     close: () => session.destroy(),
   };
 }

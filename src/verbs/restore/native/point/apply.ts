@@ -39,6 +39,7 @@ import type { Repository } from '../../../../repository/repository.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import type { Step, Steps } from '../../../../runs/step.ts';
 import { stepResult } from '../../../../runs/step.ts';
+import { together } from '../../../../system/concurrency.ts';
 import type { Applying } from '../../../planTarget.ts';
 import { copyHistory } from './copyHistory.ts';
 import type { PlannedPoint, RestorePointPlan } from './draft.ts';
@@ -187,10 +188,8 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
     const readable = input.point.logs.map((log) => withoutPositions(log, lost.get(log.logId) ?? []));
     return { ...input, cluster: toRestoring(input).cluster, point: { ...input.point, logs: readable }, goal };
   };
-  const isAttached = async (input: PointApply): Promise<boolean> =>
-    appendFirst === true && (await mayInherit(toRestoring(input)));
   const copy = async (input: PointApply): Promise<void> => {
-    if (await isAttached(input)) return;
+    if (appendFirst && (await mayInherit(toRestoring(input)))) return;
     if (appendFirst)
       input.cluster.reporter.warn(
         '--append-first needs write access to the repository, so the history is copied first.',
@@ -217,15 +216,13 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
       if (plan.isResumed || plan.abandons) await dropAbandoned(input);
       await enterStage(toRestoring(input), 'opening');
       const closed = logs.filter(({ state }) => state !== 'there');
-      const request = toRefill(input, (await isAttached(input)) ? 'attach' : 'open');
-      await refillLogs(request, closed, ({ logId }, refill) => refill(logId));
+      const openAll = (goal: RefillGoal): Promise<void> =>
+        refillLogs(toRefill(input, goal), closed, ({ logId }, refill) => refill(logId));
+      if (appendFirst) return await openAll((await mayInherit(toRestoring(input))) ? 'attach' : 'open');
       // The backups of a copy must not depend on production, which prunes without regard to them.
-      if (
-        request.goal === 'open' &&
-        input.plan.replaces?.length !== 0 &&
-        (await mayInherit(toRestoring(input)))
-      )
-        await inheritAll(request);
+      const isReplacement = input.plan.replaces?.length !== 0;
+      const [, inherits] = await together([openAll('open'), isReplacement && mayInherit(toRestoring(input))]);
+      if (inherits) await inheritAll(toRefill(input, 'open'));
     },
   };
   const finish: Step<PointApply> = {

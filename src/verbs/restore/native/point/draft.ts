@@ -102,6 +102,8 @@ export const restorePointPlanSchema = z.strictObject({
   unread: z
     .strictObject({ objects: z.number().int().min(1), checkedAt: z.number().exactOptional() })
     .exactOptional(),
+  /** The estimated time that the link to the servers needs for the copy. Absent if it was not measured. */
+  transferMs: z.number().int().min(0).exactOptional(),
   /** The keys of the unreadable objects whose entries the plan has found elsewhere in the repository. */
   bypassed: z.array(z.string()).exactOptional(),
   /** An earlier run has begun this restore. */
@@ -139,6 +141,7 @@ interface PointInput
   readonly newer?: IncompleteMoment | undefined;
   readonly appendFirst?: boolean | undefined;
   readonly unread?: RestorePointPlan['unread'] | undefined;
+  readonly transferMs?: number | undefined;
   readonly bypassed?: readonly string[];
   readonly isEarlier?: boolean;
   readonly empty?: EmptyServers;
@@ -231,6 +234,7 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
       incomplete: observed.incomplete,
       newer: observed.newer,
       unread: observed.unread,
+      transferMs: observed.transferMs,
     }),
     ...(doubts.length > 0 && { doubts }),
     ...(appendFirst && { appendFirst }),

@@ -13,7 +13,7 @@ import { requireArchive } from '../../../../engines/native/cluster.ts';
 import type { ChosenPoint } from '../../../../engines/native/load/choosePoint.ts';
 import { findPointToRestore } from '../../../../engines/native/load/choosePoint.ts';
 import { ClusterHistories } from '../../../../engines/native/load/clusterHistories.ts';
-import { findExactCut, observeTiming } from '../../../../engines/native/load/cuts.ts';
+import { findExactCut, listCutsAhead, observeTiming } from '../../../../engines/native/load/cuts.ts';
 import { observeEmptyServers } from '../../../../engines/native/load/emptyServers.ts';
 import { countLaterEntries } from '../../../../engines/native/load/laterEntries.ts';
 import { observeRestore } from '../../../../engines/native/load/observeRestore.ts';
@@ -21,12 +21,14 @@ import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import { openCut } from '../../../../engines/native/load/openCut.ts';
 import { findPlacementProblems } from '../../../../engines/native/load/placeRestored.ts';
 import { findPointDamage } from '../../../../engines/native/load/pointDamage.ts';
+import { estimateTransferMs } from '../../../../engines/native/load/transferTime.ts';
 import { observePoint } from '../../../../engines/native/observe/observePoint.ts';
 import { readRestoreOfFormerId, storesRestoreState } from '../../../../log/restoreState.ts';
 import { openContentPasses } from '../../../../repository/checks/documents.ts';
 import { KnownDamage } from '../../../../repository/checks/knownDamage.ts';
 import { withCatalogue } from '../../../../repository/native/catalogue/store.ts';
 import { SHARED_BYTES, withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
+import { withSavedListings } from '../../../../repository/native/savedListings.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import type { RestorePointPlan } from './draft.ts';
 import { planRestorePoint } from './plan.ts';
@@ -52,14 +54,18 @@ export async function observeAndPlanPoint(
   request: PointRequest,
 ): Promise<RestorePointPlan> {
   const { wanted, typed = wanted, acceptLoss } = request;
-  const found = await observeRestore(cluster, { isForPlan: true });
-  const empty = await observeEmptyServers(cluster, points.repository, found);
+  const listed = request.appendFirst ? withCatalogue(points.repository, cluster.clock) : points.repository;
+  const shared = new RestorePoints(withSavedListings(withSharedBatches(listed)));
+  const archive = requireArchive(cluster).withRepository(shared.repository);
+  const [, found] = await Promise.all([
+    listCutsAhead(shared, cluster.clusterId),
+    observeRestore({ ...cluster, archive }, { isForPlan: true }),
+  ]);
+  const empty = await observeEmptyServers(cluster, shared.repository, found);
   if (empty.joining.length === 0) await assertCurrentId(cluster);
   // The restore of a cluster that has been lost since does not concern its replacement.
   const status: RestoreStatus = empty.isLost ? { kind: 'none' } : found;
   const unfinished = hasStepsLeft(status) ? status.restore : undefined;
-  const listed = request.appendFirst ? withCatalogue(points.repository, cluster.clock) : points.repository;
-  const shared = new RestorePoints(withSharedBatches(listed));
   const { name, clusterId } = cluster;
   const { asCopy, from } = request;
   const destination = { name, isLost: empty.isLost, formerId: unfinished?.formerId, asCopy, from };
@@ -118,8 +124,10 @@ export async function observeAndPlanPoint(
   } = await findPointDamage(observed, cluster.reporter, suspects);
   const pass = objects === 0 ? undefined : await openContentPasses(repository, source).newest();
   const unread = objects === 0 ? undefined : { objects, ...omitUndefined({ checkedAt: pass?.beganAt }) };
+  const toCopy = { logs: first.logs.filter((log) => log.state === 'to restore'), servers: first.servers };
   return planRestorePoint({
     ...observed,
+    transferMs: await estimateTransferMs(cluster, { ...chosen, repository }, toCopy),
     unreadable,
     unread,
     bypassed,

@@ -6,17 +6,25 @@ import type { RestorePointPlan } from './draft.ts';
 
 /** The choice between opening the logs before and after their history is copied. */
 
-/** A copy costs time for each byte and for each entry. These rates roughly match the benchmark `total-loss`. */
+/** A copy costs CPU time for each byte, entry and log. These rates roughly match the benchmarks on two cores. */
 const MIB_PER_SECOND = 30;
 const ENTRIES_PER_SECOND = 100_000;
+const LOGS_PER_SECOND = 20;
+const WORTH_TELLING_MS = 10 * SECOND_MS;
 const WORTH_ASKING_MS = 60 * SECOND_MS;
 
-function estimateCopyMs({ logs }: RestorePointPlan): number {
+function estimateWorkMs({ logs }: RestorePointPlan): number {
   const seconds = sumBy(
     logs.filter(({ state }) => state === 'to restore'),
-    ({ bytes, from, end }) => bytes / MIB / MIB_PER_SECOND + Number(end - from) / ENTRIES_PER_SECOND,
+    ({ bytes, from, end }) =>
+      bytes / MIB / MIB_PER_SECOND + Number(end - from) / ENTRIES_PER_SECOND + 1 / LOGS_PER_SECOND,
   );
-  return Math.ceil(seconds) * SECOND_MS;
+  return seconds * SECOND_MS;
+}
+
+/** The work and the transfer overlap, so the slower one decides. */
+function estimateCopyMs(plan: RestorePointPlan): number {
+  return Math.ceil(Math.max(estimateWorkMs(plan), plan.transferMs ?? 0) / SECOND_MS) * SECOND_MS;
 }
 
 export function orderText(plan: RestorePointPlan): string[] {
@@ -25,10 +33,14 @@ export function orderText(plan: RestorePointPlan): string[] {
   if (
     decision !== 'apply' ||
     copyMs === 0 ||
-    (unread === undefined && !appendFirst && copyMs <= WORTH_ASKING_MS)
+    (unread === undefined && !appendFirst && copyMs <= WORTH_TELLING_MS)
   )
     return [];
-  const copying = `Copying the history takes about ${durationText(copyMs)} on two cores.`;
+  const limit =
+    (plan.transferMs ?? 0) > estimateWorkMs(plan)
+      ? "over this machine's link to the servers"
+      : 'on two cores';
+  const copying = `Copying the history takes about ${durationText(copyMs)} ${limit}.`;
   const risk = 'damage that is found after the first append can only become a gap';
   return listOf(
     appendFirst

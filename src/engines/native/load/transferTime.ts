@@ -1,0 +1,71 @@
+import { sumBy } from '../../../core/compare.ts';
+import { ignorePortError } from '../../../core/errors.ts';
+import type { ServerId } from '../../../core/ids.ts';
+import { MIB } from '../../../core/quantities.ts';
+import type { LogServer } from '../../../log/logServer.ts';
+import { entryBytes } from '../../../repository/native/data/dataObject.ts';
+import { listNeeds } from '../../../repository/native/resolve/needs.ts';
+import type { Clock } from '../../../system/ports.ts';
+import type { Cluster } from '../cluster.ts';
+import type { SizedLog } from './copyProgress.ts';
+import type { OpenCut } from './openCut.ts';
+
+/** A smaller copy is quick on any link. */
+const LEAST_BYTES = MIB;
+const SAMPLE_ENTRIES = 4_096;
+/** The requests grow until one takes long enough to be timed. The earlier ones also widen TCP's window. */
+const PADDING_BYTES = [60_000, 250_000, 500_000, 500_000];
+const TIMED_MS = 300;
+
+/**
+ * Estimates how long the link to these servers needs for the copies of these logs, from a test upload and from how
+ * well one object compresses. Returns `undefined` if the copy is small, or if a measurement fails. Changes nothing.
+ */
+export async function estimateTransferMs(
+  { logServers, policy, clock }: Cluster,
+  cut: OpenCut,
+  { logs, servers }: { readonly logs: readonly SizedLog[]; readonly servers: readonly ServerId[] },
+): Promise<number | undefined> {
+  const bytes = sumBy(logs, (log) => log.bytes);
+  const server = servers.map((id) => logServers.get(id)).find((one) => one?.sendPadding);
+  if (bytes < LEAST_BYTES || server === undefined) return undefined;
+  const largest = logs.reduce((a, b) => (b.bytes > a.bytes ? b : a));
+  const measure = async (): Promise<number> => {
+    const [msPerByte, share] = [await timeUpload(server, clock), await measureShare(server, cut, largest)];
+    return Math.round(bytes * share * Math.min(policy.nodesetSize, servers.length) * msPerByte);
+  };
+  return await ignorePortError(measure, 'unavailable', 'outcomeUnknown', 'denied', 'corrupt', 'notFound');
+}
+
+/** Returns the milliseconds for each byte, without the round trip. */
+async function timeUpload(server: LogServer, clock: Clock): Promise<number> {
+  const time = async (bytes: number): Promise<number> => {
+    const startedAt = clock.now();
+    await server.sendPadding?.(bytes);
+    return clock.now() - startedAt;
+  };
+  const roundTripMs = Math.min(await time(0), await time(0));
+  let msPerByte = 0;
+  for (const bytes of PADDING_BYTES) {
+    const tookMs = Math.max(0, (await time(bytes)) - roundTripMs);
+    msPerByte = tookMs / bytes;
+    if (tookMs >= TIMED_MS) break;
+  }
+  return msPerByte;
+}
+
+/** Returns the bytes that are sent for each byte of the log's first object. */
+async function measureShare(
+  server: LogServer,
+  { point, resolver }: OpenCut,
+  { logId }: SizedLog,
+): Promise<number> {
+  for (const need of point.logs.filter((log) => log.logId === logId).flatMap(listNeeds)) {
+    const [piece] = (await resolver.resolve(need)).pieces;
+    if (piece === undefined) continue;
+    const sample = (await resolver.read(need, piece)).slice(0, SAMPLE_ENTRIES);
+    const sent = await server.measureRepair?.(sample);
+    return sent === undefined ? 1 : sent / sumBy(sample, entryBytes);
+  }
+  return 1;
+}

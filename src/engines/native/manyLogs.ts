@@ -1,0 +1,45 @@
+import { MIB } from '../../core/quantities.ts';
+import { Semaphore, TaskPool } from '../../system/concurrency.ts';
+
+/** Logs do not depend on each other, so their round trips should overlap. `Room` limits the entries that they hold. */
+export const LOGS_AT_A_TIME = 128;
+
+/** Runs `work` for many logs at once, and returns the results in order. */
+export function eachLog<T, R>(logs: readonly T[], work: (log: T) => Promise<R>): Promise<R[]> {
+  return TaskPool.each(logs, LOGS_AT_A_TIME, work);
+}
+
+/** A task holds about this much of a long log at a time. */
+export const READ_AHEAD_BYTES: number = 20 * MIB;
+
+/** Limits the entries that the concurrent tasks of one command hold in memory. */
+export class Room {
+  readonly #bytes = new Semaphore(3 * READ_AHEAD_BYTES);
+  readonly #firstReads = new Semaphore(48);
+
+  /** Runs a task that works through this many bytes. It must not call another method of this object. */
+  take<T>(bytes: number, work: () => Promise<T>): Promise<T> {
+    return bytes === 0 ? work() : this.#bytes.take(work, Math.min(bytes, READ_AHEAD_BYTES));
+  }
+
+  /**
+   * Runs a task on entries whose size shows only when they are read. Most logs need a single read, so a task counts
+   * as large only if that read has not returned all `count` entries.
+   */
+  takeForReading<Entry, Rest, T>(
+    count: bigint,
+    chunks: AsyncGenerator<readonly Entry[], Rest>,
+    work: (chunks: AsyncGenerator<readonly Entry[], Rest>) => Promise<T>,
+  ): Promise<T> {
+    return this.#firstReads.take(async () => {
+      const first = await chunks.next();
+      const isLarge = !first.done && first.value.length < count;
+      async function* all(): AsyncGenerator<readonly Entry[], Rest> {
+        if (first.done) return first.value;
+        yield first.value;
+        return yield* chunks;
+      }
+      return await this.take(isLarge ? READ_AHEAD_BYTES : 0, () => work(all()));
+    });
+  }
+}
