@@ -106,7 +106,7 @@ export class PortError extends Error {
 }
 
 export const FREE_SPACE =
-  'Give it more space, or delete old backups with `vlog-dr backups prune --data` and a shorter `--older-than`.';
+  'Give it more space, or delete old backups with `vlog-dr backups prune --data` and lower values for `--older-than` and `--keep`.';
 
 /** The repository answers, but refuses a write because it is full or over its quota. */
 export class RepositoryFull extends PortError {

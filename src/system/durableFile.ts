@@ -1,3 +1,4 @@
+import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import {
   cp,
@@ -14,6 +15,7 @@ import {
   writeFile,
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
 import { PortError } from '../core/errors.ts';
 
 /** Checks for a file system error with one of these codes, or with any code if none is given. */
@@ -252,6 +254,18 @@ async function flushContents(path: string): Promise<void> {
   const found = await lstat(path);
   if (found.isDirectory()) for (const name of await readdir(path)) await flushContents(join(path, name));
   if (found.isDirectory() || found.isFile()) await fsyncPath(path);
+}
+
+/**
+ * Gives the files that another program has written as root to the owner of the directory around them. Unlike a walk
+ * by path names, `chown` cannot be led elsewhere by a link. It fails if the program has removed a file meanwhile,
+ * which is harmless.
+ */
+export async function handOver(path: string): Promise<void> {
+  const heir = await findHeir(path);
+  if (heir === undefined) return;
+  const args = ['-hR', `${heir.uid}:${heir.gid}`, '--', path];
+  await succeeds(promisify(execFile)('chown', args, { timeout: 60_000 }));
 }
 
 /** Gives a complete file or directory its final name. Whatever has that name after a power cut is complete. */

@@ -29,7 +29,15 @@ import { operationsOn } from './recovery.ts';
 import { newJournal, wipe } from './repairs.ts';
 
 /** A restore's requests are no larger than objects, so a kill can leave even a short log partly copied. */
-const OBJECT_BYTES = 100;
+const RESTORED_OBJECT_BYTES = 60;
+
+function withSmallObjects(cluster) {
+  const { repository, clusterId } = cluster.archive;
+  return {
+    ...cluster,
+    archive: new LogArchive({ repository, clusterId, objectBytes: RESTORED_OBJECT_BYTES }),
+  };
+}
 
 let sites = 0;
 
@@ -85,7 +93,7 @@ export class RestoredSite {
     const { clock, random, servers } = this.world;
     const location = { repository: withInheritance(wrap(this.world.repository)), clusterId: configured };
     const writtenBy = 'a test';
-    const archive = new LogArchive({ ...location, objectBytes: OBJECT_BYTES });
+    const archive = new LogArchive(location);
     const cluster = operationsOn(this.world, {
       archive,
       name: this.name,
@@ -189,9 +197,9 @@ export class RestoredSite {
     };
     restorePointKind.refuseUnlessApplicable(plan);
     await assertOneCluster(this.open().cluster);
-    const connectAs = async (id: ClusterId) => this.open(wrap, id).cluster;
+    const connectAs = async (id: ClusterId) => withSmallObjects(this.open(wrap, id).cluster);
     return await restorePointKind.apply(plan, {
-      cluster,
+      cluster: withSmallObjects(cluster),
       connectAs,
       adoptClusterId,
       journal: newJournal(cluster).journal,

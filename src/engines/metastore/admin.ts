@@ -59,6 +59,14 @@ export interface UnreadData {
   readonly problem: string;
 }
 
+/** A ZooKeeper observer or an etcd learner. It has all data of the cluster, but no vote. */
+export interface NonVoter {
+  /** `server.MYID` or `learner.NAME`. */
+  readonly name: string;
+  /** An observer's host, or a learner's peer URL. */
+  readonly address: string;
+}
+
 /** A member's host, and what a recovery would change there. */
 export const memberHostSchema = z.strictObject({
   name: z.string(),
@@ -140,6 +148,8 @@ export interface SurvivorCopy {
    * The number of keys that vlog-dr does not manage. A cluster built from this survivor keeps them unchanged.
    */
   readonly otherKeys: number;
+  /** As the survivor's own member list names them. */
+  readonly nonVoters?: readonly NonVoter[];
   /** etcd only, and only if it has keys of other applications. */
   readonly writes?: WriteHistory;
   /** A checksum for each of those keys. Absent if they cannot be distinguished from the registers. */
@@ -214,8 +224,8 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
 
   /** Inspects the members' hosts. Returns none if the members run on this machine. Changes nothing. */
   inspectHosts(): Promise<readonly MemberHost[]>;
-  /** ZooKeeper: the observers, which the configuration does not list, unless `given` has a copy of their data. */
-  listUnreadObservers?(given: readonly SurvivorSource[]): Promise<readonly UnreadData[]>;
+  /** ZooKeeper: the observers that the members' settings name. */
+  listObservers?(): Promise<readonly NonVoter[]>;
 
   /**
    * Finds survivors that the operator has not named. It looks in the data directories of these members, if it

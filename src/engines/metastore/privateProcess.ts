@@ -4,7 +4,8 @@ import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { decodeJson } from '../../core/codec/chain.ts';
-import { PortError } from '../../core/errors.ts';
+import { DrError, PortError } from '../../core/errors.ts';
+import { handOver } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';
 import type { Clock } from '../../system/ports.ts';
 import {
@@ -80,9 +81,15 @@ export async function withPrivateProcess<Ready, T>(
       server.probe,
       (one) => one !== undefined || hasExited,
     );
+    await handOver(server.dataDir);
     if (ready !== undefined) return await use(ready);
     // An interrupt says nothing about the copy.
     signal?.throwIfAborted();
+    if (/permission denied/i.test(output))
+      throw new DrError('E_DISK', {
+        message: `${server.product} may not open ${server.dataDir}.`,
+        hint: 'If root has begun this run, resume it as root.',
+      });
     throw new (hasExited ? RejectedCopy : PortError)('unavailable', {
       subject: `${server.product} on a copy`,
       message: `failed to start. ${server.explain(output) ?? output.trim().split('\n').at(-1)}`.trim(),
@@ -93,6 +100,7 @@ export async function withPrivateProcess<Ready, T>(
     const timer = setTimeout(() => child.kill('SIGKILL'), STOPPING_MS);
     await exited;
     clearTimeout(timer);
+    await handOver(server.dataDir);
     await rm(mark, { force: true });
   }
 }

@@ -119,15 +119,17 @@ export async function inspectRemains<Registers extends Closable, Contents extend
             ...(await admin.checkRestore(chosen?.contents)),
             ...(chosen ? describeDifferences(survivors, chosen) : []),
           ],
-    unread: serving.length > 0 || admin.kind === 'file' ? [] : await listUnread(context, survivors),
+    unread: serving.length > 0 || admin.kind === 'file' ? [] : await listUnread(context, survivors, chosen),
     data,
     digests: await inventory.digest((one) => (one.contents === undefined ? hasData : !isUnique(one))),
   };
 }
 
-async function listUnread<Registers, Contents>(
-  { admin, given }: Context<Registers, Contents>,
+/** A copy of a member without a vote may be outdated, so only the operator can say that nothing is left on it. */
+async function listUnread<Registers, Contents extends SurvivorCopy>(
+  { admin, given, members }: Context<Registers, Contents>,
   survivors: readonly FoundSurvivor<Contents>[],
+  chosen: FoundSurvivor<Contents> | undefined,
 ): Promise<UnreadData[]> {
   const copies = survivors
     .filter(({ name, contents }) => contents === undefined && given.some((one) => one.name === name))
@@ -135,7 +137,17 @@ async function listUnread<Registers, Contents>(
       name,
       problem: `${name} could not be opened, and may hold data that exists nowhere else.`,
     }));
-  return [...copies, ...((await admin.listUnreadObservers?.(given)) ?? [])];
+  const nonVoters = [...(chosen?.contents?.nonVoters ?? []), ...((await admin.listObservers?.()) ?? [])];
+  const unconfigured = [...new Map(nonVoters.map((one) => [one.name, one])).values()]
+    .filter(({ address }) => members.every(({ peerUrl }) => peerUrl !== address))
+    .map(({ name, address }) => ({
+      name,
+      problem:
+        `${admin.kind === 'etcd' ? 'The member' : 'The observer'} ${name} at ${address} has no vote, but may have the latest data` +
+        `${admin.kind === 'etcd' ? '' : ', which it drops when it joins the new ensemble'}. ` +
+        'To use that data, stop it, and pass a copy of its data directory with --data-dir.',
+    }));
+  return [...copies, ...unconfigured];
 }
 
 async function findFilled<Registers extends Closable, Contents>(

@@ -151,7 +151,7 @@ function assertKnownMembers(
   // A repeated command finds the new cluster, and no longer looks for the data that it went without.
   const isOtherData = (name: string): boolean =>
     [...unread, ...survivors].some((one) => one.name === name) ||
-    (serving.length > 0 && /^server\.\d+$/.test(name));
+    (serving.length > 0 && /^(?:server|learner)\./.test(name));
   const unknown = [...replace, ...setAside.filter((name) => !isOtherData(name))].find(
     (name) => !known.has(name),
   );

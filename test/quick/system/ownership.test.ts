@@ -1,8 +1,14 @@
-import { chown, mkdtemp, rm, stat } from 'node:fs/promises';
+import { chown, mkdir, mkdtemp, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { createFile, makeDirectory, openForAppending, replaceFile } from '../../../src/system/durableFile.ts';
+import {
+  createFile,
+  handOver,
+  makeDirectory,
+  openForAppending,
+  replaceFile,
+} from '../../../src/system/durableFile.ts';
 import { createNewFile } from '../../../src/system/files.ts';
 
 const SERVICE = 65_534;
@@ -24,6 +30,16 @@ describe.skipIf(process.geteuid?.() !== 0)('in the directory of another user, ro
     await (await openForAppending(join(dir, 'journal'))).close();
     for (const path of ['a', 'a/b', 'a/b/created', 'a/replaced', 'journal'])
       expect(await ownerOf(path), path).toBe(SERVICE);
+  });
+
+  test('hands over the files of another program, but not the target of a link', async () => {
+    await mkdir(join(dir, 'isolated/member'), { recursive: true });
+    await Promise.all(['isolated/member/db', 'secret'].map((path) => writeFile(join(dir, path), '')));
+    await symlink(join(dir, 'secret'), join(dir, 'isolated/soft'));
+    await handOver(join(dir, 'isolated'));
+    for (const path of ['isolated', 'isolated/member', 'isolated/member/db'])
+      expect(await ownerOf(path), path).toBe(SERVICE);
+    expect(await ownerOf('secret')).toBe(0);
   });
 
   test('keeps a file that it has named, such as a key', async () => {

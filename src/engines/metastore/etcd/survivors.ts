@@ -5,9 +5,16 @@ import { tryDecodeJson } from '../../../core/codec/chain.ts';
 import { asFailure, DrError, NOTHING_CHANGED, PortError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import { translated } from '../../../log/metastore/etcd/failures.ts';
-import { copyUnpublished, exists, makeDirectory, orMissing, publish } from '../../../system/durableFile.ts';
+import {
+  copyUnpublished,
+  exists,
+  handOver,
+  makeDirectory,
+  orMissing,
+  publish,
+} from '../../../system/durableFile.ts';
 import { replaceFile } from '../../../system/files.ts';
-import type { SurvivorCopy, SurvivorSource } from '../admin.ts';
+import type { NonVoter, SurvivorCopy, SurvivorSource } from '../admin.ts';
 import { findMember } from '../hosts/memberHosts.ts';
 import { RejectedCopy } from '../privateProcess.ts';
 import type { EtcdCalls } from './cluster.ts';
@@ -39,11 +46,19 @@ const originalSchema = z.object({
   /** The version of a data directory, before this machine's etcd may have upgraded it. */
   version: z.string().exactOptional(),
   isLearner: z.boolean().exactOptional(),
+  /** etcd forgets the other members when it is started on a data directory by force. */
+  learners: z.array(z.object({ name: z.string(), address: z.string() })).exactOptional(),
 });
 const v2ListingSchema = z.object({ node: z.object({ nodes: z.array(z.object({ key: z.string() })) }) });
 
 /** The identity of a temporary copy. No real cluster ever uses it. */
 const COPY = { name: 'copy', peerUrl: 'http://127.0.0.1:1', token: 'a-copy-to-look-at' } as const;
+
+/** What a data directory says before etcd is started on it. */
+interface Recorded {
+  readonly version?: string | undefined;
+  readonly learners?: readonly NonVoter[] | undefined;
+}
 
 interface CopyOptions {
   readonly mayBeFile: boolean;
@@ -104,10 +119,10 @@ async function saveDirectory(
 ): Promise<string | undefined> {
   // etcd may be able to replace an unreadable database with a snapshot that the member had received.
   const summary = await summarizeDatabase(databaseFile(dataDir)).catch(asFailure);
-  const version = summary instanceof Error ? undefined : summary.version;
+  const { version, learners }: Recorded = summary instanceof Error ? {} : summary;
   const context = await options.chooseEtcd(version);
   const checksum = await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
-    saveServer(context, clientUrl, dir, version),
+    saveServer(context, clientUrl, dir, { version, learners }),
   ).catch(async (error: unknown) => {
     if (!isLearnerPanic(error)) throw explainRejection(error, summary);
     await replaceFile(join(dir, ORIGINAL), JSON.stringify({ v2Keys: [], version, isLearner: true }));
@@ -147,10 +162,10 @@ async function saveServer(
   context: PrivateContext,
   clientUrl: string,
   dir: string,
-  version?: string,
+  recorded: Recorded = {},
 ): Promise<string | undefined> {
   const v2Keys = await listV2Keys(context, clientUrl);
-  await replaceFile(join(dir, ORIGINAL), JSON.stringify({ v2Keys, version }));
+  await replaceFile(join(dir, ORIGINAL), JSON.stringify({ v2Keys, ...recorded }));
   return await saveSnapshot(context, clientUrl, join(dir, 'survivor.db'));
 }
 
@@ -197,8 +212,10 @@ export async function readCopy<Registers extends Closable, Held extends object>(
       etcd.count(),
       engine.prefix === undefined ? keys : etcd.count(engine.prefix),
     ]);
+    const state = { ...summary, alarms, ...(await readOriginal(dir)) };
     return {
       engine: 'etcd' as const,
+      nonVoters: state.learners,
       revision: String(revision),
       sound: problems.length === 0,
       otherKeys: all - ours,
@@ -208,7 +225,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
         !hasChecksum(summary.sizeBytes) && 'It has no checksum, so its integrity cannot be verified.',
         ...problems,
       ),
-      state: { ...summary, alarms, ...(await readOriginal(dir)) },
+      state,
       ...held,
     };
   }).finally(() => rm(dataDir, { recursive: true, force: true }));
@@ -229,6 +246,7 @@ async function copyDirectory(from: string, to: string): Promise<void> {
   await rm(half, { recursive: true, force: true });
   try {
     await copyUnpublished(from, half);
+    await handOver(half);
     await publish(half, to);
   } catch (cause) {
     throw new DrError('E_DISK', {

@@ -28,19 +28,24 @@ function adviseOnRisks(
 ): string | undefined {
   const { hostStates = [], unread = [], start } = made;
   const other = unread.find(({ name }) => !hasConsent(given, 'set-aside', name));
+  const copy = made.survivors.find(({ chosen, origin }) => chosen && origin !== 'member');
+  const confirmCopy = (name: string): string | undefined =>
+    copy !== undefined && hasOtherCopies(made)
+      ? `if ${copy.name} has the data of ${name}, set the original aside: ` +
+        `\`${new NextCommand(command.verb, [...command.args, '--set-aside', name])}\``
+      : undefined;
   if (other !== undefined)
-    return `pass a readable copy of ${other.name}, as described above, and plan again.`;
+    return (
+      confirmCopy(other.name) ?? `pass a readable copy of ${other.name}, as described above, and plan again.`
+    );
   const host = hostStates.find(({ name, risk }) => risk && !hasConsent(given, 'set-aside', name));
   if (host === undefined) return undefined;
   const { name, risk, state } = host;
-  const copy = made.survivors.find(({ chosen, origin }) => chosen && origin !== 'member');
-  if (risk === 'unread' && copy !== undefined && hasOtherCopies(made))
-    return (
-      `if ${copy.name} has the data of ${name}, set the original aside: ` +
-      `\`${new NextCommand(command.verb, [...command.args, '--set-aside', name])}\``
-    );
   if (risk === 'unread')
-    return `make the data of ${name} readable, or pass a copy of it with --data-dir, and plan again: \`${command}\``;
+    return (
+      confirmCopy(name) ??
+      `make the data of ${name} readable, or pass a copy of it with --data-dir, and plan again: \`${command}\``
+    );
   if (risk === 'in use' || (start === 'empty' && state === 'own cluster'))
     return `stop ${name}, and plan again: \`${command}\``;
   return `save the keys that other applications have written to ${name}. Only then set its data aside.`;

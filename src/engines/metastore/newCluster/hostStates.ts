@@ -49,7 +49,7 @@ export function findRisk(
       // Only the host can tell whether one of the operator's copies is of its data.
       return host?.state === 'unchecked' && start !== 'empty' ? undefined : 'unread';
     case 'damaged':
-      return start === 'empty' ? 'unread' : undefined;
+      return start === 'running' ? undefined : 'unread';
     case 'read':
       if (data.isUnique) return 'unique keys';
       return member.state === 'serves' && start !== 'running' ? 'in use' : undefined;

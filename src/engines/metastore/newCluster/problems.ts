@@ -12,7 +12,7 @@ export function describeHostProblems(made: NewMetaStore): string[] {
     askForData(made),
     ...unread.map(
       ({ name, problem }) =>
-        `${problem} To continue without it, add \`${shellText(['--set-aside', name])}\`.`,
+        `${problem} To continue without the original, add \`${shellText(['--set-aside', name])}\`.`,
     ),
     ...hostStates.map((host) => describeRisk(made, host)),
     ...hostStates.map((host) => describeUnchanged(made, host)),

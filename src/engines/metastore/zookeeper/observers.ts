@@ -1,7 +1,10 @@
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import type { SurvivorSource, UnreadData } from '../admin.ts';
+import { ignorePortError } from '../../../core/errors.ts';
+import type { ZooKeeperMetaStoreOptions } from '../../../log/metastore/zookeeper/zooKeeperMetaStore.ts';
+import type { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
+import type { NonVoter } from '../admin.ts';
 import type { ReadFile } from '../hosts/product.ts';
+import { withSession } from './survivors.ts';
 
 /** An observer has all data of the ensemble, but no vote. The configuration of vlog-dr does not list it. */
 export interface Observer {
@@ -25,20 +28,14 @@ export function readLocalFile(path: string): Promise<string | undefined> {
   return readFile(path, 'utf8').catch(() => undefined);
 }
 
-/** A running observer joins the new ensemble by itself, and drops its data. A copy is recognised by its `myid`. */
-export async function listUnread(
-  observers: readonly Observer[],
-  given: readonly SurvivorSource[],
-): Promise<UnreadData[]> {
-  const copied = await Promise.all(
-    given.map(async ({ name }) => Number(await readLocalFile(join(name, 'myid')))),
-  );
-  return [...new Map(observers.map(({ myid, host }) => [myid, host]))]
-    .filter(([myid]) => !copied.includes(myid))
-    .map(([myid, host]) => ({
-      name: `server.${myid}`,
-      problem:
-        `The observer server.${myid} on ${host} may have the latest data, and drops it when it joins the new ` +
-        'ensemble. To use that data, copy its data directory with its `myid` and its logs, and pass the copy with --data-dir.',
-    }));
+export function toNonVoter({ myid, host }: Observer): NonVoter {
+  return { name: `server.${myid}`, address: host };
+}
+
+/** Reads the observers from the ensemble's own record of its members, which a copy of its data has too. */
+export async function readRecordedObservers(options: ZooKeeperMetaStoreOptions): Promise<NonVoter[]> {
+  const read = (session: ZooKeeperSession) =>
+    ignorePortError(() => session.get('/zookeeper/config'), 'denied');
+  const text = Buffer.from((await withSession(options, read, ''))?.data ?? []).toString();
+  return (await readObservers(text, async () => undefined)).map(toNonVoter);
 }

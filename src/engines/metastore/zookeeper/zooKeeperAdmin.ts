@@ -25,10 +25,10 @@ import type {
   MemberStatus,
   MetaStoreAdmin,
   NewCluster,
+  NonVoter,
   StartedMember,
   SurvivorContents,
   SurvivorSource,
-  UnreadData,
 } from '../admin.ts';
 import {
   findMember,
@@ -49,7 +49,7 @@ import {
 import { createEnsemble, verifySeed, type WithServer } from './newEnsemble.ts';
 import type { ObservedMember } from './observeMember.ts';
 import { assertNoHiddenQuorum, observeMember } from './observeMember.ts';
-import { listUnread, readLocalFile, readObservers } from './observers.ts';
+import { readLocalFile, readObservers, readRecordedObservers, toNonVoter } from './observers.ts';
 import type { DigestAlgorithm } from './privateServer.ts';
 import { DIGEST_ALGORITHMS, withPrivateServer } from './privateServer.ts';
 import { findZooKeeper } from './server.ts';
@@ -146,14 +146,14 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     return (await this.#hosts?.inspect()) ?? [];
   }
 
-  async listUnreadObservers(given: readonly SurvivorSource[]): Promise<readonly UnreadData[]> {
+  async listObservers(): Promise<readonly NonVoter[]> {
     const local =
       this.#hosts === undefined ? this.#configs.flatMap(({ configFile }) => configFile ?? []) : [];
     const ofFiles = local.map(async (file) =>
       readObservers((await readLocalFile(file)) ?? '', readLocalFile),
     );
     const ofHosts = (await this.inspectHosts()).flatMap(({ observers = [] }) => observers);
-    return await listUnread([...(await Promise.all(ofFiles)).flat(), ...ofHosts], given);
+    return [...(await Promise.all(ofFiles)).flat(), ...ofHosts].map(toNonVoter);
   }
 
   async findUnnamed(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
@@ -197,7 +197,11 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
       await (saved === undefined ? this.#copy(source, scratch) : copyDataDirectory(saved, scratch));
       return await this.#withServer(scratch, async (options, { zxid }) => {
         const reverted = await revertUnconfirmed(options);
-        const contents = { ...(await readContents(options, zxid)), checksums: await readChecksums(options) };
+        const contents = {
+          ...(await readContents(options, zxid)),
+          checksums: await readChecksums(options),
+          nonVoters: await readRecordedObservers(options),
+        };
         const problems = listOf(
           source.origin === 'snapshot' && WITHOUT_LOG,
           ...reverted,

@@ -172,9 +172,9 @@ describe('data that was not read', () => {
     });
   });
 
-  test('needs consent if it is damaged, unless other data survives', async () => {
+  test('needs consent if it is damaged, even if other data survives', async () => {
     const damaged = { data: new RejectedCopy('unavailable', failure) };
-    expect(await plan([{ data: OLD }, damaged, {}])).toMatchObject({ consents: [] });
+    expect(await plan([{ data: OLD }, damaged, {}])).toMatchObject({ start: 'survivor', consents: ['m2'] });
     expect(await plan([{ data: BLANK }, damaged, {}])).toMatchObject({ start: 'empty', consents: ['m2'] });
   });
 });

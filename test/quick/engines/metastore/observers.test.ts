@@ -1,8 +1,5 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { listUnread, readObservers } from '../../../../src/engines/metastore/zookeeper/observers.ts';
+import { readObservers } from '../../../../src/engines/metastore/zookeeper/observers.ts';
 
 const SERVERS = `server.1=zk1:2888:3888:participant;2181
 server.2=zk2:2888:3888
@@ -19,12 +16,4 @@ test('finds the observers in a static and in a dynamic configuration', async () 
   expect(await readObservers(SERVERS, async () => undefined)).toEqual(OBSERVERS);
   const read = async (path) => (path === '/conf/zoo.cfg.dynamic.1' ? SERVERS : undefined);
   expect(await readObservers('dynamicConfigFile=/conf/zoo.cfg.dynamic.1\n', read)).toEqual(OBSERVERS);
-});
-
-test('an observer is unread unless a copy with its id was passed', async ({ onTestFinished }) => {
-  const name = await mkdtemp(join(tmpdir(), 'vlog-dr-test-'));
-  onTestFinished(() => rm(name, { recursive: true }));
-  await writeFile(join(name, 'myid'), '4\n');
-  const unread = await listUnread([...OBSERVERS, ...OBSERVERS], [{ origin: 'data directory', name }]);
-  expect(unread.map((one) => one.name)).toEqual(['server.5']);
 });

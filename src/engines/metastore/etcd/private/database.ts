@@ -1,7 +1,9 @@
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
+import { z } from 'zod';
+import { tryDecodeJson } from '../../../../core/codec/chain.ts';
 import { toArray } from '../../../../system/concurrency.ts';
-import type { SurvivorCopy, WriteHistory } from '../../admin.ts';
+import type { NonVoter, SurvivorCopy, WriteHistory } from '../../admin.ts';
 import { BoltFile, damagedSnapshot } from './boltFile.ts';
 
 /**
@@ -15,6 +17,7 @@ export interface DatabaseSummary {
   readonly version: string | undefined;
   readonly requiresLogin: boolean;
   readonly leases: number;
+  readonly learners: readonly NonVoter[];
 }
 
 export function databaseFile(dataDir: string): string {
@@ -27,7 +30,22 @@ export function summarizeDatabase(path: string): Promise<DatabaseSummary> {
     version: (await file.get('cluster', 'clusterVersion'))?.bytes.toString(),
     requiresLogin: await requiresLogin(file),
     leases: (await toArray(file.entries('lease'))).length,
+    learners: await readLearners(file),
   }));
+}
+
+/** A learner that has never started has no name. */
+const learnerSchema = z.object({
+  name: z.string().min(1),
+  peerURLs: z.array(z.string()),
+  isLearner: z.literal(true),
+});
+
+async function readLearners(file: BoltFile): Promise<NonVoter[]> {
+  return (await toArray(file.entries('members'))).flatMap(({ value }) => {
+    const learner = tryDecodeJson(learnerSchema, value.bytes.toString());
+    return learner ? { name: `learner.${learner.name}`, address: learner.peerURLs[0] ?? '' } : [];
+  });
 }
 
 async function requiresLogin(file: BoltFile): Promise<boolean> {

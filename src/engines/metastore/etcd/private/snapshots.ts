@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { open, rm, stat } from 'node:fs/promises';
 import { PortError } from '../../../../core/errors.ts';
 import { translate } from '../../../../log/metastore/etcd/failures.ts';
-import { flush, move } from '../../../../system/durableFile.ts';
+import { flush, handOver, move } from '../../../../system/durableFile.ts';
 import { replaceFile } from '../../../../system/files.ts';
 import { damagedSnapshot } from './boltFile.ts';
 import { allowTimeFor, type Installation, runRestore } from './programs.ts';
@@ -22,6 +22,7 @@ export async function restoreSnapshot(
     ...(hasChecksum(size) ? [] : ['--skip-hash-check']),
   ];
   await runRestore(installation, [file, ...flags], { signal, timeoutMs: allowTimeFor(size) });
+  await handOver(to.dataDir);
   await flush(to.dataDir);
 }
 

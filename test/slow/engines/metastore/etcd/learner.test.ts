@@ -109,4 +109,19 @@ describeWith(['etcd', 'etcdctl'], 'an etcd whose first member is a learner that 
     const { survivors } = await sandbox.json<ForceNewClusterPlan>(3, 'force-new-cluster', '--snapshot', file);
     expect(survivors).toMatchObject([{ chosen: true, registers: [{ logId: '1' }] }]);
   });
+
+  test('needs a consent to go without a learner that the configuration does not list', async () => {
+    const config = parse(await sandbox.text('vlog-dr.yaml'));
+    config.metaStore.members.shift();
+    config.metaStore.endpoints = config.metaStore.members.map(({ clientUrl }) => clientUrl);
+    await writeFile(sandbox.file('vlog-dr.yaml'), stringify(config));
+    const { stdout } = await sandbox.must(
+      3,
+      'force-new-cluster',
+      '--json',
+      '--data-dir',
+      etcd.dataDirOf('m2'),
+    );
+    expect(JSON.parse(stdout).needs).toContain('--set-aside learner.m1');
+  });
 });

@@ -31,4 +31,16 @@ describeWith('zookeeper', 'an ensemble of two participants and an observer', () 
     const placed = await sandbox.json<PlaceReport>(3, 'place', '--lose', `server=${participant}`);
     expect(placed.metaStore.quorum).toBe('lost');
   });
+
+  test('needs a consent for a new ensemble, even with a copy of the observer', async () => {
+    const { zookeeper: _, ...config } = parse(await sandbox.text('vlog-dr.yaml'));
+    const url = zookeeper.url().replace(/,[^,/]+\//, '/');
+    await writeFile(
+      sandbox.file('vlog-dr.yaml'),
+      stringify({ ...config, metaStore: { kind: 'zookeeper', url } }),
+    );
+    await zookeeper.kill(0, 1, 2);
+    const { needs } = await sandbox.json(3, 'force-new-cluster', '--data-dir', zookeeper.dataDir(2));
+    expect(needs).toContain('--set-aside server.3');
+  });
 });
