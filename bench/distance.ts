@@ -12,6 +12,7 @@ import { single } from './harness/measure.ts';
 const GOAL = {
   inSeries: { backup: 120, rebuild: 140, restore: 250, tinyRestore: 25 },
   firstAppendSeconds: 10,
+  momentSeconds: 5,
   megabytes: 500,
   mibPerRoundTrip: 8,
   busyPercent: 80,
@@ -92,8 +93,11 @@ function measureFounding(setting: Setting, logs: number, runs: FarRun[]): Promis
     await site.append(1);
     await site.sandbox('lose-metastore', '--keep', '1', '--stay-down');
     await measure(GOAL.inSeries.backup, 'force-new-cluster', ...APPLY);
+    const load = setting.quick ? { rate: 200, forMs: 3_000 } : { rate: 2_000, forMs: 30_000 };
+    const age = single((await site.measureMomentAge(ADMIN_HOST, load)) / 1_000, 's');
     await site.assertComplete();
-    return lines;
+    const what = `${plural(logs, 'log')}, ${load.rate.toLocaleString('en')} entries/s: greatest age of the newest restorable moment`;
+    return [...lines, atMost(what, age, GOAL.momentSeconds)];
   });
 }
 

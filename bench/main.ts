@@ -22,6 +22,7 @@ import { rebuild } from './rebuild.ts';
 import { repairs } from './repairs.ts';
 import { restateAge } from './restateAge.ts';
 import { restateArchive } from './restateArchive.ts';
+import { restateDistance } from './restateDistance.ts';
 import { restateReplay } from './restateReplay.ts';
 import { restateRestore } from './restateRestore.ts';
 import { restateStandby } from './restateStandby.ts';
@@ -46,6 +47,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   restateAge,
   restateRestore,
   restateReplay,
+  restateDistance,
   restateStandby,
   repairs,
   longChain,

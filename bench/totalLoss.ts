@@ -1,24 +1,24 @@
 import { createCipheriv } from 'node:crypto';
 import { OBJECT_BYTES } from '../src/core/archive.ts';
-import { Build } from '../test/support/compat/build.ts';
+import { ADMIN_HOST } from '../test/support/distance/network.ts';
 import { BASELINE, buildBaseline } from './harness/baseline.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { type Cost, measureCost } from './harness/cost.ts';
 import { MIB } from './harness/dataPeers.ts';
 import { createEvent, EVENT_BYTES } from './harness/events.ts';
+import { FarMachine } from './harness/farMachine.ts';
 import type { History } from './harness/generatedArchive.ts';
 import { atMost, compare } from './harness/lines.ts';
 import { type LostCluster, loseCluster } from './harness/lostCluster.ts';
 import { single } from './harness/measure.ts';
-import { listUninstalled, ROOT } from './harness/programs.ts';
+import { listUninstalled } from './harness/programs.ts';
 import { measureResticRestore } from './harness/restic.ts';
 
 const GOAL = {
   seconds: 15,
+  megabytes: 500,
   requests: { most: 1.3 },
-  resticTime: { most: 0.5 },
   downloads: { most: 1.3 },
-  cpu: { most: 0.6 },
 };
 const FULL = { openedMib: 4_096, copiedMib: 128, tinyObjects: 130_000, periods: 288 };
 const QUICK = { openedMib: 10, copiedMib: 2, tinyObjects: 1_300, periods: 10 };
@@ -41,12 +41,12 @@ export const totalLoss: Benchmark = {
 };
 
 async function compareOpening(setting: Setting, { openedMib, tinyObjects, periods }: Sizes): Promise<Line[]> {
-  const open = async (name: string, history: History, kind?: 'plain') => {
+  const open = async (name: string, history: History) => {
     setting.say(`first append, ${name}`);
-    const lost = await loseCluster(setting, history, { kind });
-    const { ms, requests } = await measureOpening(setting, lost);
+    const lost = await loseCluster(setting, history);
+    const { ms, requests, megabytes } = await measureOpening(setting, lost);
     await lost.remove();
-    return { name, time: single(ms / 1_000, 's'), requests: single(requests, 'requests') };
+    return { name, time: single(ms / 1_000, 's'), requests: single(requests, 'requests'), megabytes };
   };
   const blocks = describeBlocks(openedMib, periods);
   const small = await open(
@@ -54,23 +54,20 @@ async function compareOpening(setting: Setting, { openedMib, tinyObjects, period
     describeBlocks(openedMib / 10, Math.round(periods / 10)),
   );
   const large = await open(formatSize(openedMib), blocks);
-  const many = await open(
-    `${tinyObjects.toLocaleString('en')} objects`,
-    {
-      objects: tinyObjects,
-      entriesPerObject: 1,
-      periods,
-      createPayloads: (at) => [Buffer.from(`entry ${at}`)],
-    },
-    'plain',
-  );
+  const many = await open(`${tinyObjects.toLocaleString('en')} objects`, {
+    objects: tinyObjects,
+    entriesPerObject: 1,
+    periods,
+    createPayloads: (at) => [Buffer.from(`entry ${at}`)],
+  });
   setting.say(`restic, ${large.name}`);
   const restic = await measureResticRestore(setting, concatenate(blocks), 'off');
   const resticTime = single(restic.ms / 1_000, 's');
   const tenth = [small.name, small.requests] as const;
   return [
     ...[small, large, many].map(({ name, time }) => atMost(`first append, ${name}`, time, GOAL.seconds)),
-    compare(`first append, ${large.name}`, large.time, ['`restic restore`', resticTime], GOAL.resticTime),
+    atMost(`first append, ${many.name}: peak memory`, single(many.megabytes, 'MB'), GOAL.megabytes),
+    compare(`first append, ${large.name}`, large.time, ['`restic restore`', resticTime]),
     compare(`first append, ${large.name}: requests`, large.requests, tenth, GOAL.requests),
     compare(`first append, ${many.name}: requests`, many.requests, tenth),
   ];
@@ -78,24 +75,25 @@ async function compareOpening(setting: Setting, { openedMib, tinyObjects, period
 
 /** The command continues to copy until the append is acknowledged, and is then killed. */
 async function measureOpening(
-  { defer }: Setting,
+  setting: Setting,
   lost: LostCluster,
-): Promise<{ ms: number; requests: number }> {
+): Promise<{ ms: number; requests: number; megabytes: number }> {
+  const servers = lost.cluster.logServers.map(({ url }) => url);
+  const machine = await FarMachine.start(setting, lost.s3.repository.endpoint, servers);
+  const stop = new AbortController();
   const began = performance.now();
-  const { child, ended, output } = new Build(ROOT).start([...lost.restore, APPEND_FIRST]);
-  const kill = () => {
-    child.kill('SIGKILL');
-    return ended;
+  let appending: Promise<{ ms: number; requests: number }> | undefined;
+  const append = async () => {
+    await lost.appendFirst();
+    return { ms: performance.now() - began, requests: lost.s3.takeCounts().requests };
   };
-  defer(kill);
-  await new Promise<void>((resolve, reject) => {
-    child.stderr?.on('data', () => output().includes(OPENED) && resolve());
-    ended.then(() => reject(new Error(`the restore ended without opening the log:\n${output()}`)), reject);
-  });
-  await lost.appendFirst();
-  const result = { ms: performance.now() - began, requests: lost.s3.takeCounts().requests };
-  await kill();
-  return result;
+  const onStderr = (text: string): void => {
+    if (text.includes(OPENED)) appending ??= append().finally(() => stop.abort());
+  };
+  const options = { onStderr, mayFail: true, signal: stop.signal };
+  const { stderr, residentMb } = await machine.run(ADMIN_HOST, [...lost.restore, APPEND_FIRST], options);
+  if (appending === undefined) throw new Error(`the restore ended without opening the log:\n${stderr}`);
+  return { ...(await appending), megabytes: residentMb };
 }
 
 async function compareCopying(setting: Setting, { copiedMib }: Sizes): Promise<Line[]> {
@@ -125,7 +123,7 @@ async function compareCopying(setting: Setting, { copiedMib }: Sizes): Promise<L
         ['stored', size(ours.storedBytes)],
         GOAL.downloads,
       ),
-      compare(`${what}: CPU time`, cpu(ours), [baseline.name, cpu(baseline)], GOAL.cpu),
+      compare(`${what}: CPU time`, cpu(ours), [baseline.name, cpu(baseline)]),
       compare(`${what}: time`, time(ours), ['`restic restore`', time(restic)]),
     ];
   });

@@ -39,25 +39,6 @@ export class FarMachine {
       ...options,
       env: network.env,
     });
-    const traffic = network.take();
-    if (process.env.TR)
-      (await import('node:fs')).writeFileSync(
-        '/tmp/trace-' +
-          args
-            .slice(0, 6)
-            .filter((a) => /^(restore|rebuild|force|backup|repair|--data|--append)/.test(a))
-            .join('') +
-          '.json',
-        JSON.stringify(
-          traffic.exchanges.map((e) => ({
-            began: e.beganAt,
-            ended: e.endedAt,
-            verb: e.line.split(' ')[0],
-            path: e.line.split(' ')[1],
-          })),
-        ),
-      );
-    if (process.env.TR > 1) console.log(ran.stdout, ran.stderr); // DEBUG
-    return { ...ran, traffic };
+    return { ...ran, traffic: network.take() };
   }
 }

@@ -1,9 +1,16 @@
+import { randomBytes } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type LogId, logId } from '../../src/core/ids.ts';
 import { type Connection, openLog } from '../../src/engines/native/connection.ts';
 import type { VirtualLog } from '../../src/log/client/virtualLog.ts';
+import { parseSummary } from '../../src/repository/native/moments/format.ts';
+import { keyOf } from '../../src/repository/signed/names.ts';
 import { TaskPool, toArray } from '../../src/system/concurrency.ts';
+import { systemClock } from '../../src/system/machine.ts';
+import { pollUntil } from '../../src/system/retry.ts';
 import type { Distance } from '../../test/support/distance/network.ts';
+import type { Traffic } from '../../test/support/distance/traffic.ts';
 import type { Setting } from './benchmark.ts';
 import { BenchCluster, connectTo } from './cluster.ts';
 import { CountingS3 } from './countingS3.ts';
@@ -14,6 +21,7 @@ import { startNativeFollower } from './nativeFollower.ts';
 const SERVERS = ['s1', 's2', 's3'];
 const MEMBERS = ['m1', 'm2', 'm3'];
 const LOGS_AT_A_TIME = 16;
+const ENTRIES_PER_APPEND = 10;
 const RESTORE = ['restore', '--to', 'latest', '--apply', '--yes'];
 const OPENED = 'Appends are accepted';
 
@@ -86,6 +94,42 @@ export class FarSite {
     process.kill(follower.pid, 'SIGKILL');
   }
 
+  /**
+   * Appends to the logs in turn at `rate` entries per second, while a follower at a distance archives them. Returns
+   * the greatest age that the newest stored moment has had, which is what a total loss would have cost at most.
+   */
+  async measureMomentAge(
+    distance: Distance,
+    { rate, forMs }: { rate: number; forMs: number },
+  ): Promise<number> {
+    const stop = new AbortController();
+    const args = ['backup', '--follow', '--data', '--config', this.#config];
+    const following = this.#machine.run(distance, args, { mayFail: true, signal: stop.signal });
+    const hasMoment = () => this.#s3.store.page('', '', Infinity).some((key) => readMomentTime(key) > 0);
+    try {
+      await pollUntil(systemClock, { forMs: 120_000, everyMs: 500 }, async () => hasMoment(), Boolean);
+      const from = Date.now();
+      const everyMs = (1_000 * ENTRIES_PER_APPEND * this.#entries.size) / rate;
+      const appendSteadily = async (log: VirtualLog, entries: Buffer[]): Promise<void> => {
+        for (let at = from + Math.random() * everyMs; at < from + forMs; at += everyMs) {
+          await sleep(Math.max(0, at - Date.now()));
+          await appendTo(
+            log,
+            entries,
+            Array.from({ length: ENTRIES_PER_APPEND }, () => randomBytes(200)),
+          );
+        }
+      };
+      await this.#withEachLog(appendSteadily, Infinity);
+      const to = Date.now();
+      if (to - from > 1.1 * forMs) throw new Error(`the logs did not take ${rate} entries a second`);
+      stop.abort();
+      return findGreatestAge((await following).traffic, { from, to });
+    } finally {
+      stop.abort();
+    }
+  }
+
   /** Returns a function that erases all disks, and returns the bucket and the configuration to their present state. */
   async saveForTotalLoss(): Promise<() => Promise<void>> {
     const { store } = this.#s3;
@@ -139,9 +183,12 @@ export class FarSite {
     });
   }
 
-  #withEachLog(work: (log: VirtualLog, entries: Buffer[], connection: Connection) => Promise<unknown>) {
+  #withEachLog(
+    work: (log: VirtualLog, entries: Buffer[], connection: Connection) => Promise<unknown>,
+    atATime = LOGS_AT_A_TIME,
+  ) {
     return this.#withClient((connection) =>
-      TaskPool.each([...this.#entries], LOGS_AT_A_TIME, ([id, entries]) =>
+      TaskPool.each([...this.#entries], atATime, ([id, entries]) =>
         work(openLog(connection, id, { cached: false }), entries, connection),
       ),
     );
@@ -151,6 +198,22 @@ export class FarSite {
     const { connection, disconnect } = await connectTo(this.#config);
     return await work(connection).finally(disconnect);
   }
+}
+
+/** The key of a batch shows the time of its last moment. Returns 0 for any other key. */
+function readMomentTime(name: string): number {
+  return name.includes('/incomplete/') ? 0 : (parseSummary(keyOf(name))?.lastAt ?? 0);
+}
+
+function findGreatestAge({ exchanges }: Traffic, { from, to }: { from: number; to: number }): number {
+  let [newest, greatest] = [from, 0];
+  for (const { line, endedAt } of exchanges) {
+    const momentAt = line.startsWith('PUT ') ? readMomentTime(line.replace(/\?.*/, '')) : 0;
+    if (endedAt === undefined || momentAt <= newest) continue;
+    greatest = Math.max(greatest, performance.timeOrigin + endedAt - newest);
+    newest = momentAt;
+  }
+  return Math.max(greatest, to - newest);
 }
 
 async function appendTo(log: VirtualLog, entries: Buffer[], payloads: readonly Buffer[]): Promise<void> {

@@ -1,3 +1,4 @@
+import { signedRepository } from '../../src/engines/common/signing.ts';
 import { openLog, requireRepository } from '../../src/engines/native/connection.ts';
 import { memberIds, openSandbox } from '../../src/lab/sandbox/layout.ts';
 import { systemClock } from '../../src/system/machine.ts';
@@ -23,27 +24,25 @@ export interface LostCluster {
 
 interface LossOptions {
   readonly bin?: string;
-  /** A plain archive is written without HTTP, which makes very many objects affordable. */
-  readonly kind?: 'plain' | 'encrypted';
 }
 
 export async function loseCluster(
   setting: Setting,
   history: History,
-  { bin, kind = 'encrypted' }: LossOptions = {},
+  { bin }: LossOptions = {},
 ): Promise<LostCluster> {
   const s3 = await CountingS3.start(setting);
   const cluster = await BenchCluster.up({ ...setting, bin }, 'cluster', '--servers', '3');
-  const config = await configureRepository(cluster, { describe: () => s3.repository }, kind);
+  const config = await configureRepository(cluster, { describe: () => s3.repository }, 'encrypted');
   await cluster.run('backup', '--config', config);
   const writer = await connectTo(config);
   const { archive, name } = requireRepository(writer.connection);
-  // A catalogue is valid only under the URL for which it was written.
+  // The archive is written without HTTP, which makes very many objects affordable. A catalogue is valid only under the URL for which it was written.
   const direct = withMethods(new MeteredRepository(connectToStore(s3.store), systemClock), {
     url: archive.repository.url,
   });
   const end = await generateArchive(
-    kind === 'plain' ? archive.withRepository(direct) : archive,
+    archive.withRepository(await signedRepository(direct, writer.connection.config.repository.keys)),
     { clusterName: name, chain: await cluster.log().refresh() },
     history,
   ).finally(writer.disconnect);

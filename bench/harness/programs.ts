@@ -52,6 +52,8 @@ export async function runProgram(
     readonly stdoutFile?: string;
     readonly mayFail?: boolean;
     readonly env?: NodeJS.ProcessEnv;
+    /** Kills the program. */
+    readonly signal?: AbortSignal;
     /** Receives all that the program has printed to stderr so far. */
     readonly onStderr?: (text: string) => void;
   } = {},
@@ -62,6 +64,7 @@ export async function runProgram(
     env: { ...process.env, NO_COLOR: '1', ...options.env },
     stdio: [options.stdin === undefined ? 'ignore' : 'pipe', file?.fd ?? 'pipe', 'pipe'],
   });
+  options.signal?.addEventListener('abort', () => child.kill('SIGKILL'));
   child.stdin?.end(options.stdin);
   let [stdout, stderr, residentMb] = ['', '', 0];
   child.stdout?.on('data', (chunk) => {

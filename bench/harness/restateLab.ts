@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { request } from 'undici';
@@ -38,7 +39,7 @@ export async function requireRestate({ uses }: Setting): Promise<void> {
   uses('Restate', await readVersion(await serverProgram(), '--version'));
 }
 
-export async function startLab(setting: Setting, s3: SandboxS3): Promise<Lab> {
+export async function startLab(setting: Setting, s3: SandboxS3, partitions = PARTITIONS): Promise<Lab> {
   await requireRestate(setting);
   const dir = join(setting.dir, 'sandbox');
   const configFile = join(dir, 'vlog-dr.yaml');
@@ -46,8 +47,8 @@ export async function startLab(setting: Setting, s3: SandboxS3): Promise<Lab> {
   const { endpoint, region } = s3;
   const partitionSnapshots = { url: `s3://${s3.bucket}/snapshots`, endpoint, region };
   setting.defer(configureNodes(s3, partitionSnapshots.url));
-  await sandbox('up', '--driver', 'restate', '--servers', '1', '--logs', String(PARTITIONS), ...s3.flags);
-  setting.defer(() => sandbox('down', '--delete'));
+  await sandbox('up', '--driver', 'restate', '--servers', '1', '--logs', String(partitions), ...s3.flags);
+  setting.defer(async () => existsSync(dir) && (await sandbox('down', '--delete')));
   await writeFile(
     configFile,
     stringify({ ...parse(await readFile(configFile, 'utf8')), partitionSnapshots }),

@@ -27,7 +27,11 @@ export const LOCAL_RUN_DIR =
   'Set it if all the processes run on this machine and vlog-dr may start and stop them.';
 
 export const timeoutsSchema = z.strictObject({
-  requestMs: duration.exactOptional().describe('The timeout for one request to a server. Default: 5000.'),
+  requestMs: duration
+    .exactOptional()
+    .describe(
+      'The timeout for one request to a server. A transfer of entries may take longer while the server responds. Default: 5000.',
+    ),
   appendMs: duration
     .exactOptional()
     .describe('The timeout for one append, including any reconfigurations. Default: 15000.'),

@@ -67,12 +67,16 @@ export interface MeasuredBackups extends Required<ClusterProgress> {
 }
 
 export async function measureBackups(repository: Repository, clusterId: ClusterId): Promise<MeasuredBackups> {
+  const location = { repository, clusterId };
+  const listing = listRecentPeriods(location);
+  const [loglets, periods, lastAt] = await Promise.all([
+    new LogArchive(location).loglets(),
+    listing,
+    listing.then((known) => findLastCutTime(location, known)),
+  ]);
   const ends = new Map<LogId, Position>();
-  for (const { logId, to } of await new LogArchive({ repository, clusterId }).loglets())
-    ends.set(logId, largest(to, ends.get(logId) ?? 0n));
+  for (const { logId, to } of loglets) ends.set(logId, largest(to, ends.get(logId) ?? 0n));
   const logs = [...ends].map(([logId, end]) => ({ logId, end }));
-  const periods = await listRecentPeriods({ repository, clusterId });
-  const lastAt = await findLastCutTime({ repository, clusterId }, periods);
   // A prune deletes all objects of a log that was trimmed to its end, but the moments still count its entries.
   const entries = periods.reduce((most, { rank }) => largest(most, rank[2]), sumEnds(logs));
   return { clusterId, lastAt, entries, logs };

@@ -59,15 +59,16 @@ export async function findPointToRestore(
   const leftBehind = await listLeftBehind(histories, found.cut);
   const objection = selector.kind === 'latest' ? findLaterEntries(found, leftBehind) : undefined;
   if (objection !== undefined) throw objection;
-  const doubts = await listDoubts(histories, selector, found);
-  // A consent names a log, so nothing could accept the doubts about a cut without logs.
-  if (doubts.length > 0 && found.cut.logs.length === 0) throw noCut(points, selector, doubts);
-  const [opened, replaces] = await Promise.all([
-    openCut(points.repository, { ...found.cut, doubts }),
+  const [doubts, opened, replaces] = await Promise.all([
+    listDoubts(histories, selector, found),
+    openCut(points.repository, found.cut),
     histories.reader.listProgress(listReplaced(histories, found.history)),
   ]);
+  // A consent names a log, so nothing could accept the doubts about a cut without logs.
+  if (doubts.length > 0 && found.cut.logs.length === 0) throw noCut(points, selector, doubts);
   return {
     ...opened,
+    doubts,
     leftBehind,
     newer: found.newer && { at: found.newer.at, incomplete: found.newer.incomplete },
     isOfSuccessor: histories.lineage.listSuccessors(target).includes(found.cut.cluster.id),

@@ -48,6 +48,8 @@ interface Refill {
   readonly log: LogOfCut;
   /** The name that the log gets. */
   readonly logId: LogId;
+  /** Present if the goal is `attach`. */
+  readonly repositoryId: string | undefined;
   readonly window: SendWindow;
   readonly room: Room;
   readonly progress: (entries: readonly Entry[]) => void;
@@ -103,6 +105,7 @@ export async function refillLogs<Item>(
   let [done, bytes] = [0, 0];
   const estimate = sizes && new CopyProgress(cluster.clock, sizes);
   const [window, room] = [new SendWindow(cluster.clock, cluster.archive?.objectBytes), new Room()];
+  const repositoryId = goal === 'attach' ? await cluster.snapshots?.ensureRepositoryIdentity() : undefined;
   const refill: RefillLog = async (source) => {
     const log = point.logs.find((one) => one.logId === source);
     if (log === undefined) return undefined;
@@ -123,6 +126,7 @@ export async function refillLogs<Item>(
       owner,
       log,
       logId: as ?? source,
+      repositoryId,
       window,
       room,
       progress,
@@ -177,10 +181,9 @@ async function refillLog(refill: Refill, goal: RefillGoal): Promise<void> {
 }
 
 async function inherit(
-  { cluster, resolver, log, room }: Refill,
+  { cluster, resolver, log, room, repositoryId }: Refill,
   descriptor: Descriptor,
 ): Promise<ArchiveRef> {
-  const repositoryId = await cluster.snapshots?.ensureRepositoryIdentity();
   if (repositoryId === undefined) throw new Error('a history cannot be attached without a repository');
   return {
     repositoryId,

@@ -137,7 +137,7 @@ class ClusterInspector {
         ...ofOlderPoints,
         ...this.#findLostMoments(checked),
       ],
-      keys: [...sets, ...points.keys, ...this.#check.keys],
+      keys: { [Symbol.iterator]: () => this.#listKeys([...sets, ...points.keys]) },
       repair: async (signal) => {
         if (ofSet.length > 0) registers.saveAgain();
         // A compaction also deletes the damaged batches and checkpoints that it has made unnecessary.
@@ -155,6 +155,12 @@ class ClusterInspector {
         }
       },
     };
+  }
+
+  /** The keys of the archive are too many to copy. */
+  *#listKeys(others: readonly string[]): Iterator<string> {
+    yield* others;
+    yield* this.#check.keys;
   }
 
   #checkSet(id: string | undefined, sets: readonly string[]): ObjectProblem[] {

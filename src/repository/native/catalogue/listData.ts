@@ -43,6 +43,23 @@ export async function listData(
   }
 }
 
+const MOST_PARTS = 16;
+const LEAST_PAGES_PER_PART = 4;
+
+/** Lists every key below a data prefix. The catalogue only suggests where to divide that work, so it may be outdated. */
+export async function listInParts(location: ArchiveLocation, prefix: string): Promise<string[]> {
+  const starts = (await choosePages(location, prefix, () => true)).flatMap((loglet) =>
+    loglet.pages.map((page) => objectsStartingIn(location.clusterId, loglet, page).after),
+  );
+  const step = Math.max(LEAST_PAGES_PER_PART, Math.ceil(starts.length / MOST_PARTS));
+  const cuts = starts.filter((_, index) => index > 0 && index % step === 0);
+  return await listAround(
+    location.repository,
+    prefix,
+    cuts.map((cut) => ({ after: cut, before: cut })),
+  );
+}
+
 async function choosePages(
   { repository, clusterId }: ArchiveLocation,
   prefix: string,

@@ -4,6 +4,7 @@ import { toArray } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
 import { isInRange } from '../../keyRange.ts';
 import type { Repository } from '../../repository.ts';
+import { listInParts } from '../catalogue/listData.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import { type ArchiveLocation, listRecentPeriods, readPeriod } from './periods.ts';
 import { storeRuns } from './runs.ts';
@@ -74,7 +75,7 @@ export async function viewForRestore(location: ArchiveLocation, intact?: Reposit
       async *list(prefix, range) {
         const log = toLogPrefix(prefix);
         if (log === undefined) return yield* repository.list(prefix, range);
-        const keys = listings.get(log) ?? (await toArray(repository.list(log)));
+        const keys = listings.get(log) ?? (await listInParts(view, log));
         listings.set(log, keys);
         yield* keys.filter((key) => key.startsWith(prefix) && isInRange(key, range));
       },

@@ -28,7 +28,8 @@ export class ContentReader {
    * When each object was last read or first listed, in the order in which the objects are due. A range of unlisted
    * objects is one item, which is named by its lower bound.
    */
-  readonly #queue = new Map<string, number>();
+  readonly #queue = new Map<string, { readonly readAt: number; listing: number }>();
+  #listings = 0;
   /** The range whose turn it is, and its remaining objects. */
   #open: { readonly name: string; readonly openedAt: number; readonly keys: string[] } | undefined;
   /** The objects that the store refuses to return, for example because their encryption key is disabled. */
@@ -52,7 +53,9 @@ export class ContentReader {
 
   /** Every object has been read, or was first listed, at this time or later. */
   get readSince(): number | undefined {
-    return this.#queue.size === 0 ? undefined : [...this.#queue.values()].reduce((a, b) => Math.min(a, b));
+    let oldest: number | undefined;
+    for (const { readAt } of this.#queue.values()) oldest = Math.min(oldest ?? readAt, readAt);
+    return oldest;
   }
 
   /** The start of the current pass, once every object that existed then has been read. */
@@ -77,14 +80,12 @@ export class ContentReader {
       unlisted.some((range) => isInRange(key, range)),
     );
     // Damaged objects stay in the queue, because an operator may put back a copy with the same timestamp.
-    this.#enqueue(
-      new Set([...keys, ...ranges.keys(), ...refused, ...damage.problems.map(({ key }) => key)]),
-      ranges,
-    );
+    this.#enqueue([keys, ranges.keys(), refused, damage.problems.map(({ key }) => key)], ranges);
     this.#budget = Math.min(0, this.#budget) + budget;
     await this.#retryRefused(signal);
-    for (const key of [...this.#queue.keys()]) {
-      if (this.#budget <= 0 || signal.aborted) return;
+    let left = this.#queue.size;
+    for (const key of this.#queue.keys()) {
+      if (left-- === 0 || this.#budget <= 0 || signal.aborted) return;
       const range = ranges.get(key);
       if (range !== undefined) {
         await this.#readRange(range, signal);
@@ -114,7 +115,7 @@ export class ContentReader {
 
   #moveToEnd(key: string, readAt: number): void {
     this.#queue.delete(key);
-    this.#queue.set(key, readAt);
+    this.#queue.set(key, { readAt, listing: this.#listings });
   }
 
   /** Stops at the first object that is still refused, so that the alarm clears soon after the cause has gone. */
@@ -141,20 +142,28 @@ export class ContentReader {
 
   /**
    * New objects start at a random one, so that a follower that is often restarted does not always read the
-   * same ones.
+   * same ones. A copy of all keys for each check would make the heap of a follower grow to several times its size.
    */
-  #enqueue(keys: ReadonlySet<string>, ranges: ReadonlyMap<string, UnlistedKeys>): void {
+  #enqueue(lists: readonly Iterable<string>[], ranges: ReadonlyMap<string, UnlistedKeys>): void {
     const { clock, random } = this.#deps;
     // The objects of a new range may already have been waiting.
     const waitingSince = this.readSince ?? clock.now();
-    for (const key of this.#queue.keys()) if (!keys.has(key)) this.#queue.delete(key);
-    const added = [...keys].filter((key) => !this.#queue.has(key));
+    const listing = ++this.#listings;
+    const unknown = new Set<string>();
+    for (const keys of lists)
+      for (const key of keys) {
+        const known = this.#queue.get(key);
+        if (known === undefined) unknown.add(key);
+        else known.listing = listing;
+      }
+    for (const [key, known] of this.#queue) if (known.listing < listing) this.#queue.delete(key);
+    const added = [...unknown];
     const first = added.length === 0 ? 0 : random.below(added.length);
     for (const key of [...added.slice(first), ...added.slice(0, first)])
-      this.#queue.set(key, ranges.has(key) ? waitingSince : clock.now());
-    if (!this.#pass?.left.size) this.#pass = { beganAt: clock.now(), left: new Set(keys) };
+      this.#queue.set(key, { readAt: ranges.has(key) ? waitingSince : clock.now(), listing });
+    if (!this.#pass?.left.size) this.#pass = { beganAt: clock.now(), left: new Set(this.#queue.keys()) };
     const { left } = this.#pass;
     for (const key of added) if (ranges.has(key)) left.add(key);
-    for (const key of left) if (!keys.has(key)) left.delete(key);
+    for (const key of left) if (!this.#queue.has(key)) left.delete(key);
   }
 }

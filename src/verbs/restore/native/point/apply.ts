@@ -188,8 +188,13 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
     const readable = input.point.logs.map((log) => withoutPositions(log, lost.get(log.logId) ?? []));
     return { ...input, cluster: toRestoring(input).cluster, point: { ...input.point, logs: readable }, goal };
   };
+  let isAttached: boolean | undefined;
+  const attaches = async (input: PointApply): Promise<boolean> => {
+    isAttached ??= appendFirst === true && (await mayInherit(toRestoring(input)));
+    return isAttached;
+  };
   const copy = async (input: PointApply): Promise<void> => {
-    if (appendFirst && (await mayInherit(toRestoring(input)))) return;
+    if (await attaches(input)) return;
     if (appendFirst)
       input.cluster.reporter.warn(
         '--append-first needs write access to the repository, so the history is copied first.',
@@ -218,7 +223,7 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
       const closed = logs.filter(({ state }) => state !== 'there');
       const openAll = (goal: RefillGoal): Promise<void> =>
         refillLogs(toRefill(input, goal), closed, ({ logId }, refill) => refill(logId));
-      if (appendFirst) return await openAll((await mayInherit(toRestoring(input))) ? 'attach' : 'open');
+      if (appendFirst) return await openAll((await attaches(input)) ? 'attach' : 'open');
       // The backups of a copy must not depend on production, which prunes without regard to them.
       const isReplacement = input.plan.replaces?.length !== 0;
       const [, inherits] = await together([openAll('open'), isReplacement && mayInherit(toRestoring(input))]);

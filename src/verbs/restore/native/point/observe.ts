@@ -111,18 +111,19 @@ export async function observeAndPlanPoint(
   const first = planRestorePoint({ ...observed, acceptLoss: { has: () => true } });
   if (first.decision !== 'apply') return planRestorePoint({ ...observed, acceptLoss });
   const source = chosen.point.cluster.id;
-  const suspects = readsEverything(first, request)
-    ? undefined
-    : new Set([
-        ...(await KnownDamage.read(repository, source)).problems.map(({ key }) => key),
-        ...(unfinished?.damaged ?? []),
+  const [known, pass] = readsEverything(first, request)
+    ? []
+    : await Promise.all([
+        KnownDamage.read(repository, source),
+        openContentPasses(repository, source).newest(),
       ]);
+  const suspects =
+    known && new Set([...known.problems.map(({ key }) => key), ...(unfinished?.damaged ?? [])]);
   const {
     unreadable,
     bypassed,
     unread: objects,
   } = await findPointDamage(observed, cluster.reporter, suspects);
-  const pass = objects === 0 ? undefined : await openContentPasses(repository, source).newest();
   const unread = objects === 0 ? undefined : { objects, ...omitUndefined({ checkedAt: pass?.beganAt }) };
   const toCopy = { logs: first.logs.filter((log) => log.state === 'to restore'), servers: first.servers };
   return planRestorePoint({
