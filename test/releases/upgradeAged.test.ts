@@ -1,10 +1,13 @@
 import { existsSync } from 'node:fs';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { parse, stringify } from 'yaml';
 import { connectTo } from '../../bench/harness/cluster.ts';
 import { openLog } from '../../src/engines/native/connection.ts';
 import { PERIOD_MS } from '../../src/repository/native/moments/periods.ts';
+import { PrivateKey } from '../../src/repository/signed/key.ts';
 import { toArray } from '../../src/system/concurrency.ts';
 import { agedText, ageNativeArchive, PERIODS_PER_DAY } from '../support/agedArchive.ts';
 import { Build, CHECKOUT, Operator, until } from '../support/compat/build.ts';
@@ -18,18 +21,19 @@ const PERIODS = 3 * PERIODS_PER_DAY;
 const FOLLOW = 'backup --follow --data --keep-points-for 30d';
 const MEMBERS = [...SERVERS, 'm1'].join(' ');
 
-async function createSite() {
+async function createSite(release = RELEASE) {
   const dir = await temporaryDir();
   return {
-    old: new Operator(await Build.ofCommit(RELEASE), dir),
+    old: new Operator(await Build.ofCommit(release), dir),
     current: new Operator(new Build(CHECKOUT), dir),
   };
 }
 
 /** Starts two logs with an archive of three days. Log 2 also has some large entries. */
-async function startProduction() {
-  const { old, current } = await createSite();
+async function startProduction(release = RELEASE, configure = async (_operator: Operator) => {}) {
+  const { old, current } = await createSite(release);
   await old.run('sandbox up --servers 4 --logs 2 --repo file://DIR/repository');
+  await configure(old);
   await old.run('backup');
   const clock = new VirtualClock();
   const begunAt = Date.now() - (PERIODS + 1) * PERIOD_MS;
@@ -175,4 +179,71 @@ test('production is upgraded while it runs on a half-finished restore, and then 
   expect((await read(current, '1')).texts).toEqual(saved.texts);
   expect((await read(current, '2')).texts).toEqual(large.texts);
   expect((await read(current, '1', saved.cursor)).texts).toEqual([]);
+});
+
+/** Gives a site a signed repository beside the sandbox's own, and makes the last key its signing key. */
+async function trustKeys({ dir }: Operator, repositoryDir: string, keys: readonly { key; pem }[]) {
+  const [file, signer] = [join(dir, 'vlog-dr.yaml'), keys.at(-1)];
+  const keyFile = join(dir, `${signer.key.text.replace(/\W/g, '')}.pem`);
+  await writeFile(keyFile, signer.pem, { mode: 0o600 });
+  const trusted = keys.map(({ key }) => key.text);
+  const repository = { url: `file://${repositoryDir}/signed`, keys: { trusted, file: keyFile } };
+  await writeFile(file, stringify({ ...parse(await readFile(file, 'utf8')), repository }));
+}
+
+test('a site of 0.7.0 with merged and inherited objects, a copy and a rotated key is upgraded, and then lost', async () => {
+  const [first, second] = [PrivateKey.generate(), PrivateKey.generate()];
+  const site = await startProduction('8c23ed74', (one) => trustKeys(one, one.dir, [first]));
+  const { old, current, afterOneDay } = site;
+  const listObjects = () => readdir(join(old.dir, 'signed'), { recursive: true });
+  const isMerged = (name: string) => {
+    const [, from, to] = /\/data\/1\/objects\/\w+\/(\d+)-(\d+)-/.exec(name) ?? [];
+    return Number(to) - Number(from) > 1;
+  };
+  await until('a merged object', async () => (await listObjects()).some(isMerged));
+  await site.follower.stop();
+  const large = (await read(old, '2')).texts;
+  await loseEveryDisk(old);
+  await old.run('restore --to latest --apply --yes');
+  expect(await listObjects()).toContainEqual(expect.stringContaining('.inherited'));
+  const oldFollower = inBackground(old, FOLLOW);
+  const load = inBackground(old, 'sandbox load --forever --json');
+  await expectProgress(old);
+  await awaitMoment(old);
+
+  const copy = await createSite('8c23ed74');
+  await copy.old.run('sandbox up --servers 4 --logs 0');
+  await trustKeys(copy.old, old.dir, [first]);
+  await copy.old.run('restore --to latest --as-copy --apply --yes');
+  await copy.old.run('sandbox load --entries 50');
+  await copy.old.run('restore-point create');
+  await copy.old.run('sandbox down');
+
+  await trustKeys(old, old.dir, [first, second]);
+  await oldFollower.stop();
+  await old.run(`keys revoke ${first.key.text} --apply`);
+  await trustKeys(old, old.dir, [second]);
+  const rotatedFollower = inBackground(old, FOLLOW);
+  const saved = await read(old, '1');
+  const beforeUpgrade = await awaitMoment(old);
+
+  console.log((await current.run('keys list', 0, 3)).stdout);
+  const follower = await upgrade(current, rotatedFollower);
+  expect(JSON.parse((await load.stop()).stdout)).toMatchObject({ failed: 0 });
+  await current.run('verify --acked DIR/acked.jsonl');
+  const last = await read(current, '1');
+  await follower.stop();
+  await current.run('backups verify --data');
+
+  await loseEveryDisk(current);
+  await current.run(`restore --to ${beforeUpgrade} --apply --yes`);
+  const { texts } = await read(current, '1');
+  expect(texts.length).toBeGreaterThanOrEqual(saved.texts.length);
+  expect(texts).toEqual(last.texts.slice(0, texts.length));
+  expect((await read(current, '2')).texts).toEqual(large);
+
+  await loseEveryDisk(current);
+  await current.run(`restore --to ${afterOneDay} --append-first --apply --yes`);
+  const firstDay = Array.from({ length: PERIODS_PER_DAY }, (_, position) => agedText(position));
+  expect((await read(current, '1')).texts).toEqual(firstDay);
 });

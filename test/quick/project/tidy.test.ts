@@ -1,7 +1,8 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { EXPLAINED } from '../../../src/core/findings/finding.ts';
+import { TEST_FILES } from '../../suites.ts';
 
 /**
  * The layers of `src`, lowest first. A file may import only from its own layer and lower ones, and this
@@ -204,6 +205,12 @@ test('the Restate engine does not import the native engine', () => {
   const own = files.filter((file) => file.startsWith('src/engines/restate/'));
   const targets = own.flatMap((file) => imports.get(file) ?? []);
   expect(targets.filter((target) => target.startsWith('src/engines/native/'))).toEqual([]);
+});
+
+test('the folder of a test mirrors one of src/, unless the test is about the whole project', () => {
+  const folders = new Set(TEST_FILES.map((file) => file.split('/').slice(1, -1).join('/')));
+  const strays = [...folders].filter((one) => !/^project\b/.test(one) && !existsSync(join(root, 'src', one)));
+  expect(strays).toEqual([]);
 });
 
 test('side-effect-free directories import only their allowed packages', () => {

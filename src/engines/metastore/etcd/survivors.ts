@@ -54,7 +54,7 @@ const v2ListingSchema = z.object({ node: z.object({ nodes: z.array(z.object({ ke
 /** The identity of a temporary copy. No real cluster ever uses it. */
 const COPY = { name: 'copy', peerUrl: 'http://127.0.0.1:1', token: 'a-copy-to-look-at' } as const;
 
-/** What a data directory says before etcd is started on it. */
+/** The facts that are read from a data directory before etcd is started on it. */
 interface Recorded {
   readonly version?: string | undefined;
   readonly learners?: readonly NonVoter[] | undefined;

@@ -144,10 +144,10 @@ export async function selectTime(
   return wanted === Infinity ? selected : withDistance(selected, wanted, found.cut.at);
 }
 
-/** Chooses between the cut that was found and an earlier, proven one. */
 /** The start of a warning that the result of a restore repeats. */
 export const HAS_LATER_WORK = 'The cut also has some of the work';
 
+/** Chooses between the cut that was found and an earlier, proven one. */
 async function selectCut(
   connection: RestateConnection,
   found: Restorable,

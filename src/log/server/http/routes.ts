@@ -117,7 +117,7 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
   });
 }
 
-/** Tells a client that it may compress the body of a repair (RFC 7694). */
+/** This response header allows a client to compress the body of a repair (RFC 7694). */
 const ACCEPTS_BROTLI = { 'accept-encoding': 'br' };
 const USUAL_COMPRESSION_RATIO = 4;
 

@@ -67,7 +67,7 @@ const CACHE_MS = 10_000;
 
 /**
  * Returns a view whose listings of the archive use the catalogue, unless that is older than `maxAgeMs`. Such a
- * listing may miss a recent change among the older objects, so no recovery decides anything by it.
+ * listing may miss a recent change among the older objects, so a restore still lists the objects that it needs.
  */
 export function withCatalogue(
   repository: Repository,

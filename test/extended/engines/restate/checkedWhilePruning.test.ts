@@ -1,4 +1,5 @@
 import { writeFile } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { newIdentity } from '../../../../src/repository/signed/age.ts';
@@ -10,11 +11,7 @@ import { upWithSnapshots } from '../../../support/restate/newNodes.ts';
 import { awaitRepair, CHECK_EVERYTHING, playRound, Spoiler } from '../../../support/spoiledRepository.ts';
 
 /** Follows a busy cluster into a signed and encrypted repository, and prunes after every restore point. */
-async function followWhilePruning(
-  cli: CliSandbox,
-  pointFlags: readonly string[],
-  stopLoad = async () => {},
-): Promise<void> {
+async function followWhilePruning(cli: CliSandbox, pointFlags: readonly string[]): Promise<void> {
   const [{ key, pem }, { identity, recipient }] = [PrivateKey.generate(), await newIdentity()];
   await writeFile(cli.file('key.pem'), pem, { mode: 0o600 });
   await writeFile(cli.file('identity'), identity, { mode: 0o600 });
@@ -29,7 +26,6 @@ async function followWhilePruning(
   expect(pruning.seen('restorePoint').flatMap(({ deleted }) => deleted)).not.toEqual([]);
   expect(pruning.seen('alarm').filter(({ kind }) => /damaged|verify/i.test(kind))).toEqual([]);
   expect(await pruning.metric('lost_objects_total')).toBe(0);
-  await stopLoad();
   await pruning.stop();
 
   const follower = new DataFollowerProcess(config, ...CHECK_EVERYTHING, '--restore-points', '1d');
@@ -71,8 +67,21 @@ test.runIf(needs('s3'))(
       await sandbox.down();
       vi.unstubAllEnvs();
     });
-    sandbox.startLoad();
-    // Each check reads the whole archive, so under an endless load it would take ever longer.
-    await followWhilePruning(sandbox.cli, [], () => sandbox.stopLoad());
+    // Each check reads the whole archive, which must therefore grow slowly.
+    const stop = new AbortController();
+    let acknowledged = 0;
+    const paying = (async () => {
+      while (!stop.signal.aborted) {
+        if ((await sandbox.bank.pay()).outcome === 'acknowledged') acknowledged += 1;
+        await sleep(500);
+      }
+    })();
+    try {
+      await followWhilePruning(sandbox.cli, []);
+    } finally {
+      stop.abort();
+      await paying;
+    }
+    expect(acknowledged).toBeGreaterThan(10);
   },
 );

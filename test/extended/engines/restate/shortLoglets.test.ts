@@ -27,7 +27,9 @@ test('`repair` copies the records that `verify` finds on one node only', async (
   const narrow = [...(await sandbox.chains()).logs.values()].flatMap(([first]) =>
     first.nodeset.length < 3 ? logletName(first.logletId) : [],
   );
-  const uncopyable = (await verify()).filter(({ logletId }) => narrow.includes(logletId));
+  const short = await verify();
+  const uncopyable = short.filter(({ logletId }) => narrow.includes(logletId));
+  expect(short.length).toBeGreaterThan(uncopyable.length);
   const { applied, unresolved } = await cli.json(
     uncopyable.length === 0 ? 0 : 3,
     'repair',
@@ -37,7 +39,7 @@ test('`repair` copies the records that `verify` finds on one node only', async (
   expect(applied).toBe(true);
   expect(unresolved).toHaveLength(new Set(uncopyable.map(({ logletId }) => logletId)).size);
   expect(await verify()).toEqual(uncopyable);
-  expect(JSON.parse((await cli.run(['repair', '--json'])).stdout)).toMatchObject({
+  expect(await cli.json(uncopyable.length === 0 ? 0 : 3, 'repair')).toMatchObject({
     decision: 'nothing to do',
   });
   await sandbox.check();

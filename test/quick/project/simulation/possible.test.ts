@@ -3,7 +3,7 @@ import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
 import { reconstructLog } from '../../../../src/core/reconstruct/reconstruct.ts';
 import { possibleChains } from '../../../simulation/possible.ts';
 import { LOG } from '../../../support/evidence.ts';
-import { type Dangers, Historian } from '../../core/property/history.ts';
+import { type Dangers, Historian } from '../../../support/property/history.ts';
 
 const CASES = Number(process.env.VLOG_DR_CASES ?? 1_500);
 const SEED = Number(process.env.VLOG_DR_SEED ?? 1);

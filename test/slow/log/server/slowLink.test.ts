@@ -10,7 +10,7 @@ import { HttpCluster } from '../../../support/logserver/httpCluster.ts';
 
 const TIMEOUT_MS = 2_000;
 
-/** A sealed, empty copy, and a client that reaches it through a network that can also fall silent. */
+/** A sealed, empty copy, and a client that reaches it through a network that can also drop all data. */
 async function connectToCopy() {
   const cluster = await HttpCluster.create();
   const near = await cluster.startAdmitted('s1');
@@ -42,7 +42,7 @@ test('a repair may take several timeouts while its bytes move', async () => {
   expect(value(await repair([createRandomEntry(1_000_000)])).localTail).toBe(1n);
 });
 
-test('a repair fails if the server falls silent, long before its bytes could have arrived', async () => {
+test('a repair fails if the server becomes unreachable, long before its bytes could have arrived', async () => {
   const { link, network, repair } = await connectToCopy();
   network.distance = { ...LOOPBACK, uplink: 20_000 };
   const outcome = repair([createRandomEntry(1_000_000)]).catch((error) => error);

@@ -5,9 +5,9 @@ import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';
-import { Dice } from '../../../quick/core/property/history.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../../support/cluster.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
+import { Dice } from '../../../support/property/history.ts';
 import { applied, operationsOn, planned } from '../../../support/recovery.ts';
 
 /**
