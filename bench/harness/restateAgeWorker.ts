@@ -1,3 +1,4 @@
+import { claimProcess } from '../../src/system/ownProcess.ts';
 import type { Cost, Method, Transport } from '../../test/support/meteredBucket.ts';
 import { SteadySite } from '../../test/support/restate/aged/site.ts';
 import { WORK } from '../../test/support/restate/aged/work.ts';
@@ -21,6 +22,8 @@ function send(message: WorkerMessage): Promise<unknown> {
   process.send?.(message);
   return new Promise((resolve) => waiting.push(resolve));
 }
+
+claimProcess();
 
 const [index = 0, logs = 0, now = 0] = process.argv.slice(2).map(Number);
 const transport: Transport = (method, args) => send({ method, args });

@@ -75,20 +75,36 @@ export class Semaphore {
   }
 
   /** A task that weighs more than the limit runs alone. */
-  async take<T>(work: () => Promise<T>, fullWeight = 1): Promise<T> {
-    const weight = Math.min(fullWeight, this.#most);
-    if (this.#waiting.length === 0 && this.#free >= weight) this.#free -= weight;
-    else await new Promise<void>((begin) => this.#waiting.push({ weight, begin }));
+  async take<T>(work: () => Promise<T>, weight = 1): Promise<T> {
+    const turn = this.#enter(weight);
+    const leave = typeof turn === 'function' ? turn : await turn;
     try {
       return await work();
     } finally {
+      leave();
+    }
+  }
+
+  /** Like `take`, for a task that ends elsewhere. The caller must call the returned function once. */
+  async enter(weight: number): Promise<() => void> {
+    return await this.#enter(weight);
+  }
+
+  /** A task for which there is room begins at once, and not in a later microtask. */
+  #enter(fullWeight: number): (() => void) | Promise<() => void> {
+    const weight = Math.min(fullWeight, this.#most);
+    const leave = (): void => {
       this.#free += weight;
       for (let next = this.#waiting[0]; next && next.weight <= this.#free; next = this.#waiting[0]) {
         this.#waiting.shift();
         this.#free -= next.weight;
         next.begin();
       }
-    }
+    };
+    if (this.#waiting.length > 0 || this.#free < weight)
+      return new Promise((resolve) => this.#waiting.push({ weight, begin: () => resolve(leave) }));
+    this.#free -= weight;
+    return leave;
   }
 }
 

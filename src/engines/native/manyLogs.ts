@@ -1,3 +1,5 @@
+import type { Entry } from '../../core/chain.ts';
+import { sumBy } from '../../core/compare.ts';
 import { MIB } from '../../core/quantities.ts';
 import { Semaphore, TaskPool } from '../../system/concurrency.ts';
 
@@ -15,7 +17,8 @@ export const READ_AHEAD_BYTES: number = 20 * MIB;
 /** Limits the entries that the concurrent tasks of one command hold in memory. */
 export class Room {
   readonly #bytes = new Semaphore(3 * READ_AHEAD_BYTES);
-  readonly #firstReads = new Semaphore(48);
+  /** The reads whose entries are not counted yet. Each may return one entry of the greatest size. */
+  readonly #firstReads = new Semaphore(12);
 
   /** Runs a task that works through this many bytes. It must not call another method of this object. */
   take<T>(bytes: number, work: () => Promise<T>): Promise<T> {
@@ -23,23 +26,26 @@ export class Room {
   }
 
   /**
-   * Runs a task on entries whose size shows only when they are read. Most logs need a single read, so a task counts
-   * as large only if that read has not returned all `count` entries.
+   * Runs a task on entries whose size shows only when they are read. It counts as large if its first read has not
+   * returned all `count` entries.
    */
-  takeForReading<Entry, Rest, T>(
+  async takeForReading<Rest, T>(
     count: bigint,
     chunks: AsyncGenerator<readonly Entry[], Rest>,
     work: (chunks: AsyncGenerator<readonly Entry[], Rest>) => Promise<T>,
   ): Promise<T> {
-    return this.#firstReads.take(async () => {
+    const { first, leave } = await this.#firstReads.take(async () => {
       const first = await chunks.next();
-      const isLarge = !first.done && first.value.length < count;
-      async function* all(): AsyncGenerator<readonly Entry[], Rest> {
-        if (first.done) return first.value;
-        yield first.value;
-        return yield* chunks;
-      }
-      return await this.take(isLarge ? READ_AHEAD_BYTES : 0, () => work(all()));
+      const entries = first.done ? [] : first.value;
+      const isLarge = !first.done && entries.length < count;
+      const bytes = isLarge ? READ_AHEAD_BYTES : sumBy(entries, ({ payload }) => payload.length);
+      return { first, leave: await this.#bytes.enter(bytes) };
     });
+    async function* all(): AsyncGenerator<readonly Entry[], Rest> {
+      if (first.done) return first.value;
+      yield first.value;
+      return yield* chunks;
+    }
+    return await work(all()).finally(leave);
   }
 }
