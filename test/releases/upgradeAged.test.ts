@@ -215,19 +215,23 @@ test('a site of 0.7.0 with merged and inherited objects, a copy and a rotated ke
   await copy.old.run('sandbox up --servers 4 --logs 0');
   await trustKeys(copy.old, old.dir, [first]);
   await copy.old.run('restore --to latest --as-copy --apply --yes');
-  await copy.old.run('sandbox load --entries 50');
   await copy.old.run('restore-point create');
   await copy.old.run('sandbox down');
 
   await trustKeys(old, old.dir, [first, second]);
   await oldFollower.stop();
-  await old.run(`keys revoke ${first.key.text} --apply`);
+  await old.run(`keys revoke ${first.key.text} --apply --yes`);
   await trustKeys(old, old.dir, [second]);
   const rotatedFollower = inBackground(old, FOLLOW);
   const saved = await read(old, '1');
   const beforeUpgrade = await awaitMoment(old);
 
-  console.log((await current.run('keys list', 0, 3)).stdout);
+  // That revocation has left out the copy. The changelog's check says so, and its advice keeps the copy's backups.
+  expect((await current.run('keys list', 0, 3)).stdout).toContain(`keys revoke ${first.key.text}`);
+  await trustKeys(current, old.dir, [first, second]);
+  await current.run(`keys revoke ${first.key.text} --apply --yes`);
+  await trustKeys(current, old.dir, [second]);
+  expect((await current.run('keys list')).stdout).not.toContain('not signed by a trusted key');
   const follower = await upgrade(current, rotatedFollower);
   expect(JSON.parse((await load.stop()).stdout)).toMatchObject({ failed: 0 });
   await current.run('verify --acked DIR/acked.jsonl');

@@ -18,7 +18,7 @@ export const READ_AHEAD_BYTES: number = 20 * MIB;
 export class Room {
   readonly #bytes = new Semaphore(3 * READ_AHEAD_BYTES);
   /** The reads whose entries are not counted yet. Each may return one entry of the greatest size. */
-  readonly #firstReads = new Semaphore(12);
+  readonly #firstReads = new Semaphore(8);
 
   /** Runs a task that works through this many bytes. It must not call another method of this object. */
   take<T>(bytes: number, work: () => Promise<T>): Promise<T> {

@@ -26,5 +26,5 @@ async function readOneEntryEach(entryBytes) {
 
 test('small logs are all handled at once, and logs with one huge entry are not', async () => {
   expect((await readOneEntryEach(100)).mostTasks).toBe(100);
-  expect((await readOneEntryEach(8 * MIB)).mostBytes).toBeLessThanOrEqual(160 * MIB);
+  expect((await readOneEntryEach(8 * MIB)).mostBytes).toBeLessThanOrEqual(128 * MIB);
 });
