@@ -71,12 +71,12 @@ export class FarSite {
   /** Appends `count` entries to every log. */
   async append(
     count: number,
-    createPayload = (index: number) => Buffer.from(`entry ${index}`),
+    createPayload = (index: number, _: LogId) => Buffer.from(`entry ${index}`),
   ): Promise<void> {
     await this.#withEachLog(async (log, entries) => {
       for (let left = count; left > 0; left -= 256) {
         const payloads = Array.from({ length: Math.min(left, 256) }, (_, at) =>
-          createPayload(entries.length + at),
+          createPayload(entries.length + at, log.logId),
         );
         await appendTo(log, entries, payloads);
       }

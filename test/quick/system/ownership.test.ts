@@ -32,7 +32,7 @@ describe.skipIf(process.geteuid?.() !== 0)('in the directory of another user, ro
       expect(await ownerOf(path), path).toBe(SERVICE);
   });
 
-  test('hands over the files of another program, but not the target of a link', async () => {
+  test('gives that user the files of another program, but not the target of a link', async () => {
     await mkdir(join(dir, 'isolated/member'), { recursive: true });
     await Promise.all(['isolated/member/db', 'secret'].map((path) => writeFile(join(dir, path), '')));
     await symlink(join(dir, 'secret'), join(dir, 'isolated/soft'));

@@ -13,12 +13,12 @@ import {
   nameRenamed,
   restoredLoglet,
 } from '../../../core/restorePoint.ts';
-import { plural } from '../../../core/text.ts';
+import { logsText, plural } from '../../../core/text.ts';
 import { agreed, askStatus, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import type { LogContext } from '../../../log/client/context.ts';
 import { firstChain, firstDescriptor, provisionFirst } from '../../../log/client/createLog.ts';
 import { replaceChain } from '../../../log/client/reconfigure/install.ts';
-import { type LiveServers, probeServers } from '../../../log/client/reconfigure/provision.ts';
+import { inBrackets, type LiveServers, probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../log/loglets/kinds.ts';
 import { askStates, type Copy } from '../../../log/loglets/stores.ts';
@@ -52,6 +52,8 @@ interface Refill {
   readonly repositoryId: string | undefined;
   readonly window: SendWindow;
   readonly room: Room;
+  /** Called if the log's history gets fewer copies than configured, because some servers cannot be used. */
+  readonly onNarrow: (complaints: string) => void;
   readonly progress: (entries: readonly Entry[]) => void;
   readonly onUnreadable: RefillRequest['onUnreadable'];
   readonly assertWanted: RefillRequest['assertWanted'];
@@ -106,6 +108,7 @@ export async function refillLogs<Item>(
   const estimate = sizes && new CopyProgress(cluster.clock, sizes);
   const [window, room] = [new SendWindow(cluster.clock, cluster.archive?.objectBytes), new Room()];
   const repositoryId = goal === 'attach' ? await cluster.snapshots?.ensureRepositoryIdentity() : undefined;
+  const narrow = new Map<LogId, string>();
   const refill: RefillLog = async (source) => {
     const log = point.logs.find((one) => one.logId === source);
     if (log === undefined) return undefined;
@@ -129,6 +132,7 @@ export async function refillLogs<Item>(
       repositoryId,
       window,
       room,
+      onNarrow: (complaints: string) => void narrow.set(as ?? source, complaints),
       progress,
       assertWanted,
     };
@@ -138,6 +142,12 @@ export async function refillLogs<Item>(
     await run(item, refill);
     done += 1;
   });
+  const [complaints] = narrow.values();
+  if (complaints !== undefined)
+    cluster.reporter.warn(
+      `The history of ${logsText([...narrow.keys()])} is stored on fewer servers than \`nodesetSize\` asks for${inBrackets(complaints)}. ` +
+        'It keeps that number of copies, so keep its backup too.',
+    );
   stage.done(bytes === 0 ? plural(done, 'log') : `${plural(done, 'log')}, ${bytes} bytes`);
 }
 
@@ -225,6 +235,8 @@ async function begin(
     const generation = await findGeneration(cluster, descriptor, live);
     await refill.assertWanted?.();
     await provisionFirst(ctx, descriptor, log.gaps, generation);
+    const wanted = Math.min(cluster.policy.nodesetSize, logServers.size);
+    if (held === undefined && descriptor.nodeset.length < wanted) refill.onNarrow(live.complaints);
     return { descriptor, generation, isHeir: false };
   }
   throw await notEverywhere(refill, live.complaints);

@@ -5,6 +5,7 @@ import { MIB } from '../../../core/quantities.ts';
 import type { LogServer } from '../../../log/logServer.ts';
 import { entryBytes } from '../../../repository/native/data/dataObject.ts';
 import { listNeeds } from '../../../repository/native/resolve/needs.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import type { Clock } from '../../../system/ports.ts';
 import type { Cluster } from '../cluster.ts';
 import type { SizedLog } from './copyProgress.ts';
@@ -12,14 +13,17 @@ import type { OpenCut } from './openCut.ts';
 
 /** A smaller copy is quick on any link. */
 const LEAST_BYTES = MIB;
-const SAMPLE_ENTRIES = 4_096;
+/** If the link carries the copies of this many bytes without compression, the CPU is the limit. */
+const FAST_BYTES_PER_MS = 15_000;
+const SAMPLED = { logs: 16, atATime: 4, entries: 4_096 };
 /** The requests grow until one takes long enough to be timed. The earlier ones also widen TCP's window. */
 const PADDING_BYTES = [60_000, 250_000, 500_000, 500_000];
 const TIMED_MS = 300;
 
 /**
  * Estimates how long the link to these servers needs for the copies of these logs, from a test upload and from how
- * well one object compresses. Returns `undefined` if the copy is small, or if a measurement fails. Changes nothing.
+ * well one object of each large log compresses. Returns `undefined` if the copy is small, if the link is fast, or if
+ * a measurement fails. Changes nothing.
  */
 export async function estimateTransferMs(
   { logServers, policy, clock }: Cluster,
@@ -29,10 +33,14 @@ export async function estimateTransferMs(
   const bytes = sumBy(logs, (log) => log.bytes);
   const server = servers.map((id) => logServers.get(id)).find((one) => one?.sendPadding);
   if (bytes < LEAST_BYTES || server === undefined) return undefined;
-  const largest = logs.reduce((a, b) => (b.bytes > a.bytes ? b : a));
-  const measure = async (): Promise<number> => {
-    const [msPerByte, share] = [await timeUpload(server, clock), await measureShare(server, cut, largest)];
-    return Math.round(bytes * share * Math.min(policy.nodesetSize, servers.length) * msPerByte);
+  const measure = async (): Promise<number | undefined> => {
+    const msPerByte = (await timeUpload(server, clock)) * Math.min(policy.nodesetSize, servers.length);
+    if (msPerByte * FAST_BYTES_PER_MS < 1) return undefined;
+    const largest = logs.toSorted((a, b) => b.bytes - a.bytes).slice(0, SAMPLED.logs);
+    const weigh = async (log: SizedLog) => log.bytes * (await measureShare(server, cut, log));
+    const sent = await TaskPool.each(largest, SAMPLED.atATime, weigh);
+    const share = sumBy(sent, (one) => one) / sumBy(largest, (log) => log.bytes);
+    return Math.round(bytes * share * msPerByte);
   };
   return await ignorePortError(measure, 'unavailable', 'outcomeUnknown', 'denied', 'corrupt', 'notFound');
 }
@@ -54,16 +62,17 @@ async function timeUpload(server: LogServer, clock: Clock): Promise<number> {
   return msPerByte;
 }
 
-/** Returns the bytes that are sent for each byte of the log's first object. */
+/** Returns the bytes that are sent for each byte of one of the log's objects. */
 async function measureShare(
   server: LogServer,
   { point, resolver }: OpenCut,
   { logId }: SizedLog,
 ): Promise<number> {
   for (const need of point.logs.filter((log) => log.logId === logId).flatMap(listNeeds)) {
-    const [piece] = (await resolver.resolve(need)).pieces;
+    const { pieces } = await resolver.resolve(need);
+    const piece = pieces[pieces.length >> 1];
     if (piece === undefined) continue;
-    const sample = (await resolver.read(need, piece)).slice(0, SAMPLE_ENTRIES);
+    const sample = (await resolver.read(need, piece)).slice(0, SAMPLED.entries);
     const sent = await server.measureRepair?.(sample);
     return sent === undefined ? 1 : sent / sumBy(sample, entryBytes);
   }

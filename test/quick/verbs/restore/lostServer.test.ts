@@ -54,3 +54,12 @@ describe.each([
     expect(await site.restore()).toBe('abcdefg');
   });
 });
+
+test('a restore says so if a missing server leaves the history with fewer copies', async () => {
+  const site = await RestoredSite.withHistory();
+  site.lose();
+  await site.killRestore('latest', 'repair', { after: 3 });
+  for (const id of [...site.world.servers.keys()].slice(2)) site.world.server(id).kill();
+  await site.restore();
+  expect(site.world.warnings.join()).toContain('The history of log 1 is stored on fewer servers');
+});

@@ -39,6 +39,15 @@ describeWith('etcd', 'over a network', () => {
       expect(count, command).toBeLessThan(2 * few[command]);
   });
 
+  test('the estimate of a restore allows for logs that compress differently', async () => {
+    const site = await startSite(2);
+    await site.append(512, (_, logId) => (logId === '1' ? Buffer.alloc(32_768) : randomBytes(4_096)));
+    await site.near('restore-point', 'create');
+    await (await site.saveForTotalLoss())();
+    const { stdout } = await site.far(HOME, 'restore', '--to', 'latest', '--json');
+    expect(JSON.parse(stdout).transferMs).toBeGreaterThan((500 * 3 * 512 * 4_096) / HOME.uplink);
+  });
+
   test('a restore over 20 Mbit/s sends each copy once, and lists no folder again and again', async () => {
     const site = await startSite(4);
     await site.append(640, () => randomBytes(4_096));

@@ -102,7 +102,7 @@ export const restorePointPlanSchema = z.strictObject({
   unread: z
     .strictObject({ objects: z.number().int().min(1), checkedAt: z.number().exactOptional() })
     .exactOptional(),
-  /** The estimated time that the link to the servers needs for the copy. Absent if it was not measured. */
+  /** The estimated time that the link to the servers needs for the copy. Absent if the link is not the limit. */
   transferMs: z.number().int().min(0).exactOptional(),
   /** The keys of the unreadable objects whose entries the plan has found elsewhere in the repository. */
   bypassed: z.array(z.string()).exactOptional(),
